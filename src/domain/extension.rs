@@ -13,7 +13,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{FanOut, Labels, NotifyPolicy, Owner, Parent, Route, SpawnTarget, Tag, Workflow};
+use super::{CalendarName, Debounce, FanOut, JobGate, Labels, Millis, NotifyPolicy, Owner, Parent, Route, SpawnTarget, Tag, Timestamp, Workflow};
 
 /// A set of tagged fields. Declare one with [`extension!`].
 pub trait Extension: Default + 'static {
@@ -246,6 +246,20 @@ extension! {
         [tag 9, level 9] may_spawn: Vec<SpawnTarget> = Vec::new(),
         /// Set if a step created the job. Only the state machine sets it.
         [tag 10, level 9] parent: Option<Box<Parent>> = None,
+        /// The gate that decides when the job's runs may start.
+        [tag 11, level 10] gate: Option<Box<JobGate>> = None,
+        /// Merges the submits of a real-time job into one run.
+        [tag 12, level 10] debounce: Option<Debounce> = None,
+        /// The business calendar of a cron job.
+        [tag 13, level 10] calendar: Option<CalendarName> = None,
+        /// Moves each occurrence to the Nth working day from its date. With 0, non-working days have no occurrences.
+        [tag 14, level 10] shift: i32 = 0,
+        /// A periodic job has no occurrence before this time.
+        [tag 15, level 10] start: Option<Timestamp> = None,
+        /// A periodic job has no occurrence at or after this time.
+        [tag 16, level 10] end: Option<Timestamp> = None,
+        /// The bound of the fixed offset by which the occurrences of a periodic job are delayed.
+        [tag 17, level 10] spread: Option<Millis> = None,
     }
 }
 
@@ -270,5 +284,12 @@ extension! {
         [tag 8, level 9] sticky_key: Option<Option<String>> = None,
         /// Replaces the whole list.
         [tag 9, level 9] may_spawn: Option<Vec<SpawnTarget>> = None,
+        /// `Some(None)` removes the gate, and likewise for the following fields.
+        [tag 10, level 10] gate: Option<Option<Box<JobGate>>> = None,
+        [tag 11, level 10] calendar: Option<Option<CalendarName>> = None,
+        [tag 12, level 10] shift: Option<i32> = None,
+        [tag 13, level 10] start: Option<Option<Timestamp>> = None,
+        [tag 14, level 10] end: Option<Option<Timestamp>> = None,
+        [tag 15, level 10] spread: Option<Option<Millis>> = None,
     }
 }

@@ -181,7 +181,7 @@ impl JobSpec {
     /// Returns the due time of a one-shot job that is submitted at `now`, or `None` for a periodic job.
     pub fn one_shot_due(&self, now: Timestamp) -> Option<Timestamp> {
         match self.schedule {
-            Schedule::RealTime => Some(now),
+            Schedule::RealTime => Some(self.extension.debounce.map_or(now, |debounce| now + debounce.delay)),
             Schedule::TriggerTime(at) => Some(at.max(now)),
             Schedule::Cron(_) | Schedule::Repeat(_) => None,
         }
@@ -259,6 +259,7 @@ impl JobSpec {
         }
         self.check_notify_policy(&mut errors);
         self.check_workflow_fields(&mut errors);
+        self.check_flow_control(&mut errors);
         if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::extension::PatchExtension;
+use super::extension::{Extension as _, PatchExtension};
 use super::{
     Backoff, ContentType, DstRule, FieldError, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup, Schedule,
     SecretParams, Timestamp,
@@ -97,16 +97,36 @@ impl JobPatch {
                 labels: Some(route.labels),
                 sticky_key: Some(route.sticky_key),
                 may_spawn: Some(spec.extension.may_spawn.clone()),
+                gate: Some(spec.extension.gate.clone()),
+                calendar: Some(spec.extension.calendar.clone()),
+                shift: Some(spec.extension.shift),
+                start: Some(spec.extension.start),
+                end: Some(spec.extension.end),
+                spread: Some(spec.extension.spread),
             },
         }
     }
 
-    /// Returns the patch without the fields that need feature level 9.
+    /// Returns the patch without the fields that need feature level 9 or a later one.
     pub fn without_workflow_fields(mut self) -> JobPatch {
         let extension = &mut self.extension;
         (extension.workflow, extension.sharding, extension.may_spawn) = (None, None, None);
         (extension.labels, extension.sticky_key) = (None, None);
+        self.without_gate_fields()
+    }
+
+    /// Returns the patch without the fields that need feature level 10.
+    pub fn without_gate_fields(mut self) -> JobPatch {
+        let extension = &mut self.extension;
+        (extension.gate, extension.calendar, extension.shift) = (None, None, None);
+        (extension.start, extension.end, extension.spread) = (None, None, None);
         self
+    }
+
+    /// The lowest feature level that knows all extension fields of the patch and of its steps; 0 if it uses none.
+    pub fn level(&self) -> u32 {
+        let steps = self.extension.workflow.iter().flatten().map(|workflow| workflow.level());
+        steps.fold(self.extension.level(), u32::max)
     }
 
     /// Returns a copy of `job` with the patch applied.
@@ -141,6 +161,12 @@ impl JobPatch {
         set(&mut job.extension.workflow, self.extension.workflow.as_ref());
         set(&mut job.extension.sharding, self.extension.sharding.as_ref());
         set(&mut job.extension.may_spawn, self.extension.may_spawn.as_ref());
+        set(&mut job.extension.gate, self.extension.gate.as_ref());
+        set(&mut job.extension.calendar, self.extension.calendar.as_ref());
+        set(&mut job.extension.shift, self.extension.shift.as_ref());
+        set(&mut job.extension.start, self.extension.start.as_ref());
+        set(&mut job.extension.end, self.extension.end.as_ref());
+        set(&mut job.extension.spread, self.extension.spread.as_ref());
         let mut route = job.extension.route.take().map(|route| *route).unwrap_or_default();
         set(&mut route.labels, self.extension.labels.as_ref());
         set(&mut route.sticky_key, self.extension.sticky_key.as_ref());
@@ -203,7 +229,6 @@ impl SchedulePatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::extension::Extension as _;
     use crate::domain::{Children, CronSchedule, FanOut, Identity, Owner, Route, SpawnTarget, Tag, TaskId};
 
     fn cron() -> JobSpec {

@@ -11,6 +11,8 @@ mod biz_log;
 mod build_commit;
 pub mod extension;
 mod field_error;
+mod flow_control;
+pub mod gate;
 mod ids;
 mod job;
 mod job_patch;
@@ -25,6 +27,7 @@ mod schedule;
 mod secret_params;
 mod spelling;
 mod time;
+pub mod work_calendar;
 pub mod workflow;
 
 pub use access::{Right, Role, Scope};
@@ -34,11 +37,12 @@ pub use alarm::{AlarmRule, AlarmSeverity};
 pub use biz_log::{BizLogLevel, BizLogLine};
 pub use build_commit::{CommitSources, build_commit};
 pub use field_error::FieldError;
+pub use gate::{Debounce, GateHold, GateKey, GateLimits, JobGate, KeyLimits, Rate};
 pub use ids::{AlarmId, ClientId, ExecutionId, JobId, ParseIdError, Position, RunId, SessionId};
 pub use job::{JobSpec, JobType, OnConflict, PRIORITY_DEFAULT, TraceContext, limits};
 pub use job_patch::{JobPatch, PatchError, SchedulePatch};
 pub use names::{
-    AlarmSubject, AlarmTarget, ContentType, Identity, JobSet, Kind, NodeGroup, Owner, RequestId, StepName,
+    AlarmSubject, AlarmTarget, CalendarName, ContentType, GateName, Identity, JobSet, Kind, NodeGroup, Owner, RequestId, StepName,
     Tag, TaskId, TokenId,
 };
 pub use notify_policy::NotifyPolicy;
@@ -50,6 +54,7 @@ pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedul
 pub use secret_params::SecretParams;
 pub use spelling::{edit_distance, nearest_name};
 pub use time::{Clock, Millis, SystemClock, Timestamp};
+pub use work_calendar::{CalendarDay, Day, WorkCalendar};
 pub use workflow::{Children, FanOut, Item, OnFailure, Parent, SpawnTarget, Step, When, Workflow};
 
 // The name in earlier releases; see `compat.rs`.

@@ -50,7 +50,7 @@ fn to_smol_str(text: &str) -> SmolStr {
 }
 
 /// Deserializes a stored name without validation, because the name was validated before it was stored.
-struct NameVisitor;
+pub(super) struct NameVisitor;
 
 impl Visitor<'_> for NameVisitor {
     type Value = SmolStr;
@@ -164,6 +164,14 @@ name!(
 name!(
     /// The name of a step, which is unique within its workflow.
     StepName, "name"
+);
+name!(
+    /// The name of a gate, which is unique within its node group.
+    GateName, "name"
+);
+name!(
+    /// The name of a business calendar, which is unique in the cluster.
+    CalendarName, "name"
 );
 
 #[cfg(test)]

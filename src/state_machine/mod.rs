@@ -41,6 +41,8 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 pub use index::active::{FeedbackGroup, GroupCounts, Indexes, ReadyGroup, ReadyRank, Waiter};
+pub use index::gates::view::{GateCause, GateUsage, GateWait, KeyStatus, TopKeys};
+pub use index::gates::{GateIndex, GateState};
 pub use index::workflows::WorkflowIndex;
 pub use invariants::Violation;
 pub use query::job_log_feed::{Cursor, Feed, FeedBatch, LineNumber, LineRef};
@@ -69,7 +71,7 @@ pub use tables::write_buffer::WriteBuffer;
 
 use crate::domain::Timestamp;
 use lifecycle::workflow::budget::Budget;
-use schema::command::Purge;
+use schema::command::{Dispatch, Purge, RunClass};
 use schema::row::{MetaRow, Row};
 use tables::digest::Digest;
 use tables::transaction::{Change, IdGenerator};
@@ -138,14 +140,21 @@ impl StateMachine {
             Applied { index, replies: Vec::with_capacity(entry.commands.len()), effects: Vec::new() };
         let mut digest = Digest::new(self.tables.meta.digest, index);
         for command in &entry.commands {
-            // A dispatch can start the steps that the results earlier in this entry have released.
-            if matches!(command, Command::Dispatch(_) | Command::DispatchOnly(_)) {
+            let dispatch = match command {
+                Command::Dispatch(dispatch) => Some((dispatch, None)),
+                Command::DispatchOnly(it) => Some((&it.dispatch, Some(it.class))),
+                _ => None,
+            };
+            if let Some(dispatch) = dispatch {
+                // A dispatch can start the steps that the results earlier in this entry have released.
                 self.advance_workflows(&mut applied, &mut ids, &mut digest, &mut budget)?;
+                self.dispatch(dispatch, &mut applied, &mut ids, &mut digest)?;
+                continue;
             }
             let mut change = Change::new(&self.tables, &mut ids, &mut applied.effects, &mut self.writes);
             applied.replies.push(apply::apply(&mut change, command)?);
             let (meta, disk_reads) = change.finish();
-            self.commit_command(index, meta, disk_reads, &mut digest);
+            self.commit_with_effects(&mut applied, meta, disk_reads, &mut digest);
         }
         self.advance_workflows(&mut applied, &mut ids, &mut digest, &mut budget)?;
         self.tables.rows.meta.digest = digest.finish();
@@ -166,9 +175,52 @@ impl StateMachine {
             let mut change = Change::new(&self.tables, ids, &mut applied.effects, &mut self.writes);
             lifecycle::workflow::advance::take_turn(&mut change, run, budget)?;
             let (meta, disk_reads) = change.finish();
-            self.commit_command(applied.index, meta, disk_reads, digest);
+            self.commit_with_effects(applied, meta, disk_reads, digest);
         }
         Ok(())
+    }
+
+    /// Applies the rounds of a dispatch, and joins their replies.
+    fn dispatch(
+        &mut self,
+        (dispatch, only): (&Dispatch, Option<RunClass>),
+        applied: &mut Applied,
+        ids: &mut IdGenerator,
+        digest: &mut Digest,
+    ) -> Result<(), BaseError> {
+        let (mut rest, mut reply) = (dispatch.clone(), None);
+        while reply.is_none() || rest.runs_max > 0 {
+            let mut change = Change::new(&self.tables, ids, &mut applied.effects, &mut self.writes);
+            let round = apply::dispatch::apply_round(&mut change, &rest, only)?;
+            let (meta, disk_reads) = change.finish();
+            self.commit_with_effects(applied, meta, disk_reads, digest);
+            rest.runs_max = round.runs_left;
+            match (&mut reply, round.reply) {
+                (Some(Reply::Dispatched(all)), Reply::Dispatched(more)) => all.pushes.extend(more.pushes),
+                (_, first) => reply = Some(first),
+            }
+        }
+        applied.replies.extend(reply);
+        Ok(())
+    }
+
+    /// Commits a command, and notifies the leader of each node group in which a change at a gate has left runs that may
+    /// start. Only the updated index shows that, so no command can forget it.
+    fn commit_with_effects(
+        &mut self,
+        applied: &mut Applied,
+        meta: Option<MetaRow>,
+        disk_reads: impl Iterator<Item = (Key, Row)>,
+        digest: &mut Digest,
+    ) {
+        let groups = if self.tables.indexes().gates().is_empty() { Vec::new() } else { self.writes.groups_of_gates() };
+        self.commit_command(applied.index, meta, disk_reads, digest);
+        for group in groups.into_iter().filter(|group| self.tables.indexes().gates().has_startable_runs(group)) {
+            let effect = Effect::Ready(group);
+            if applied.effects.last() != Some(&effect) {
+                applied.effects.push(effect);
+            }
+        }
     }
 
     /// Commits the writes of one command to the tables and caches the rows that it read from disk.

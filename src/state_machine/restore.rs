@@ -150,10 +150,9 @@ impl Restore {
         self.next = match std::mem::replace(&mut self.next, Phase::Done) {
             Phase::Begin if self.missed == MissedPolicy::RunLate => Phase::Sessions(online(machine)?),
             Phase::Begin => {
-                let workflows = machine.tables.indexes().workflows();
-                Phase::Workflows(
-                    workflows.ready().chain(workflows.parents().values().flatten().copied()).collect(),
-                )
+                let indexes = machine.tables.indexes();
+                let ready = indexes.workflows().ready().chain(indexes.gates().ready_workflows());
+                Phase::Workflows(ready.chain(indexes.workflows().parents().values().flatten().copied()).collect())
             }
             Phase::Workflows(mut left) if !left.is_empty() => {
                 let runs = left.split_off(left.len().saturating_sub(DUE_PER_ENTRY_MAX));

@@ -238,6 +238,7 @@ impl<'a> Inherited<'a> {
 impl Step {
     fn errors<'a>(&'a self, inherited: &Inherited<'a>, origin: Origin) -> Vec<FieldError> {
         let mut errors = self.combination_errors(inherited, origin);
+        errors.extend(self.gate_errors());
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if let Some(c) = self.name.as_str().chars().find(|c| !is_allowed(*c)) {
             let problem = format!("contains {c:?}; use only ASCII letters, digits, `-`, `_` and `.`");

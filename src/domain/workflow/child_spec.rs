@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{SpawnTarget, Step};
-use crate::domain::{JobSpec, Route, Schedule, Timestamp};
+use crate::domain::{JobGate, JobSpec, Route, Schedule, Timestamp};
 
 impl Step {
     /// Returns the job that all children of the step have in common, if they are created at `now`.
@@ -31,6 +31,7 @@ impl Step {
         child.extension.workflow = self.workflow.clone().or_else(|| self.kind.is_none().then(Arc::default));
         child.extension.may_spawn = self.child_may_spawn(parent);
         child.extension.route = self.child_route(parent, child.node_group == parent.node_group);
+        child.extension.gate = self.gate.as_ref().map(|gate| Box::new(JobGate::new(gate.name.clone(), gate.key.clone())));
         child
     }
 

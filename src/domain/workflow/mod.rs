@@ -6,6 +6,7 @@ mod check;
 mod child_spec;
 mod graph;
 mod nesting;
+mod stored_step;
 #[cfg(test)]
 mod tests;
 
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{ContentType, JobSpec, Kind, Labels, Millis, NodeGroup, RetryPolicy, RunId, StepName, Timestamp};
+use super::{ContentType, JobGate, JobSpec, Kind, Labels, Millis, NodeGroup, RetryPolicy, RunId, StepName, Timestamp};
 
 /// The limits of workflows.
 pub mod limits {
@@ -74,7 +75,9 @@ pub enum OnFailure {
 }
 
 /// A template for child jobs. A field that is `None` or empty is inherited from the workflow's job.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+// `stored_step` completes the encoding.
+#[serde(remote = "Self")]
 pub struct Step {
     pub name: StepName,
     /// If both this and `workflow` are `None`, the step executes nothing and only waits.
@@ -101,8 +104,11 @@ pub struct Step {
     pub may_spawn: Vec<SpawnTarget>,
     pub need_feedback: bool,
     /// Makes each child a nested workflow.
-    #[serde(deserialize_with = "nesting::deserialize")]
+    #[serde(skip)]
     pub workflow: Option<Arc<Workflow>>,
+    /// If `None`, a child in the workflow's node group inherits a gate whose permits are held per execution.
+    #[serde(skip)]
+    pub gate: Option<Box<JobGate>>,
 }
 
 /// The condition on its predecessors under which a step runs.
@@ -250,6 +256,7 @@ impl Step {
             may_spawn: Vec::new(),
             need_feedback: false,
             workflow: None,
+            gate: None,
         }
     }
 

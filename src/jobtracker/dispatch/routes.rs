@@ -1,4 +1,4 @@
-//! Chooses how many runs with labels, sticky keys or pins each TaskTracker gets.
+//! Chooses how many runs with labels, sticky keys, pins or gates each TaskTracker gets.
 //!
 //! A `Dispatch` carries only a number, and the state machine fills it by priority, so a TaskTracker may receive other
 //! runs than the ones counted here. The leader assigns again after every reply, which corrects that. It never asks for
@@ -11,7 +11,7 @@ use crate::domain::{NodeGroup, SessionId};
 use crate::state_machine::Indexes;
 use crate::state_machine::index::routes::Demand;
 
-/// The routed runs of a node group for which no `Dispatch` has been proposed yet.
+/// The routed and gated runs of a node group for which no `Dispatch` has been proposed yet.
 #[derive(Debug, Default)]
 pub(crate) struct RoutedDemand {
     demands: Vec<Demand>,
@@ -21,7 +21,7 @@ pub(crate) struct RoutedDemand {
 
 impl RoutedDemand {
     pub(crate) fn of(roster: &Roster, indexes: &Indexes, group: &NodeGroup) -> RoutedDemand {
-        if !indexes.ready(group).is_some_and(|ready| ready.has_routes()) {
+        if !indexes.ready(group).is_some_and(|ready| ready.has_routes()) && !indexes.gates().has_startable_runs(group) {
             return RoutedDemand::default();
         }
         let (mut order, mut reserved) = (Vec::new(), BTreeMap::new());
@@ -35,6 +35,9 @@ impl RoutedDemand {
         order.sort_unstable();
         let sessions: Vec<SessionId> = order.into_iter().map(|(_, session)| session).collect();
         let (mut demands, mut in_flight) = (indexes.routed_demand(group, &sessions), 0);
+        let slots = roster.free(group) as usize + roster.reserved(group) as usize;
+        demands.extend(indexes.gated_demand(group, &sessions, slots));
+        demands.sort_by_key(|demand| demand.sessions.len());
         for demand in &mut demands {
             for session in &demand.sessions {
                 let Some(slots) = reserved.get_mut(session) else { continue };

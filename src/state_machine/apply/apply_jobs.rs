@@ -8,7 +8,7 @@ use super::common::idempotency;
 use super::{submit, update};
 use crate::domain::{JobId, JobSpec};
 use crate::state_machine::lifecycle::active::is_active;
-use crate::state_machine::lifecycle::{revision_history, start};
+use crate::state_machine::lifecycle::{gates, revision_history, start};
 use crate::state_machine::query::job_set::{Decision, Planner, Step, definition_hash};
 use crate::state_machine::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, SetMemberRow,
@@ -34,7 +34,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ApplyJobs) -> Result<Repl
 /// Plans against the state before the command. That is valid because no two definitions share a key or a job.
 fn decide(change: &Change<'_>, command: &ApplyJobs) -> Result<Vec<Decision>, BaseError> {
     let rows = change.rows_before();
-    let planner = Planner { rows, set: &command.set, take_over: command.take_over };
+    let planner = Planner { rows, set: &command.set, take_over: command.take_over, definitions: &command.jobs };
     let mut claimed = BTreeSet::<JobId>::new();
     for definition in &command.jobs {
         claimed.extend(rows.find_job(&definition.spec.node_group, &definition.spec.task_id)?);
@@ -60,6 +60,10 @@ fn execute(
 ) -> Result<AppliedJob, BaseError> {
     let Decision { plan, step, hash } = decision;
     let spec = &plan.desired;
+    // An unchanged job also restores its gate, if that was deleted.
+    if plan.result.outcome != ApplyOutcome::Ended {
+        gates::declare(change, spec)?;
+    }
     let (outcome, id) = match (step, &plan.stored) {
         (Step::Keep(member), _) => {
             if plan.needs_write {

@@ -2,7 +2,10 @@
 //! state machine chooses the runs.
 //!
 //! Even if the leader's view was outdated, a session never gets more runs than it has free slots, a kind
-//! that it does not accept, a run whose route excludes it, or a workflow.
+//! that it does not accept, a run whose route excludes it, a run that its gate holds back, or a workflow.
+//!
+//! Each start of a gated run changes which run comes next. A dispatch is therefore applied in rounds, each of which ends
+//! with one gated run and is committed to the indexes before the next.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -10,7 +13,7 @@ use std::sync::Arc;
 
 use crate::domain::{ExecutionId, Identity, RunId};
 use crate::state_machine::index::active::{Indexes, ReadyGroup, ReadyRank};
-use crate::state_machine::lifecycle::end;
+use crate::state_machine::lifecycle::{end, gates};
 use crate::state_machine::lifecycle::workflow::control;
 use crate::state_machine::schema::command::{Dispatch, RunClass};
 use crate::state_machine::schema::limits::CAPACITY_MAX;
@@ -19,29 +22,42 @@ use crate::state_machine::schema::row::{ActiveRun, ActiveState, TrackerRow};
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
-pub(super) fn apply(
+/// The result of one round.
+pub(in crate::state_machine) struct Round {
+    pub(in crate::state_machine) reply: Reply,
+    /// The number of runs that further rounds may start.
+    pub(in crate::state_machine) runs_left: u32,
+}
+
+pub(in crate::state_machine) fn apply_round(
     change: &mut Change<'_>,
     dispatch: &Dispatch,
     only: Option<RunClass>,
-) -> Result<Reply, BaseError> {
+) -> Result<Round, BaseError> {
+    let rejected = |rejection| Ok(Round { reply: Reply::Rejected(rejection), runs_left: 0 });
     let session = dispatch.session;
     let Some((group, identity, tracker)) = change.online(session)? else {
-        return Ok(Reply::Rejected(Rejection::UnknownSession(session)));
+        return rejected(Rejection::UnknownSession(session));
     };
     if tracker.drained.is_some() {
-        return Ok(Reply::Rejected(Rejection::Draining(session)));
+        return rejected(Rejection::Draining(session));
     }
     if change.indexes().is_paused(&group) {
-        return Ok(Reply::Rejected(Rejection::Paused(group)));
+        return rejected(Rejection::Paused(group));
     }
     let is_quarantined = only.is_some() && change.indexes().has_suspect(session);
     let slots = if is_quarantined { 0 } else { tracker.slots() as usize };
     let free = slots.saturating_sub(change.indexes().executing_on(session));
     let want = free.min(dispatch.runs_max as usize).min(CAPACITY_MAX as usize);
-    let runs = change
-        .indexes()
-        .ready(&group)
-        .map_or_else(Vec::new, |ready| next_ready_runs(change.indexes(), ready, &tracker, want, only));
+    let indexes = change.indexes();
+    let gated = indexes.gates().has_startable_runs(&group).then(|| indexes.next_gated_run(session, only)).flatten();
+    let mut runs =
+        indexes.ready(&group).map_or_else(Vec::new, |ready| next_ready_runs(indexes, ready, &tracker, (want, gated), only));
+    let mut runs_left = 0;
+    if let Some((_, _, run)) = gated.filter(|_| runs.len() < want) {
+        runs.push(run);
+        runs_left = u32::try_from(want - runs.len()).unwrap_or(0);
+    }
     change.prefetch_runs(runs.iter().copied())?;
     let mut pushes = Vec::with_capacity(runs.len());
     for run in runs {
@@ -51,39 +67,43 @@ pub(super) fn apply(
         let started = pushes.len() as u64;
         change.count(&group, |group| group.dispatched += started)?;
     }
-    Ok(Reply::Dispatched(Dispatched { session, pushes }))
+    Ok(Round { reply: Reply::Dispatched(Dispatched { session, pushes }), runs_left })
 }
 
-/// Returns the first `want` ready runs that the TaskTracker may execute, ordered by priority, due time and id.
+/// Returns the first `want` ungated runs that the TaskTracker may execute and that rank before `limit`, ordered by
+/// priority, due time and id.
 fn next_ready_runs(
     indexes: &Indexes,
     ready: &ReadyGroup,
     tracker: &TrackerRow,
-    want: usize,
+    (want, limit): (usize, Option<ReadyRank>),
     only: Option<RunClass>,
 ) -> Vec<RunId> {
     let want = want.min(ready.len());
     let accepts = |kind| tracker.kinds.is_empty() || tracker.kinds.contains(kind);
     let plain = ready.ranks(only).filter(|(kind, _)| accepts(kind)).map(|(_, ranks)| ranks);
-    let mut ranks = merge(plain.collect(), want);
+    let mut ranks = merge(plain.collect(), want, limit);
     if ready.has_routes() && want > 0 {
         let routed = indexes.routed_queues(tracker.session, only).into_iter().map(BTreeSet::iter);
-        ranks.extend(merge(routed.collect(), want));
+        ranks.extend(merge(routed.collect(), want, limit));
         ranks.sort_unstable();
     }
     ranks.into_iter().take(want).map(|(_, _, run)| run).collect()
 }
 
-/// Returns the first `want` ranks of several sorted queues.
-fn merge<'a>(mut queues: Vec<impl Iterator<Item = &'a ReadyRank>>, want: usize) -> Vec<ReadyRank> {
+/// Returns the first `want` ranks of several sorted queues that come before `limit`.
+fn merge<'a>(mut queues: Vec<impl Iterator<Item = &'a ReadyRank>>, want: usize, limit: Option<ReadyRank>) -> Vec<ReadyRank> {
     let mut next: BinaryHeap<_> = queues
         .iter_mut()
         .enumerate()
         .filter_map(|(i, ranks)| ranks.next().map(|rank| Reverse((*rank, i))))
         .collect();
-    let mut merged = Vec::with_capacity(want);
+    let mut merged = Vec::with_capacity(if limit.is_some() { 0 } else { want });
     while merged.len() < want {
         let Some(Reverse((rank, i))) = next.pop() else { break };
+        if limit.is_some_and(|limit| rank > limit) {
+            break;
+        }
         merged.push(rank);
         next.extend(queues[i].next().map(|rank| Reverse((*rank, i))));
     }
@@ -112,6 +132,7 @@ fn start_execution(
         None => spec,
     };
     let execution = ExecutionId(change.new_id());
+    gates::on_start(change, &live, execution.0)?;
     let start_by = live.may_start_by();
     live.executions += 1;
     live.state = ActiveState::Executing {

@@ -8,6 +8,7 @@ mod apply_jobs;
 mod audited;
 mod biz_log;
 mod cancel;
+mod change_gate;
 mod client_open;
 mod common;
 mod complete;
@@ -15,7 +16,7 @@ mod deduplicated;
 mod delete;
 mod delete_group;
 mod dismiss;
-mod dispatch;
+pub(super) mod dispatch;
 mod drain;
 mod emit;
 mod feedback_drop;
@@ -32,6 +33,7 @@ mod resume_queue;
 mod retry;
 mod return_;
 mod set_alarms;
+mod set_calendar;
 mod set_job_alarms;
 mod set_limits;
 mod set_slots;
@@ -50,7 +52,7 @@ mod undrain;
 mod update;
 
 use super::schema::command::Command;
-use super::schema::level::{JOB_SETS, WORKFLOWS};
+use super::schema::level::{GATES, JOB_SETS, WORKFLOWS};
 use super::schema::reply::Reply;
 use super::schema::workflow::StepChoices;
 use super::tables::base_store::BaseError;
@@ -73,8 +75,9 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::Update(update) => update::apply(change, update),
         Command::TrackerOnline(online) => tracker_online::apply(change, online, &Labels::new()),
         Command::TrackerOffline(offline) => tracker_offline::apply(change, offline),
-        Command::Dispatch(dispatch) => dispatch::apply(change, dispatch, None),
-        Command::DispatchOnly(it) => dispatch::apply(change, &it.dispatch, Some(it.class)),
+        // `StateMachine::apply` runs all rounds of a dispatch. One that arrives here was wrapped, and gets a single round.
+        Command::Dispatch(it) => dispatch::apply_round(change, it, None).map(|round| round.reply),
+        Command::DispatchOnly(it) => dispatch::apply_round(change, &it.dispatch, Some(it.class)).map(|round| round.reply),
         Command::Return(returned) => return_::apply(change, returned),
         Command::Complete(complete) => complete::apply(change, complete),
         Command::Reclaim(reclaim) => reclaim::apply(change, reclaim),
@@ -122,6 +125,9 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::TrackerOnlineWith(it) => tracker_online::apply(change, &it.online, &it.labels),
         Command::Emit(emit) => emit::apply(change, emit),
         Command::RetrySteps(it) => retry::apply(change, &it.retry, &it.steps),
+        Command::ChangeGate(_) | Command::SetCalendar(_) if change.feature_level() < GATES => Ok(Reply::Done),
+        Command::ChangeGate(it) => change_gate::apply(change, it),
+        Command::SetCalendar(set) => set_calendar::apply(change, set),
         // A note describes an operation that has already happened. Its `Audited` wrapper writes the audit
         // record.
         Command::Note(_) => Ok(Reply::Done),

@@ -2,17 +2,19 @@
 
 use std::sync::Arc;
 
-use crate::domain::{JobId, JobSpec, OnConflict};
+use crate::domain::{Debounce, JobId, JobSpec, OnConflict, RunId};
+use super::update;
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::apply::common::{audit_records, idempotency};
 use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::{active, occurrences, revision, revision_history, start};
+use crate::state_machine::lifecycle::{active, gates, occurrences, revision, revision_history, start, suspension};
 use crate::state_machine::schema::command::Submit;
+use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::EXTENSIONS;
+use crate::state_machine::schema::level::{EXTENSIONS, GATES};
 use crate::state_machine::schema::reply::{Reply, SubmitReply};
 use crate::state_machine::schema::row::{
-    ActiveRun, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason, StoredReply,
+    ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason, StoredReply,
 };
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
@@ -53,6 +55,12 @@ fn submit_and_log(
     submit: &Submit,
     sent: &Arc<JobSpec>,
 ) -> Result<SubmitReply, BaseError> {
+    let has_references = sent.level() >= GATES;
+    if has_references && let Err(rejection) = gates::check(change, sent)? {
+        return Ok(SubmitReply::Refused(Box::new(rejection)));
+    }
+    // Merging is the normal case for a debounced job, and its records would push all others out of the logs.
+    let is_merged = sent.extension.debounce.is_some() && is_held_by_debounced_job(change, sent)?;
     let actor = sent.extension.actor.as_deref();
     let result = match actor {
         Some(actor) => {
@@ -61,7 +69,11 @@ fn submit_and_log(
         }
         None => submit_job(change, sent)?,
     };
+    if has_references && !matches!(result, SubmitReply::Exists(_) | SubmitReply::Conflict(_)) {
+        gates::declare(change, sent)?;
+    }
     if let SubmitReply::Replaced(job, revision) = result
+        && !is_merged
         && change.feature_level() >= EXTENSIONS
     {
         change.log_job(job, LoggedOperation::Updated(revision), Requester::of(&submit.request, REPLACED))?;
@@ -123,8 +135,47 @@ fn replace_or_accept(
     let Some(job) = holder else { return accept(change, spec) };
     let Some(old) = change.job(job)? else { return accept(change, spec) };
     revision_history::record(change, (job, old.as_ref()), spec, REPLACED, None)?;
-    replace(change, job, &old, spec)?;
+    match spec.extension.debounce.zip(mergeable_run(change, (job, &old), spec)?) {
+        Some((debounce, run)) => {
+            update::revise(change, job, &old, spec)?;
+            postpone(change, run, spec, debounce)?;
+        }
+        None => replace(change, job, &old, spec)?,
+    }
     Ok(SubmitReply::Replaced(job, old.revision + 1))
+}
+
+fn is_held_by_debounced_job(change: &Change<'_>, spec: &JobSpec) -> Result<bool, BaseError> {
+    let Some(id) = change.task_key(&spec.node_group, &spec.task_id)? else { return Ok(false) };
+    Ok(change.job(id)?.is_some_and(|job| job.spec.extension.debounce.is_some()))
+}
+
+/// Returns the run into which a debounced submit merges: the only run of a real-time job, if it has not begun.
+fn mergeable_run(change: &Change<'_>, (job, old): (JobId, &JobRow), new: &JobSpec) -> Result<Option<RunId>, BaseError> {
+    if new.extension.debounce.is_none() || old.spec.schedule != new.schedule || change.periodic(job)?.is_some() {
+        return Ok(None);
+    }
+    let mut runs = change.active_runs(job)?.into_iter();
+    Ok(runs.find(|(_, live)| live.executions == 0 && !live.manual).map(|(run, _)| run))
+}
+
+/// Makes a debounced run due after the delay, but no later than its maximum wait. A run that is already ready keeps its
+/// place in the queue.
+fn postpone(change: &mut Change<'_>, run: RunId, spec: &JobSpec, debounce: Debounce) -> Result<(), BaseError> {
+    let Some(live) = change.active_run(run)? else { return Ok(()) };
+    let (mut live, now) = (ActiveRun::clone(&live), change.now());
+    live.due = (now + debounce.delay).min(live.created + debounce.max_wait).max(now);
+    let state = start::initial_state(now, live.due);
+    live.state = match live.state {
+        ActiveState::Waiting { .. } => state,
+        ActiveState::Suspended { until: Some(_) } => suspension::suspended_state(&state),
+        _ => return Ok(()),
+    };
+    live.start_by = spec.start_deadline.map(|deadline| live.due + deadline);
+    if matches!(live.state, ActiveState::Ready { .. }) {
+        change.effect(Effect::Ready(live.node_group.clone()));
+    }
+    change.put_active(run, live)
 }
 
 /// Replaces a job with its next revision. Waiting runs are superseded, and executing runs are allowed to

@@ -1,11 +1,11 @@
 //! Advances time. First skips the ready runs whose start deadline has passed and ends those whose pinned
-//! TaskTracker is gone, then processes the runs and occurrences that are due. The work per command is bounded. A
+//! TaskTracker is gone, then reopens throttled gates, and then processes the runs and occurrences that are due. The work per command is bounded. A
 //! `Tick` has no payload; it uses the timestamp of its log entry.
 
 use crate::domain::{Millis, RunId};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::index::active::Waiter;
-use crate::state_machine::lifecycle::{due, end, occurrences, routing};
+use crate::state_machine::lifecycle::{due, end, gates, occurrences, routing};
 use crate::state_machine::schema::limits::DUE_PER_ENTRY_MAX;
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::schema::row::ActiveRun;
@@ -24,6 +24,8 @@ pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
         routing::give_up_pinned_run(change, run)?;
         budget -= 1;
     }
+    // Half of the budget is left for runs, even if a million key rows expire at once.
+    budget -= gates::expire_timers(change, budget / 2)?;
     let early = Millis::from_secs(u64::from(planted::is(Bug::RipensEarly)));
     let due: Vec<Waiter> = change.indexes().due(change.now() + early).take(budget).collect();
     let runs = due.iter().filter_map(|waiter| if let Waiter::Run(run) = waiter { Some(*run) } else { None });

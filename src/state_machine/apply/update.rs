@@ -14,7 +14,7 @@ use crate::domain::{
 };
 use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::{self, is_active};
-use crate::state_machine::lifecycle::{end, occurrences, revision, revision_history, start, suspension};
+use crate::state_machine::lifecycle::{end, gates, occurrences, revision, revision_history, start, suspension};
 use crate::state_machine::schema::command::Update;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::key::Key;
@@ -61,6 +61,9 @@ fn update_job(
     if let Some(holder) = conflicting_job(change, id, &spec)? {
         return Ok(UpdateReply::KeyTaken(holder));
     }
+    if let Err(rejection) = gates::check_revision(change, &old.spec, &spec)? {
+        return Ok(UpdateReply::Refused(Box::new(rejection)));
+    }
     settle_due_occurrences(change, id, &old, &spec)?;
     if !is_active(change, id)? {
         return Ok(UpdateReply::AlreadyFinished(id, job_lookup::last_final_state(change, id)?));
@@ -69,6 +72,9 @@ fn update_job(
     change.log_job(id, operation, Requester::of(&update.request, &update.reason))?;
     revision_history::record(change, (id, old.as_ref()), &spec, &update.reason, None)?;
     revise(change, id, &old, &spec)?;
+    if patch.extension.gate.is_some() || patch.extension.workflow.is_some() || patch.node_group.is_some() {
+        gates::declare(change, &spec)?;
+    }
     Ok(UpdateReply::Updated(id, old.revision + 1))
 }
 

@@ -29,7 +29,7 @@ pub(crate) struct KeyMap<V> {
     finished: BTreeMap<NodeGroup, BTreeMap<FinishedKey, V>>,
     /// The other tables, in four maps by key order: before the jobs, before the active runs, before the run
     /// history, and after it.
-    others: [BTreeMap<Key, V>; 4],
+    others: [BTreeMap<Key, V>; 5],
     /// The last table.
     trees: TreeMap<V>,
 }
@@ -306,9 +306,9 @@ impl<V> KeyMap<V> {
         let run = |key: &Key| if let Key::Active(run) | Key::History(run) = key { Some(*run) } else { None };
         let of_tree = |key: &Key| if let Key::Tree(tree, part) = key { Some((*tree, *part)) } else { None };
         let trees = self.trees.range(within(from, to, tag::TREE, of_tree));
-        let [first, second, third, last] = self.others.each_ref().map(|others| {
-            let range = (from.cloned(), Bound::Excluded(to.clone()));
-            tree_range(others, Some(range).filter(is_valid_range)).map(|(key, value)| (key.clone(), value))
+        let [first, second, third, fourth, last] = self.others.each_ref().map(|others| {
+            let range = (!others.is_empty()).then(|| (from.cloned(), Bound::Excluded(to.clone())));
+            tree_range(others, range.filter(is_valid_range)).map(|(key, value)| (key.clone(), value))
         });
         first
             .chain(id_range(&self.jobs, within(from, to, tag::JOB, job)).map(|(job, v)| (Key::Job(*job), v)))
@@ -324,8 +324,9 @@ impl<V> KeyMap<V> {
                     .map(|(run, v)| (Key::History(*run), v)),
             )
             .chain(self.finished_within(from, to))
-            .chain(last)
+            .chain(fourth)
             .chain(trees.map(|(tree, part, v)| (Key::Tree(tree, part), v)))
+            .chain(last)
     }
 
     /// Whether `predicate` is true for any value in the range `from..to`.
@@ -417,7 +418,8 @@ fn other_map_index(key: &Key) -> usize {
         ..tag::JOB => 0,
         tag::JOB..tag::ACTIVE => 1,
         tag::ACTIVE..tag::HISTORY => 2,
-        tag::HISTORY.. => 3,
+        tag::HISTORY..tag::TREE => 3,
+        tag::TREE.. => 4,
     }
 }
 

@@ -10,6 +10,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::dead_runs::DeadRuns;
+use super::gates::GateIndex;
 use super::pins::PinIndex;
 pub use super::ready::{ReadyGroup, ReadyRank};
 use super::trackers::{Member, TrackerIndex};
@@ -75,6 +76,7 @@ pub struct Indexes {
     workflows: WorkflowIndex,
     pub(super) trackers: TrackerIndex,
     pins: PinIndex,
+    gates: GateIndex,
 }
 
 /// The feedback of one group of JobClients.
@@ -149,7 +151,12 @@ impl Indexes {
         let becomes_due = self.waiting.after(None).next().map(|(at, _, _)| at);
         let expires = self.start_by.first().map(|(start_by, _)| *start_by + Millis::new(1));
         let advances = self.workflows.next_due(&self.paused);
-        [becomes_due, expires, advances, self.pins.next_deadline()].into_iter().flatten().min()
+        let gates = self.gates.next_due(&self.paused);
+        [becomes_due, expires, advances, self.pins.next_deadline(), gates].into_iter().flatten().min()
+    }
+
+    pub fn gates(&self) -> &GateIndex {
+        &self.gates
     }
 
     pub fn workflows(&self) -> &WorkflowIndex {
@@ -158,7 +165,7 @@ impl Indexes {
 
     /// Returns the workflow that the advance pass serves in this turn, if any has work.
     pub(crate) fn next_workflow(&self, now: Timestamp, turn: usize) -> Option<RunId> {
-        self.workflows.next(now, &self.paused, turn)
+        self.workflows.next(now, &self.paused, turn, || self.gates.first_workflow(&self.paused))
     }
 
     /// The ready runs that can no longer start at `now`, in order.
@@ -384,6 +391,7 @@ impl Indexes {
             ("workflows", self.workflows == other.workflows),
             ("trackers", self.trackers == other.trackers),
             ("pins", self.pins == other.pins),
+            ("gates", self.gates == other.gates),
         ];
         same.into_iter().filter(|(_, same)| !same).map(|(name, _)| name).collect()
     }
@@ -400,6 +408,8 @@ impl Indexes {
                 | Key::Feedback(..)
                 | Key::DeadRun(..)
                 | Key::Token(_)
+                | Key::Gate(..)
+                | Key::GateKey(_)
         )
     }
 
@@ -408,6 +418,7 @@ impl Indexes {
         match key {
             Key::Active(run) => {
                 self.workflows.update(*run, active_run(old), active_run(new));
+                self.gates.update_run(*run, active_run(old), active_run(new));
                 if let Some(Row::Active(active)) = old {
                     self.remove_active(*run, active);
                 }
@@ -468,7 +479,14 @@ impl Indexes {
                 Some(_) => self.dead_runs.insert(group, *ended, *run),
                 None => self.dead_runs.remove(group, *ended, *run),
             },
+            Key::Gate(group, name) => {
+                self.gates.update_gate(group, name, if let Some(Row::Gate(row)) = new { Some(row) } else { None });
+            }
+            Key::GateKey(id) => {
+                self.gates.update_key(id, if let Some(Row::GateKey(row)) = new { Some(row) } else { None });
+            }
             Key::RaftMeta(_)
+            | Key::Calendar(_)
             | Key::Meta
             | Key::Job(_)
             | Key::OldSpec(..)

@@ -2,6 +2,7 @@
 
 pub(crate) mod active;
 pub(crate) mod dead_runs;
+pub mod gates;
 pub(crate) mod pins;
 mod ready;
 pub(crate) mod retained_runs;

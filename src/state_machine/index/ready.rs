@@ -1,6 +1,6 @@
 //! The ready runs of one node group, in the order of dispatch.
 //!
-//! Plain runs, routed runs and workflows are kept apart, so that a plain run pays nothing for the other two.
+//! Plain runs, routed runs, workflows and gated runs are kept apart, so that a plain run pays nothing for the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,8 +22,10 @@ pub struct ReadyGroup {
     /// The runs that have a route, for lists. `routes` has the same runs, for dispatch.
     routed: RanksByKind,
     routes: RoutedRuns,
-    /// The number of suspected poison jobs among `routed`.
-    routed_suspects: usize,
+    /// The number of suspected poison jobs among `routed` and `gated`.
+    other_suspects: usize,
+    /// The runs and workflows that have a gate, for lists. The gate index has the same runs, for dispatch.
+    gated: RanksByKind,
     /// The workflows, which the state machine starts itself.
     workflows: RanksByKind,
     count: usize,
@@ -42,9 +44,14 @@ impl ReadyGroup {
         self.count == 0
     }
 
-    /// The number of runs that wait for a TaskTracker, which is all except the workflows.
+    /// The number of runs that wait for a TaskTracker, which is all except the workflows and the gated runs.
     pub fn dispatchable(&self) -> usize {
-        self.count - self.workflows.values().map(BTreeSet::len).sum::<usize>()
+        self.count - self.workflows.values().map(BTreeSet::len).sum::<usize>() - self.gated()
+    }
+
+    /// The number of runs that have a gate, whether or not it holds them back.
+    pub fn gated(&self) -> usize {
+        self.gated.values().map(BTreeSet::len).sum()
     }
 
     /// Whether any run that waits for a TaskTracker has labels, a sticky key or a pin.
@@ -56,7 +63,7 @@ impl ReadyGroup {
         &self.routes
     }
 
-    /// Returns the run with the earliest due time of each kind and priority. Workflows are left out.
+    /// Returns the run with the earliest due time of each kind and priority. Workflows and gated runs are left out.
     pub fn first_due(&self) -> impl Iterator<Item = RunId> {
         self.kinds.values().chain(self.routed.values()).flat_map(|ranks| {
             std::iter::successors(ranks.first(), |(priority, _, _)| {
@@ -74,7 +81,7 @@ impl ReadyGroup {
 
     /// Whether any ready run is a suspected poison job.
     pub fn has_suspects(&self) -> bool {
-        !self.suspects.is_empty() || self.routed_suspects > 0
+        !self.suspects.is_empty() || self.other_suspects > 0
     }
 
     /// Returns the number of plain runs of these kinds that are dispatched before the first suspected poison job,
@@ -116,19 +123,22 @@ impl ReadyGroup {
         })
     }
 
-    /// All ready runs by kind, in the order of dispatch. A kind appears up to three times: with its plain runs, with its
-    /// routed runs and with its workflows.
+    /// All ready runs by kind, in the order of dispatch. A kind appears up to four times: with its plain, routed and
+    /// gated runs, and with its workflows.
     pub fn kinds(&self) -> impl Iterator<Item = (&Kind, &BTreeSet<ReadyRank>)> {
-        self.kinds.iter().chain(&self.routed).chain(&self.workflows)
+        self.kinds.iter().chain(&self.routed).chain(&self.workflows).chain(&self.gated)
     }
 
     pub(super) fn insert(&mut self, run: RunId, live: &ActiveRun) {
         let rank = (live.priority, live.due, run);
-        let is_new = if live.extension.is_workflow {
+        let is_new = if live.extension.gate.is_some() {
+            self.other_suspects += usize::from(live.is_suspected_poison() && !live.extension.is_workflow);
+            insert_rank(&mut self.gated, &live.kind, rank)
+        } else if live.extension.is_workflow {
             insert_rank(&mut self.workflows, &live.kind, rank)
         } else if let Some(route) = live.dispatch_route() {
             self.routes.insert(rank, live, route);
-            self.routed_suspects += usize::from(live.is_suspected_poison());
+            self.other_suspects += usize::from(live.is_suspected_poison());
             insert_rank(&mut self.routed, &live.kind, rank)
         } else {
             if live.is_suspected_poison() {
@@ -144,11 +154,14 @@ impl ReadyGroup {
 
     pub(super) fn remove(&mut self, run: RunId, live: &ActiveRun) {
         let rank = (live.priority, live.due, run);
-        let was_there = if live.extension.is_workflow {
+        let was_there = if live.extension.gate.is_some() {
+            self.other_suspects -= usize::from(live.is_suspected_poison() && !live.extension.is_workflow);
+            remove_rank(&mut self.gated, &live.kind, rank)
+        } else if live.extension.is_workflow {
             remove_rank(&mut self.workflows, &live.kind, rank)
         } else if let Some(route) = live.dispatch_route() {
             self.routes.remove(rank, live, route);
-            self.routed_suspects -= usize::from(live.is_suspected_poison());
+            self.other_suspects -= usize::from(live.is_suspected_poison());
             remove_rank(&mut self.routed, &live.kind, rank)
         } else {
             if live.is_suspected_poison() {

@@ -60,8 +60,12 @@ impl Indexes {
     pub fn sticky_owner(&self, run: &ActiveRun) -> Option<&Identity> {
         let route = run.extension.route.as_deref().filter(|route| route.pin.is_none())?;
         let bucket = Bucket::of(route.sticky_key.as_deref()?);
-        let available = self.trackers.available(&run.node_group).into_iter();
-        let matching = available.filter(|(_, member)| member.matches(&run.kind, &route.labels));
+        self.bucket_owner(&run.node_group, (&run.kind, &route.labels), bucket)
+    }
+
+    pub(super) fn bucket_owner(&self, group: &NodeGroup, (kind, labels): (&Kind, &Labels), bucket: Bucket) -> Option<&Identity> {
+        let available = self.trackers.available(group).into_iter();
+        let matching = available.filter(|(_, member)| member.matches(kind, labels));
         matching.max_by_key(|(_, member)| member.weight(bucket)).map(|(identity, _)| identity)
     }
 

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use super::ready::ReadyRank;
 use crate::domain::{NodeGroup, Position, RunId, Timestamp};
 use crate::state_machine::schema::row::{ActiveRun, ActiveState};
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct WorkflowIndex {
-    /// The workflows that are ready to start, by priority and due time.
+    /// The workflows that are ready to start and have no gate, by priority and due time.
     ready: BTreeMap<NodeGroup, BTreeSet<(i32, Timestamp, RunId)>>,
     /// The runs that wait for their children.
     parents: BTreeMap<NodeGroup, BTreeSet<RunId>>,
@@ -39,6 +40,7 @@ impl WorkflowIndex {
     fn insert(&mut self, run: RunId, live: &ActiveRun) {
         let group = live.node_group.clone();
         match &live.state {
+            ActiveState::Ready { .. } if live.extension.gate.is_some() => {}
             ActiveState::Ready { .. } => {
                 self.ready.entry(group).or_default().insert((live.priority, live.due, run));
             }
@@ -70,11 +72,11 @@ impl WorkflowIndex {
     }
 
     /// Returns the run that the advance pass serves in this turn. Starting workflows and continuing them alternate, so
-    /// that neither starves the other.
-    pub(crate) fn next(&self, now: Timestamp, paused: &BTreeSet<NodeGroup>, turn: usize) -> Option<RunId> {
+    /// that neither starves the other. `gated` returns the first workflow that a gate lets start.
+    pub(crate) fn next(&self, now: Timestamp, paused: &BTreeSet<NodeGroup>, turn: usize, gated: impl Fn() -> Option<ReadyRank>) -> Option<RunId> {
         let timed_out = self.deadlines.first().filter(|(deadline, _)| *deadline <= now).map(|(_, run)| *run);
         let queued = || self.first_queued();
-        let ready = || self.first_ready(paused);
+        let ready = || self.first_ready(paused).into_iter().chain(gated()).min().map(|(_, _, run)| run);
         timed_out.or_else(|| {
             if turn.is_multiple_of(2) { queued().or_else(ready) } else { ready().or_else(queued) }
         })
@@ -93,12 +95,12 @@ impl WorkflowIndex {
         self.queue.first().map(|(_, run)| *run)
     }
 
-    fn first_ready(&self, paused: &BTreeSet<NodeGroup>) -> Option<RunId> {
+    fn first_ready(&self, paused: &BTreeSet<NodeGroup>) -> Option<ReadyRank> {
         let open = self.ready.iter().filter(|(group, _)| !paused.contains(*group));
-        open.filter_map(|(_, ranks)| ranks.first()).min().map(|(_, _, run)| *run)
+        open.filter_map(|(_, ranks)| ranks.first()).min().copied()
     }
 
-    /// The workflows that are ready and have not started, in all node groups.
+    /// The workflows without a gate that are ready and have not started, in all node groups.
     pub(crate) fn ready(&self) -> impl Iterator<Item = RunId> {
         self.ready.values().flatten().map(|(_, _, run)| *run)
     }

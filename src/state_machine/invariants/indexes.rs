@@ -35,6 +35,7 @@ pub(super) fn indexes_mirror_rows(tables: &Tables, rows: &AllRows, violations: &
     for (group, hold) in &rows.paused {
         rebuilt.update(&Key::Paused(group.clone()), None, Some(&Row::Paused(Box::new(hold.clone()))));
     }
+    rows.gates.iter().for_each(|(key, row)| rebuilt.update(key, None, Some(row)));
     for (id, row) in &rows.tokens {
         rebuilt.update(&Key::Token(id.clone()), None, Some(&Row::Token(row.clone())));
     }

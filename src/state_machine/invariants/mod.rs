@@ -6,6 +6,7 @@
 //! concurrency below its current executions. The model test checks that `Dispatch` respects the concurrency.
 
 mod feedback;
+mod gates;
 mod history;
 mod ids;
 mod indexes;
@@ -78,6 +79,8 @@ pub enum Violation {
     OwnedTrees(u64, u64),
     #[error("TaskTracker {0}/{1} has a row of labels that is empty or has outlived the TaskTracker")]
     TrackerLabels(NodeGroup, Identity),
+    #[error("gates: {0}")]
+    Gates(String),
 }
 
 impl StateMachine {
@@ -130,6 +133,8 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
     ];
     invariants.iter().for_each(|invariant| invariant(&rows, &mut violations));
     indexes::indexes_mirror_rows(tables, &rows, &mut violations);
+    gates::runs_match_their_gates(tables, &rows, &mut violations);
+    gates::key_rows_belong_to_gates(tables, &rows, &mut violations);
     history::histories_add_up(tables, &rows, &mut violations);
     workflows::owned_trees_are_counted(tables, &rows, &mut violations);
     ids::ids_are_unique_and_applied(tables, &rows, &mut violations);

@@ -59,6 +59,8 @@ pub(super) struct AllRows {
     pub(super) summaries: BTreeMap<JobId, Arc<RunSummaryRow>>,
     pub(super) targets: usize,
     pub(super) labels: BTreeMap<(NodeGroup, Identity), Arc<Labels>>,
+    /// The rows of gates and of their keys.
+    pub(super) gates: BTreeMap<Key, Row>,
     pub(super) trees: workflows::TreeRows,
 }
 
@@ -148,6 +150,9 @@ impl AllRows {
             (Key::Silence(..), Row::Silence(_)) => {}
             (Key::TrackerLabels(group, identity), Row::TrackerLabels(labels)) => {
                 self.labels.insert((group, identity), labels);
+            }
+            (key @ Key::Gate(..), row @ Row::Gate(_)) | (key @ Key::GateKey(_), row @ Row::GateKey(_)) => {
+                self.gates.insert(key, row);
             }
             (key, row) => return self.trees.add(key, row),
         }

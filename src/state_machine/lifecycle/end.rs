@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::{dead_queue, feedback, job_alarms, manual_retry, revision, start, workflow};
+use super::{dead_queue, feedback, gates, job_alarms, manual_retry, revision, start, workflow};
 use crate::domain::{Action, JobId, RunId};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::schema::effect::Effect;
@@ -49,6 +49,7 @@ pub(crate) fn end_run(
     let final_state =
         if is_cut_short && live.extension.planned.is_some() { FinalState::Dead } else { end.final_state };
     let is_child = live.extension.child.is_some();
+    let gate = gates::on_run_ended(change, (run, &live), final_state)?;
     let history = HistoryRow {
         revision: live.revision,
         schedule_revision: live.schedule_revision,
@@ -65,7 +66,7 @@ pub(crate) fn end_run(
         extension: live
             .extension
             .allocated()
-            .map(|fields| history_extension(fields, final_state).into())
+            .map(|fields| HistoryExtension { gate, ..history_extension(fields, final_state) }.into())
             .unwrap_or_default(),
     };
     if let Some(client_group) = &live.feedback_to {

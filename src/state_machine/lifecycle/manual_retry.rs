@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::{dead_queue, manual_run, start};
+use super::{dead_queue, gates, manual_run, start};
 use crate::domain::{JobId, RunId, Timestamp};
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::extension::ActiveRunExtension;
@@ -30,10 +30,14 @@ pub(crate) fn create(
     let resolves = change.rows_before().resolution(run)?.is_none().then_some(run.number);
     // A retry repeats the original's input, whereas a trigger brings its own.
     let overrides = original.extension.overrides.clone().filter(|_| planned.is_some());
+    let gate = gates::of_retry(run, &original).filter(|_| planned.is_some());
     let extension =
-        ActiveRunExtension { planned, resolves, overrides, resumption, ..ActiveRunExtension::default() };
+        ActiveRunExtension { planned, resolves, overrides, resumption, gate: gate.clone(), ..ActiveRunExtension::default() };
     let created = manual_run::create(change, run.job, job, extension)?;
     if let Ok(retry) = created {
+        if let Some(gate) = gate {
+            gates::on_retry(change, &job.spec.node_group, run, &gate)?;
+        }
         let mut row = HistoryRow::clone(&original);
         row.extension.retried_by = Some(retry.number);
         change.update_history(run, original, row)?;

@@ -2,7 +2,7 @@
 //! job's occurrences.
 
 use crate::domain::{JobId, RunId};
-use crate::state_machine::lifecycle::{active, start};
+use crate::state_machine::lifecycle::{active, gates, start};
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::extension::ActiveRunExtension;
 use crate::state_machine::schema::limits::ACTIVE_RUNS_MAX;
@@ -46,14 +46,18 @@ pub(crate) fn create(
     let revisions = (job.revision, job.schedule_revision);
     let overlaps =
         job.spec.rely_on_previous_cycle && periodic.as_ref().is_some_and(|row| row.active_runs > 0);
-    let is_queued = overlaps && extension.planned.is_some();
-    let state = if is_queued { ActiveState::QUEUED } else { ActiveState::Ready { since: now } };
-    let mut new_run = start::new_run(now, &job.spec, revisions, now, state);
-    let ActiveRunExtension { planned, resolves, overrides, resumption, .. } = extension;
+    let mut new_run = start::new_run(now, &job.spec, revisions, now, ActiveState::Ready { since: now });
+    // In an ordered gate, a retry goes before the later runs of its job instead of waiting for them.
+    let is_queued = overlaps && extension.planned.is_some() && !gates::prevents_overlap(change, run, &new_run)?;
+    if is_queued {
+        new_run.state = ActiveState::QUEUED;
+    }
+    let ActiveRunExtension { planned, resolves, overrides, resumption, gate, .. } = extension;
     let is_workflow = new_run.extension.is_workflow || resumption.is_some();
     let fresh = ActiveRunExtension::clone(&new_run.extension);
+    let gate = fresh.gate.clone().map(|new| gate.filter(|original| original.is_same_key(&new)).unwrap_or(new));
     new_run.extension =
-        ActiveRunExtension { planned, resolves, overrides, resumption, is_workflow, ..fresh }.into();
+        ActiveRunExtension { planned, resolves, overrides, resumption, is_workflow, gate, ..fresh }.into();
     new_run.periodic = periodic.is_some();
     (new_run.start_by, new_run.manual, new_run.despite_suspend) = (None, true, job.suspended.is_some());
     change.put_new_active(run, new_run);

@@ -6,6 +6,7 @@ pub(super) mod dead_queue;
 pub(super) mod due;
 pub(super) mod end;
 pub(super) mod feedback;
+pub(super) mod gates;
 pub(super) mod job_alarms;
 pub(super) mod manual_retry;
 pub(super) mod manual_run;

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::gates;
 use crate::domain::{JobId, JobSpec, RunId};
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::row::{ActiveRun, JobRow, OldSpecRow};
@@ -48,13 +49,18 @@ pub(crate) fn adopt_newest(
     Ok(())
 }
 
-/// Copies the fields that a run caches from a specification. The due time does not change. Neither does the
-/// node group once the run has executed, so that a run is counted and retried in the group in which it was
+/// Copies the fields that a run caches from a specification. The due time does not change. Neither do the
+/// node group and the gate once the run has executed, so that a run is counted, limited and retried where it was
 /// dispatched.
 pub(crate) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
     live.revision = revision;
     if live.executions == 0 {
         live.node_group = spec.node_group.clone();
+        let gate = gates::of_spec(spec);
+        // A retry keeps its position as long as it keeps its key.
+        if !gate.as_ref().zip(live.extension.gate.as_ref()).is_some_and(|(new, old)| new.is_same_key(old)) {
+            live.extension.gate = gate;
+        }
     }
     let continues_steps = live.extension.resumption.is_some() || live.extension.workflow.is_some();
     live.extension.is_workflow = spec.is_workflow() || continues_steps;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::domain::{CronSchedule, JobId, JobSpec, JobType, RepeatSchedule, RunId, Schedule, Timestamp};
 use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::lifecycle::suspension;
+use crate::state_machine::lifecycle::{gates, suspension};
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::extension::ActiveRunExtension;
 use crate::state_machine::schema::row::{ActiveRun, ActiveState, JobRow, PeriodicRow, Recurrence};
@@ -150,7 +150,7 @@ pub(crate) fn new_run(
             .allocated()
             .map(|fields| {
                 let (is_workflow, route) = (spec.is_workflow(), fields.route.clone());
-                ActiveRunExtension { is_workflow, route, ..ActiveRunExtension::default() }.into()
+                ActiveRunExtension { is_workflow, route, gate: gates::of_spec(spec), ..ActiveRunExtension::default() }.into()
             })
             .unwrap_or_default(),
     }

@@ -44,7 +44,21 @@ pub fn plan_job(
     definition: &JobDefinition,
     take_over: bool,
 ) -> Result<JobPlan, BaseError> {
-    let planner = Planner { rows, set, take_over };
+    plan_job_among(rows, set, definition, &[], take_over)
+}
+
+/// Like [`plan_job`], but the gates that the request's `definitions` declare count as existing.
+///
+/// # Errors
+/// Fails if the disk fails.
+pub fn plan_job_among(
+    rows: &Rows<'_>,
+    set: &JobSet,
+    definition: &JobDefinition,
+    definitions: &[JobDefinition],
+    take_over: bool,
+) -> Result<JobPlan, BaseError> {
+    let planner = Planner { rows, set, take_over, definitions };
     Ok(planner.decide(definition, |_| false)?.plan)
 }
 
@@ -77,6 +91,8 @@ pub(crate) struct Planner<'a, 'r> {
     pub(crate) rows: &'a Rows<'r>,
     pub(crate) set: &'a JobSet,
     pub(crate) take_over: bool,
+    /// All definitions of the request. The gates that they declare count as existing.
+    pub(crate) definitions: &'a [JobDefinition],
 }
 
 impl Planner<'_, '_> {
@@ -87,7 +103,14 @@ impl Planner<'_, '_> {
         is_claimed: impl Fn(JobId) -> bool,
     ) -> Result<Decision, BaseError> {
         let situation = Situation::read(self.rows, definition, is_claimed)?;
-        let (outcome, step) = match self.step(&situation) {
+        let mut decided = self.step(&situation);
+        if matches!(decided, Ok((ApplyOutcome::Created | ApplyOutcome::Updated, _))) {
+            let checked = super::references::check(&situation.created, self.definitions, &|key| self.rows.get(key))?;
+            if let Err(rejection) = checked.and_then(|found| found.within_limit(self.rows.meta().extension.gates)) {
+                decided = Err(ApplyRefusal::Invalid(rejection.to_string()));
+            }
+        }
+        let (outcome, step) = match decided {
             Ok(decided) => decided,
             Err(refusal) => (ApplyOutcome::Refused(refusal), Step::Refuse),
         };

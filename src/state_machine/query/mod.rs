@@ -15,3 +15,4 @@ pub(crate) mod run_history;
 pub mod steps;
 pub(crate) mod stop_reason;
 pub mod time_series;
+pub(crate) mod references;

@@ -7,9 +7,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::gate::GateChange;
 use super::workflow::StepChoices;
 use crate::domain::{
-    Actor, AlarmRule, AlarmSubject, AlarmTarget, Identity, JobId, JobSet, NodeGroup, Role, RunId, Scope,
+    Actor, AlarmRule, AlarmSubject, AlarmTarget, CalendarName, GateName, Identity, JobId, JobSet, NodeGroup, Role, RunId, Scope,
     TaskId, Timestamp, TokenId,
 };
 
@@ -61,6 +62,9 @@ pub enum AuditEvent {
         run: RunId,
         steps: StepChoices,
     },
+    Gate(NodeGroup, GateName, GateChange),
+    /// A calendar got this revision, or was deleted if it is `None`.
+    Calendar(CalendarName, Option<u64>),
 }
 
 /// The identifiers of a job at the time of the operation. The job may have been purged since.
@@ -217,14 +221,18 @@ impl AuditEvent {
             AuditEvent::TargetSet { .. } => "alarm target set",
             AuditEvent::TargetDeleted { .. } => "alarm target delete",
             AuditEvent::StepsRetried { .. } => "job retry",
+            AuditEvent::Gate(_, _, change) => change.action_name(),
+            AuditEvent::Calendar(_, Some(_)) => "calendar set",
+            AuditEvent::Calendar(_, None) => "calendar delete",
         }
     }
 
     pub fn node_group(&self) -> Option<&NodeGroup> {
         match self {
             AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => Some(&job.node_group),
-            AuditEvent::Group(group, _) | AuditEvent::TaskTracker(group, ..) => Some(group),
+            AuditEvent::Group(group, _) | AuditEvent::TaskTracker(group, ..) | AuditEvent::Gate(group, ..) => Some(group),
             AuditEvent::Token(..)
+            | AuditEvent::Calendar(..)
             | AuditEvent::Alarm(..)
             | AuditEvent::Limits(_)
             | AuditEvent::Note(_)
@@ -252,6 +260,8 @@ impl AuditEvent {
             AuditEvent::Note(note) => note.node.clone(),
             AuditEvent::JobsApplied { set, .. } | AuditEvent::JobsPruned { set, .. } => set.to_string(),
             AuditEvent::TargetSet { name } | AuditEvent::TargetDeleted { name } => name.to_string(),
+            AuditEvent::Gate(_, name, _) => name.to_string(),
+            AuditEvent::Calendar(name, _) => name.to_string(),
         }
     }
 }

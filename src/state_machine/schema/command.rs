@@ -10,6 +10,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
+use super::calendar::SetCalendar;
+use super::gate::ChangeGate;
 use super::guard::Guard;
 use super::job_alarm::SetJobAlarms;
 use super::job_set::{ApplyJobs, PruneJobs};
@@ -86,6 +88,8 @@ pub enum Command {
     Emit(Emit),
     RetrySteps(RetrySteps),
     TrackerOnlineWith(TrackerOnlineWith),
+    ChangeGate(Box<ChangeGate>),
+    SetCalendar(SetCalendar),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.

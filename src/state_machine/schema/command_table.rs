@@ -1,10 +1,9 @@
 //! The properties of every command, in one table. A command without a line does not compile.
 
 use super::command::{RequestKey, RetryTarget, SetAlarms, Update};
-use super::level::{AUDIT, DEDUP, EXTENSIONS, FIRST, JOB_SETS, PURGE, TOKENS, WORKFLOWS};
+use super::level::{AUDIT, DEDUP, EXTENSIONS, FIRST, GATES, JOB_SETS, PURGE, TOKENS, WORKFLOWS};
 use super::token::SetToken;
 use crate::domain::AlarmRule;
-use crate::domain::extension::Extension;
 use crate::state_machine::Command;
 
 macro_rules! command_table {
@@ -104,6 +103,8 @@ command_table! {
     Emit            66   WORKFLOWS   Request     Unneeded       No;
     RetrySteps      67   WORKFLOWS   Request     OwnKey         Yes;
     TrackerOnlineWith 68 WORKFLOWS   Completion  Unneeded       No;
+    ChangeGate      69   GATES       Request     Wrapped        Yes;
+    SetCalendar     70   GATES       Request     Wrapped        Yes;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -150,11 +151,11 @@ impl Command {
                 let levels = submit
                     .jobs
                     .iter()
-                    .map(|job| audit_if(job.uses_level_4_fields()).max(job.extension.level()));
+                    .map(|job| audit_if(job.uses_level_4_fields()).max(job.level()));
                 levels.max().unwrap_or(FIRST)
             }
             Command::Update(Update { patch: Some(patch), .. }) => {
-                audit_if(patch.secret_params.is_some()).max(patch.extension.level())
+                audit_if(patch.secret_params.is_some()).max(patch.level())
             }
             Command::SetLimits(set) => {
                 set.limits.level().max(set.expected.as_ref().map_or(FIRST, |limits| limits.level()))
@@ -172,7 +173,7 @@ impl Command {
                 RetryTarget::Run(_) | RetryTarget::LastDead(_) => FIRST,
             },
             Command::ApplyJobs(apply) => {
-                apply.jobs.iter().map(|job| job.spec.extension.level()).max().unwrap_or(FIRST)
+                apply.jobs.iter().map(|job| job.spec.level()).max().unwrap_or(FIRST)
             }
             Command::SetJobAlarms(set) => {
                 set.changes.iter().map(|(change, _)| level_of_rule(change.rule)).max().unwrap_or(FIRST)
@@ -181,6 +182,7 @@ impl Command {
                 let rules = set.target.iter().flat_map(|target| &target.route.rules);
                 rules.copied().map(level_of_rule).max().unwrap_or(FIRST)
             }
+            Command::Emit(emit) => emit.steps.as_ref().map_or(FIRST, |steps| steps.level()),
             Command::Deduplicated(deduplicated) => deduplicated.inner.level(),
             Command::Audited(audited) => audited.inner.level(),
             Command::Update(Update { patch: None, .. })
@@ -219,7 +221,8 @@ impl Command {
             | Command::Purge(_)
             | Command::Dismiss(_)
             | Command::PruneJobs(_)
-            | Command::Emit(_)
+            | Command::ChangeGate(_)
+            | Command::SetCalendar(_)
             | Command::RetrySteps(_)
             | Command::TrackerOnlineWith(_)
             | Command::TriggerWith(_) => FIRST,

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::gate::RunGate;
 use super::job_alarm::AlarmJob;
 use super::workflow::{ChildLink, Resumption, StagedOutput, WorkflowId};
 use crate::domain::extension::extension;
@@ -29,6 +30,8 @@ extension! {
         [tag 8, level 9] resumption: Option<Arc<Resumption>> = None,
         /// The route of the revision that the run uses, for the ready index.
         [tag 9, level 9] route: Option<Box<Route>> = None,
+        /// The gate and key. They no longer change once the run has begun.
+        [tag 10, level 10] gate: Option<Arc<RunGate>> = None,
     }
 }
 
@@ -49,6 +52,8 @@ extension! {
         [tag 6, level 9] workflow: Option<WorkflowId> = None,
         /// For a retry of a workflow: the number of the run whose steps it was to continue.
         [tag 7, level 9] resumes: Option<u64> = None,
+        /// For a run of an ordered gate: its key, and its position if it was a retry itself.
+        [tag 8, level 10] gate: Option<Arc<RunGate>> = None,
     }
 }
 
@@ -83,5 +88,7 @@ extension! {
         [tag 3, level 8] job_alarm_transitions: u64 = 0,
         /// The number of finished runs that own a tree. While it is 0, retention does not look for trees.
         [tag 4, level 9] owned_trees: u64 = 0,
+        /// The number of gates.
+        [tag 5, level 10] gates: u32 = 0,
     }
 }

@@ -4,9 +4,10 @@
 //! An encoded key is one tag byte followed by big-endian numbers and zero-terminated names (names contain no
 //! control characters). A tag never changes its meaning and is never reused.
 
+use super::gate::GateKeyId;
 use super::workflow::{TreeId, TreePart};
 use crate::domain::{
-    AlarmRule, AlarmSubject, AlarmTarget, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId,
+    AlarmRule, AlarmSubject, AlarmTarget, CalendarName, ClientId, GateKey, GateName, Identity, JobId, NodeGroup, Position, RequestId, RunId,
     TaskId, Timestamp, TokenId,
 };
 
@@ -77,6 +78,10 @@ pub enum Key {
     UnusedTree(TreeId),
     /// A row of a workflow or of one of its descendants.
     Tree(TreeId, TreePart),
+    Gate(NodeGroup, GateName),
+    /// The override and history of a gate's key. Its three names are boxed, so that other keys stay small.
+    GateKey(Box<GateKeyId>),
+    Calendar(CalendarName),
 }
 
 /// The stored tag of each table.
@@ -120,6 +125,9 @@ pub(crate) mod tag {
     pub(crate) const TREE_OWNER: u8 = 46;
     pub(crate) const UNUSED_TREE: u8 = 47;
     pub(crate) const TREE: u8 = 48;
+    pub(crate) const GATE: u8 = 49;
+    pub(crate) const GATE_KEY: u8 = 50;
+    pub(crate) const CALENDAR: u8 = 51;
 }
 
 /// The stored tag of each variant of [`TreePart`].
@@ -173,6 +181,9 @@ impl Key {
             Key::TreeOwner(_) => tag::TREE_OWNER,
             Key::UnusedTree(_) => tag::UNUSED_TREE,
             Key::Tree(..) => tag::TREE,
+            Key::Gate(..) => tag::GATE,
+            Key::GateKey(_) => tag::GATE_KEY,
+            Key::Calendar(_) => tag::CALENDAR,
         }
     }
 
@@ -264,6 +275,16 @@ impl Key {
                 number(out, tree.0.as_u64());
                 tree_part(out, *part);
             }
+            Key::Gate(group, gate) => {
+                name(out, group.as_str());
+                name(out, gate.as_str());
+            }
+            Key::GateKey(id) => {
+                name(out, id.node_group.as_str());
+                name(out, id.gate.as_str());
+                name(out, id.key.as_str());
+            }
+            Key::Calendar(calendar) => name(out, calendar.as_str()),
         }
     }
 
@@ -295,7 +316,7 @@ impl Key {
         let run = |job| RunId { job: JobId(job), number: 0 };
         let middle = Key::Active(run(Position::new(last / 2, 0)));
         [
-            vec![(Key::Active(run(Position::MIN)), middle.clone())],
+            vec![(Key::first_gate(), Key::end()), (Key::Active(run(Position::MIN)), middle.clone())],
             vec![
                 (middle, Key::Active(run(Position::MAX))),
                 (Key::Periodic(JobId(Position::MIN)), Key::Periodic(JobId(Position::MAX))),
@@ -383,7 +404,22 @@ impl Key {
 
     /// An upper bound for all keys that this version knows.
     pub fn end() -> Key {
-        Key::trees().1
+        Key::calendars().1
+    }
+
+    /// A lower bound for the keys of gates, which are followed by those of gate keys and calendars.
+    pub fn first_gate() -> Key {
+        Key::Gate(first_group_name(), GateName::new("\u{20}").expect("a space is printable"))
+    }
+
+    pub fn gate_key(group: &NodeGroup, gate: &GateName, key: &GateKey) -> Key {
+        Key::GateKey(Box::new(GateKeyId { node_group: group.clone(), gate: gate.clone(), key: key.clone() }))
+    }
+
+    /// Returns the half-open key range of all calendars.
+    pub fn calendars() -> (Key, Key) {
+        let key = |name: &str| Key::Calendar(CalendarName::new(name).expect("the name is printable"));
+        (key("\u{20}"), key(&"\u{10ffff}".repeat(64)))
     }
 
     /// Returns the half-open key range of the owners of all trees.
@@ -513,6 +549,12 @@ impl Key {
             tag::TREE_OWNER => Key::TreeOwner(rest.run_id()?),
             tag::UNUSED_TREE => Key::UnusedTree(TreeId(rest.position()?)),
             tag::TREE => Key::Tree(TreeId(rest.position()?), rest.tree_part()?),
+            tag::GATE => Key::Gate(NodeGroup::new(rest.name()?).ok()?, GateName::new(rest.name()?).ok()?),
+            tag::GATE_KEY => {
+                let (node_group, gate) = (NodeGroup::new(rest.name()?).ok()?, GateName::new(rest.name()?).ok()?);
+                Key::GateKey(Box::new(GateKeyId { node_group, gate, key: GateKey::new(rest.name()?).ok()? }))
+            }
+            tag::CALENDAR => Key::Calendar(CalendarName::new(rest.name()?).ok()?),
             _ => return None,
         };
         rest.0.is_empty().then_some(key)
@@ -654,6 +696,9 @@ mod tests {
         prop_oneof![
             any::<u8>().prop_map(Key::RaftMeta),
             Just(Key::Meta),
+            named.clone().prop_map(|(g, n)| Key::Gate(g.parse().unwrap(), n.parse().unwrap())),
+            ("[ab]{1,2}", "[ab]{1,2}", "[ -~]{0,3}").prop_map(|(g, n, k)| Key::gate_key(&g.parse().unwrap(), &n.parse().unwrap(), &k.parse().unwrap())),
+            any_name().prop_map(|name| Key::Calendar(name.parse().unwrap())),
             any::<u64>().prop_map(|id| Key::Job(JobId::from_u64(id))),
             (any::<u64>(), any::<u32>())
                 .prop_map(|(id, revision)| Key::OldSpec(JobId::from_u64(id), revision)),

@@ -4,12 +4,14 @@
 
 pub mod alarm;
 pub mod audit;
+pub mod calendar;
 pub mod codec;
 pub mod command;
 pub mod command_table;
 pub(crate) mod effect;
 pub mod extension;
 pub(crate) mod finished_index;
+pub mod gate;
 pub mod guard;
 pub mod job_alarm;
 pub mod job_set;

@@ -11,7 +11,7 @@ use super::limits::{ACTIVE_RUNS_MAX, DEAD_RUN_LOOKBACK};
 use super::row::FinalState;
 use super::target::TARGETS_MAX;
 use crate::domain::{
-    ClientId, ExecutionId, FieldError, Identity, JobId, JobSpec, NodeGroup, RunId, SessionId, Timestamp,
+    CalendarName, ClientId, ExecutionId, FieldError, GateName, Identity, JobId, JobSpec, NodeGroup, RunId, SessionId, Timestamp,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +72,8 @@ pub enum SubmitReply {
     Rejected,
     /// The active periodic job already has this specification, as this revision. Nothing changed.
     Unchanged(JobId, u32),
+    /// The job names a gate or calendar that it cannot use. Nothing changed.
+    Refused(Box<Rejection>),
 }
 
 /// The result of cancelling a job. It distinguishes the cases that LTS reports as "job may be running".
@@ -136,6 +138,8 @@ pub enum UpdateReply {
     Invalid(String),
     /// The patch failed validation before the command entered the log.
     Rejected,
+    /// The updated job would name a gate or calendar that it cannot use. Nothing changed.
+    Refused(Box<Rejection>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -245,6 +249,12 @@ pub enum Rejection {
     Workflow(String),
     /// The execution is not the current execution of any run.
     UnknownExecution(ExecutionId),
+    UnknownGate(NodeGroup, GateName),
+    /// The operation contradicts a gate's limits or its current use; the text explains why.
+    GateConflict(String),
+    UnknownCalendar(CalendarName),
+    /// The calendar has another revision, is in use, or would be one too many; the text explains why.
+    CalendarConflict(String),
 }
 
 impl fmt::Display for Rejection {
@@ -285,7 +295,9 @@ impl fmt::Display for Rejection {
             Rejection::NoDeadRun(job) => {
                 write!(f, "none of the last {DEAD_RUN_LOOKBACK} runs of job {job} is dead")
             }
-            Rejection::OutOfScope(problem) | Rejection::Workflow(problem) => f.write_str(problem),
+            Rejection::OutOfScope(problem) | Rejection::Workflow(problem) | Rejection::GateConflict(problem) | Rejection::CalendarConflict(problem) => f.write_str(problem),
+            Rejection::UnknownGate(group, gate) => write!(f, "node group {group} has no gate {gate}"),
+            Rejection::UnknownCalendar(calendar) => write!(f, "calendar {calendar} does not exist"),
             Rejection::UnknownExecution(execution) => {
                 write!(f, "execution {} has ended or never started", execution.as_u64())
             }

@@ -9,8 +9,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::alarm::{AlarmRow, SilenceRow};
 use super::audit::{AuditRange, AuditRow};
+use super::calendar::CalendarRow;
 use super::command::{Fingerprint, OfflineReason, ReclaimReason, RequestKey};
 use super::extension::{ActiveRunExtension, HistoryExtension, MetaExtension};
+use super::gate::{GateKeyRow, GateRow};
 use super::job_set::{AppliedJob, SetMemberRow};
 use super::limits::{AddedLimits, Limits};
 use super::reply::{CancelReply, OperationReply, Rejection, SubmitReply, UpdateReply};
@@ -84,6 +86,9 @@ pub enum Row {
     Definition(Arc<Workflow>),
     Child(Arc<ChildRow>),
     Item(Arc<Item>),
+    Gate(Arc<GateRow>),
+    GateKey(Arc<GateKeyRow>),
+    Calendar(Arc<CalendarRow>),
 }
 
 const _: () = assert!(size_of::<Row>() <= 40, "a row must stay small because it is moved often");

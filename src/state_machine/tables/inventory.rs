@@ -136,6 +136,9 @@ fn table_name(table: u8) -> String {
         tag::TREE_OWNER => "tree_owners",
         tag::UNUSED_TREE => "unused_trees",
         tag::TREE => "workflow_trees",
+        tag::GATE => "gates",
+        tag::GATE_KEY => "gate_keys",
+        tag::CALENDAR => "calendars",
         other => return format!("table_{other}"),
     }
     .to_owned()

@@ -1,11 +1,13 @@
-//! Typed reads of set members, notification targets, revisions and run summaries outside a transaction.
+//! Typed reads of set members, notification targets, gates, calendars, revisions and run summaries outside a transaction.
 
 use std::ops::Bound;
 use std::sync::Arc;
 
 use super::base_store::BaseError;
 use super::row_reader::Rows;
-use crate::domain::{AlarmTarget, JobId, NodeGroup, TaskId};
+use crate::domain::{AlarmTarget, CalendarName, GateName, JobId, NodeGroup, TaskId};
+use crate::state_machine::schema::calendar::CalendarRow;
+use crate::state_machine::schema::gate::GateRow;
 use crate::state_machine::schema::job_set::SetMemberRow;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::revision::RevisionRow;
@@ -35,6 +37,15 @@ impl Rows<'_> {
 
     pub fn run_summary(&self, job: JobId) -> Result<Option<Arc<RunSummaryRow>>, BaseError> {
         self.typed(&Key::RunSummary(job), |row| if let Row::RunSummary(row) = row { Some(row) } else { None })
+    }
+
+    pub fn gate(&self, group: &NodeGroup, name: &GateName) -> Result<Option<Arc<GateRow>>, BaseError> {
+        let key = Key::Gate(group.clone(), name.clone());
+        self.typed(&key, |row| if let Row::Gate(row) = row { Some(row) } else { None })
+    }
+
+    pub fn calendar(&self, name: &CalendarName) -> Result<Option<Arc<CalendarRow>>, BaseError> {
+        self.typed(&Key::Calendar(name.clone()), |row| if let Row::Calendar(row) = row { Some(row) } else { None })
     }
 
     pub fn target(&self, name: &AlarmTarget) -> Result<Option<Box<TargetRow>>, BaseError> {

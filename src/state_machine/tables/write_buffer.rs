@@ -320,7 +320,10 @@ fn payload_bytes(row: &Row) -> usize {
             child.key.len() + child.end.as_ref().map_or(0, |end| end.result.len() + end.error.len())
         }
         Row::Item(item) => item.bytes(),
+        Row::Calendar(row) => row.calendar.days.values().map(|day| size_of_val(day) + day.name.len()).sum(),
         Row::TaskKey(_)
+        | Row::Gate(_)
+        | Row::GateKey(_)
         | Row::TreeOwner(_)
         | Row::UnusedTree
         | Row::TreeBytes(_)

@@ -10,6 +10,7 @@ use indexmap::map::Entry;
 use parking_lot::Mutex;
 
 use super::deleted_ranges::{DeletedRanges, table_bit};
+use crate::domain::NodeGroup;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::row::Row;
 
@@ -96,6 +97,23 @@ impl WriteSet {
         sorted.extend(self.rows.keys().skip(known).cloned());
         let keys = sorted.range((Bound::Included(from), Bound::Excluded(to.max(from))));
         keys.filter_map(|key| self.rows.get_key_value(key)).collect()
+    }
+
+    /// Returns the node groups in which a gate, a key of a gate or an existing gated run has changed.
+    pub(crate) fn groups_of_gates(&self) -> Vec<NodeGroup> {
+        let mut groups = Vec::new();
+        for (key, write) in &self.rows {
+            let group = match (key, &write.old) {
+                (Key::Gate(group, _), _) => group,
+                (Key::GateKey(id), _) => &id.node_group,
+                (_, Some(Row::Active(live))) if live.extension.gate.is_some() => &live.node_group,
+                _ => continue,
+            };
+            if groups.last() != Some(group) {
+                groups.push(group.clone());
+            }
+        }
+        groups
     }
 
     /// Removes and returns all writes, in the order of their first write.

@@ -143,7 +143,7 @@ fn result_name(reply: &Reply) -> &'static str {
             SubmitReply::Exists(_) => "EXISTS",
             SubmitReply::Replaced(..) | SubmitReply::Unchanged(..) => "REPLACED",
             SubmitReply::Conflict(_) => "JOB_EXISTS",
-            SubmitReply::Rejected => "REFUSED",
+            SubmitReply::Rejected | SubmitReply::Refused(_) => "REFUSED",
         },
         Reply::Cancelled(result) => match result {
             CancelReply::Cancelled(_) => "CANCELLED",
@@ -173,7 +173,7 @@ fn result_name(reply: &Reply) -> &'static str {
             UpdateReply::AlreadyFinished(..) => "ALREADY_FINISHED",
             UpdateReply::NotFound => "NOT_FOUND",
             UpdateReply::KeyTaken(_) => "KEY_TAKEN",
-            UpdateReply::TypeDiffers(_) | UpdateReply::Invalid(_) | UpdateReply::Rejected => "REFUSED",
+            UpdateReply::TypeDiffers(_) | UpdateReply::Invalid(_) | UpdateReply::Rejected | UpdateReply::Refused(_) => "REFUSED",
         },
         Reply::Terminating(_) => "REQUESTED",
         Reply::Retried(_) => "ACCEPTED",

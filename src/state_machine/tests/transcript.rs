@@ -73,6 +73,7 @@ fn submitted(result: &SubmitReply) -> String {
         SubmitReply::Replaced(job, revision) => format!("replaced {job} rev {revision}"),
         SubmitReply::Unchanged(job, revision) => format!("unchanged {job} rev {revision}"),
         SubmitReply::Conflict(job) => format!("conflict {job}"),
+        SubmitReply::Refused(rejection) => format!("refused: {rejection}"),
         SubmitReply::Rejected => "refused before".into(),
     }
 }
@@ -88,6 +89,7 @@ fn updated(result: &UpdateReply) -> String {
         UpdateReply::KeyTaken(job) => format!("KEY_TAKEN by {job}"),
         UpdateReply::TypeDiffers(job) => format!("TYPE_DIFFERS {job}"),
         UpdateReply::Invalid(problem) => format!("wrong: {problem}"),
+        UpdateReply::Refused(rejection) => format!("refused: {rejection}"),
         UpdateReply::Rejected => "refused before".into(),
     }
 }

@@ -39,7 +39,7 @@ impl LeaderState {
             roster.sessions(group).next().is_some() && {
                 let machine = machine.read();
                 let indexes = machine.tables().indexes();
-                indexes.ready(group).is_some() && !indexes.is_paused(group)
+                indexes.unblocked_runs(group) > 0 && !indexes.is_paused(group)
             }
         });
         if !self.ticking && self.next_due.is_some_and(|due| due <= at) {
@@ -75,7 +75,7 @@ impl LeaderState {
     }
 
     /// Predicts which runs the entry's commands make ready and which slots they free, so that the same entry
-    /// can dispatch them. A workflow is never dispatched, but its children are. A routed run waits for the next entry,
+    /// can dispatch them. A workflow is never dispatched, but its children are. A routed or gated run waits for the next entry,
     /// when the tables show who may take it.
     fn predict_ready(
         &mut self,
@@ -88,7 +88,7 @@ impl LeaderState {
         let mut expect = |spec: &JobSpec| {
             if spec.is_workflow() {
                 first_children.extend(NextChildren::at_start_of(spec));
-            } else if spec.extension.route.is_none() {
+            } else if spec.extension.route.is_none() && spec.extension.gate.is_none() {
                 *expected.entry((spec.node_group.clone(), spec.kind.clone())).or_default() += 1;
             }
         };

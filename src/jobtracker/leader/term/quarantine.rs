@@ -38,14 +38,14 @@ impl LeaderState {
             let quarantined = pool.iter().filter(|session| indexes.has_suspect(**session)).count();
             quarantined < (pool.len() / QUARANTINE_SHARE).max(1)
         };
-        // The first plain runs are the same for a whole pool. The first routed runs depend on the session.
+        // The first plain runs are the same for a whole pool. The first routed and gated runs depend on the session.
         let first_plain = |kinds: &BTreeSet<Kind>| {
             let first = |class| ready.first(kinds, class).copied();
             has_room(kinds).then(|| (first(RunClass::SuspectedPoison), first(RunClass::Ordinary)))
         };
         let first_of = |session: SessionId, class: RunClass, plain: Option<ReadyRank>| {
             let routed = indexes.routed_queues(session, Some(class)).into_iter();
-            routed.filter_map(|ranks| ranks.first().copied()).chain(plain).min()
+            routed.filter_map(|ranks| ranks.first().copied()).chain(plain).chain(indexes.next_gated_run(session, Some(class))).min()
         };
         let mut pools = BTreeMap::new();
         let load = |session| indexes.executing_on(session) + roster.reserved_of(session) as usize;

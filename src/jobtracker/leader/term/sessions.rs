@@ -26,7 +26,7 @@ use crate::state_machine::schema::command::{
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::reply::{CompleteReply, Push};
 use crate::state_machine::schema::row::{ActiveState, TrackerRow};
-use crate::state_machine::{BaseError, Command, ReadyGroup, StateMachine};
+use crate::state_machine::{BaseError, Command, StateMachine};
 
 /// The number of heartbeats between comparisons of a session's executions with the ones that its TaskTracker
 /// reports as running.
@@ -439,7 +439,7 @@ impl LeaderState {
         let machine = self.machine.read();
         let tables = machine.tables();
         let Some((group, _)) = tables.indexes().session(session) else { return };
-        let ready = tables.indexes().ready(group).map_or(0, ReadyGroup::len);
+        let ready = tables.indexes().unblocked_runs(group);
         let (retained, retained_max) = (tables.finished_runs(group), tables.meta().limits.finished_runs_max);
         let has_room = retained < retained_max.saturating_mul(RETENTION_OVERSHOOT_MAX)
             && !self.disk_low.load(Ordering::Relaxed);

@@ -74,6 +74,8 @@ impl PendingAudit {
             | Command::ApplyJobs(_)
             | Command::PruneJobs(_)
             | Command::SetTarget(_)
+            | Command::ChangeGate(_)
+            | Command::SetCalendar(_)
             | Command::SetJobAlarms(_)
             | Command::AlarmsNotified(_)
             | Command::SilenceAlarm(_)
@@ -210,6 +212,14 @@ impl PendingAudit {
                 (None, Reply::Changed(true)) => Some(AuditEvent::TargetDeleted { name: it.name.clone() }),
                 _ => None,
             },
+            Command::ChangeGate(it) => {
+                is_changed.then(|| AuditEvent::Gate(it.node_group.clone(), it.name.clone(), it.change.clone()))
+            }
+            Command::SetCalendar(it) => is_changed.then(|| {
+                // The command has just written the row, so this reads no disk.
+                let revision = change.calendar(&it.name).ok().flatten().map(|row| row.revision);
+                AuditEvent::Calendar(it.name.clone(), revision)
+            }),
             Command::Note(note) => is_done.then(|| AuditEvent::Note(note.clone())),
             Command::SetToken(SetToken::Used(_))
             | Command::ClientOpen(_)
@@ -357,6 +367,8 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
         | Command::Stats(_)
         | Command::SetAlarms(_)
         | Command::SetTarget(_)
+        | Command::ChangeGate(_)
+        | Command::SetCalendar(_)
         | Command::SetJobAlarms(_)
         | Command::AlarmsNotified(_)
         | Command::RaiseLevel(_)

@@ -6,6 +6,7 @@ use super::{control, output, retry};
 use crate::domain::workflow::limits::DEPTH_MAX;
 use crate::domain::{Millis, RunId, Workflow};
 use crate::state_machine::lifecycle::end::{self, RunEnd};
+use crate::state_machine::lifecycle::gates;
 use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState};
 use crate::state_machine::schema::workflow::{
     ItemBatch, ParentState, StepChoices, StepRow, TreeId, WorkflowId, WorkflowRow,
@@ -59,6 +60,10 @@ pub(super) fn from_ready(
             (WorkflowId { tree, node }, new_row(change, run, &definition, None))
         }
     };
+    if live.extension.gate.is_some() {
+        let start = change.new_id();
+        gates::on_start(change, &live, start)?;
+    }
     let bytes = definition.bytes();
     change.put_definition(id, definition)?;
     become_parent(change, (run, live), (id, row), spec.workflow_timeout())?;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::budget::{Budget, RUN_ROWS};
 use super::steps::Progress;
 use crate::domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
-use crate::domain::{Children, Identity, Item, JobId, JobSpec, Parent, RunId, Step};
-use crate::state_machine::lifecycle::{start, suspension};
+use crate::domain::{Children, GateKey, Identity, Item, JobId, JobSpec, Parent, RunId, Step};
+use crate::state_machine::lifecycle::{gates, start, suspension};
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::row::{ActiveState, JobRow};
 use crate::state_machine::schema::workflow::{ChildLink, ChildRow, WorkflowId};
@@ -104,6 +104,11 @@ impl Progress<'_> {
     /// Returns the job that the step's children have in common.
     fn template(&self, change: &Change<'_>, step: &Step) -> Result<JobSpec, BaseError> {
         let mut spec = step.child_spec(&*self.parent_spec(change)?, change.now());
+        // A step that only waits executes nothing, and a broadcast must reach every TaskTracker.
+        let is_limited = (step.kind.is_some() || step.workflow.is_some()) && step.fan_out.children != Children::Broadcast;
+        if step.gate.is_none() && is_limited && spec.node_group == self.live.node_group {
+            spec.extension.gate = gates::inherited(change, self.live)?;
+        }
         if let Some(source) = step.payload_from.as_ref().and_then(|name| self.row.step(name)) {
             // A source that never started has no child, and so no result.
             let child = if source.created > 0 { Some(change.child(self.id, source.slot, 0)?) } else { None };
@@ -140,6 +145,11 @@ impl Progress<'_> {
             Some(item) => {
                 spec.payload = item.payload.clone();
                 spec.params.insert(ITEM_KEY_PARAM.to_owned(), item.key.clone());
+                if step.gate.as_ref().is_some_and(|gate| gate.key_from_item)
+                    && let Some(gate) = &mut spec.extension.gate
+                {
+                    gate.key = GateKey::of_item(&item.key);
+                }
                 if step.sticky {
                     spec.extension.route.get_or_insert_default().sticky_key = Some(item.key.clone());
                 }

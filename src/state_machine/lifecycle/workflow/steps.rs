@@ -9,7 +9,7 @@ use super::control::Control;
 use super::tree_full_error;
 use crate::domain::workflow::limits::CHILDREN_MAX;
 use crate::domain::{Children, Item, JobSpec, RunId, Step, When, Workflow};
-use crate::state_machine::lifecycle::routing;
+use crate::state_machine::lifecycle::{gates, routing};
 use crate::state_machine::schema::row::ActiveRun;
 use crate::state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowId, WorkflowRow};
 use crate::state_machine::tables::base_store::BaseError;
@@ -113,8 +113,16 @@ impl Progress<'_> {
     ) -> Result<(), BaseError> {
         let definition = self.definition;
         let step = &definition.steps[position];
+        let prepared = match step.gate.as_deref() {
+            Some(gate) => {
+                let group = step.node_group.clone().unwrap_or(self.parent_spec(change)?.node_group.clone());
+                gates::prepare_step(change, self.run, (&group, gate))?
+            }
+            None => Ok(()),
+        };
         // A resumed step already knows its children.
         let counted = match self.row.steps[position].total {
+            _ if prepared.is_err() => prepared,
             Some(_) => Ok(()),
             None => self.fix_children(change, position, budget)?,
         };

@@ -100,6 +100,8 @@ fn has_target(event: &AuditEvent, target: &str) -> bool {
             | AuditEvent::TargetSet { .. }
             | AuditEvent::TargetDeleted { .. }
             | AuditEvent::Group(..)
+            | AuditEvent::Gate(..)
+            | AuditEvent::Calendar(..)
             | AuditEvent::TaskTracker(..)
             | AuditEvent::Limits(_)
             | AuditEvent::Note(_) => false,

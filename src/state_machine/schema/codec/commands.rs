@@ -91,6 +91,8 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::Emit(c) => put_frame(out, tag, c, &[]),
         Command::RetrySteps(c) => put_frame(out, tag, c, &[]),
         Command::TrackerOnlineWith(c) => put_frame(out, tag, c, &[]),
+        Command::ChangeGate(c) => put_frame(out, tag, c, &[]),
+        Command::SetCalendar(c) => put_frame(out, tag, c, &[]),
     }
 }
 
@@ -196,6 +198,8 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
         Kind::Emit => Command::Emit(frame.body()?),
         Kind::RetrySteps => Command::RetrySteps(frame.body()?),
         Kind::TrackerOnlineWith => Command::TrackerOnlineWith(frame.body()?),
+        Kind::ChangeGate => Command::ChangeGate(frame.body()?),
+        Kind::SetCalendar => Command::SetCalendar(frame.body()?),
     })
 }
 

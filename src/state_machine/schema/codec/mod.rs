@@ -293,6 +293,9 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::Definition(r) => put_frame(out, tag::TREE, &TreeRow::Definition(Arc::clone(r)), &[]),
         Row::Child(r) => put_frame(out, tag::TREE, &TreeRow::Child(Arc::clone(r)), &[]),
         Row::Item(r) => put_frame(out, tag::TREE, &TreeRow::Item(Arc::clone(r)), &[]),
+        Row::Gate(r) => put_frame(out, tag::GATE, r, &[]),
+        Row::GateKey(r) => put_frame(out, tag::GATE_KEY, r, &[]),
+        Row::Calendar(r) => put_frame(out, tag::CALENDAR, r, &[]),
     }
 }
 
@@ -346,6 +349,9 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
         tag::REVISION => Row::Revision(Arc::new(frame.revision(&bytes)?)),
         tag::RUN_SUMMARY => Row::RunSummary(Arc::new(frame.body()?)),
         tag::TRACKER_LABELS => Row::TrackerLabels(Arc::new(frame.body()?)),
+        tag::GATE => Row::Gate(Arc::new(frame.body()?)),
+        tag::GATE_KEY => Row::GateKey(Arc::new(frame.body()?)),
+        tag::CALENDAR => Row::Calendar(Arc::new(frame.body()?)),
         tag::TREE_OWNER => Row::TreeOwner(frame.body()?),
         tag::UNUSED_TREE => frame.body::<()>().map(|()| Row::UnusedTree)?,
         tag::TREE => match frame.body::<TreeRow>()? {

@@ -18,7 +18,7 @@ use super::state::Tables;
 use super::typed_rows::{named_target, wrong_table};
 use super::write_set::{Write, WriteSet};
 use crate::domain::{
-    AlarmRule, AlarmSubject, AlarmTarget, ClientId, Identity, JobId, JobSpec, Millis, NodeGroup, Position,
+    AlarmRule, AlarmSubject, AlarmTarget, CalendarName, ClientId, GateKey, GateName, Identity, JobId, JobSpec, Millis, NodeGroup, Position,
     RequestId, RunId, SessionId, TaskId, Timestamp, TokenId,
 };
 use crate::fault_injection::planted::{self, Bug};
@@ -26,6 +26,8 @@ use crate::state_machine::index::active::Indexes;
 use crate::state_machine::index::retained_runs::RetainedRuns;
 use crate::state_machine::schema::alarm::{AlarmRow, SilenceRow};
 use crate::state_machine::schema::audit::{AuditRange, AuditRow};
+use crate::state_machine::schema::calendar::CalendarRow;
+use crate::state_machine::schema::gate::{GateKeyRow, GateRow};
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::extension::MetaExtension;
 use crate::state_machine::schema::finished_index::FinishedBatch;
@@ -165,7 +167,7 @@ impl<'a> Change<'a> {
         &mut self.meta.job_log_bytes
     }
 
-    /// The counters of the alarms about jobs.
+    /// The counters that feature levels from 8 on added to the meta row.
     pub(crate) fn meta_extension(&mut self) -> &mut MetaExtension {
         &mut self.meta.extension
     }
@@ -229,7 +231,7 @@ impl<'a> Change<'a> {
         }
     }
 
-    fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
+    pub(crate) fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
         match self.writes.get(key) {
             Some(write) => Ok(write.new.clone()),
             None if self.writes.is_range_deleted(key) => Ok(None),
@@ -365,6 +367,9 @@ impl Change<'_> {
     table!(Box<TargetRow> as Target, get target(name: &AlarmTarget) by Key::Target(name.clone()));
     table!(Arc<RevisionRow> as Revision, get revision(job: JobId, revision: u32) by Key::Revision(job, revision));
     table!(Arc<RunSummaryRow> as RunSummary, get run_summary(job: JobId) by Key::RunSummary(job));
+    table!(Arc<GateRow> as Gate, get gate(group: &NodeGroup, name: &GateName) by Key::Gate(group.clone(), name.clone()));
+    table!(Arc<GateKeyRow> as GateKey, get gate_key(group: &NodeGroup, name: &GateName, key: &GateKey) by Key::gate_key(group, name, key));
+    table!(Arc<CalendarRow> as Calendar, get calendar(name: &CalendarName) by Key::Calendar(name.clone()));
 
     /// Returns the stored notification targets, sorted by name.
     pub(crate) fn targets(&self) -> Result<Vec<(AlarmTarget, TargetRow)>, BaseError> {

@@ -103,6 +103,7 @@ fn step(nested: BoxedStrategy<Option<Arc<Workflow>>>) -> BoxedStrategy<Step> {
                 may_spawn,
                 need_feedback,
                 workflow,
+                gate: None,
             }
         })
         .boxed()

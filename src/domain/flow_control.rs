@@ -1,0 +1,116 @@
+//! Validates the job fields that control when runs start: gate, debounce, calendar, start, end and spread.
+
+use super::extension::Extension as _;
+use super::limits::SPAN_MS_MAX;
+use super::work_calendar::limits::{SHIFT_MAX, SPREAD_MS_MAX};
+use super::{Children, FieldError, GateHold, JobGate, JobSpec, JobType, OnConflict, Step, Workflow};
+
+/// The feature level of gates, which a step needs although the field that holds it is older.
+const GATES_LEVEL: u32 = 10;
+
+impl JobSpec {
+    /// The lowest feature level that knows all extension fields of the job and of its steps; 0 if it uses none.
+    pub fn level(&self) -> u32 {
+        let Some(extension) = self.extension.allocated() else { return 0 };
+        extension.level().max(extension.workflow.as_ref().map_or(0, |workflow| workflow.level()))
+    }
+
+    pub(super) fn check_flow_control(&self, errors: &mut Vec<FieldError>) {
+        let Some(fields) = self.extension.allocated() else { return };
+        if let Some(gate) = &fields.gate {
+            errors.extend(gate.errors());
+            errors.extend(self.gate_error(gate));
+        }
+        errors.extend(self.debounce_error());
+        errors.extend(self.calendar_error());
+        let periodic_fields =
+            [("start_time", fields.start.is_some()), ("end_time", fields.end.is_some()), ("spread", fields.spread.is_some())];
+        for (field, _) in periodic_fields.into_iter().filter(|(_, is_set)| *is_set && !self.is_periodic()) {
+            let problem = "applies only to cron and repeat jobs; remove it from this one-shot job";
+            errors.push(FieldError::new(field, problem));
+        }
+        if let Some((start, end)) = fields.start.zip(fields.end).filter(|(start, end)| end <= start) {
+            errors.push(FieldError::new("end_time", format!("is {end}; must be after the start time {start}")));
+        }
+        if let Some(spread) = fields.spread.filter(|spread| !(1..=SPREAD_MS_MAX).contains(&spread.get())) {
+            errors.push(FieldError::new("spread", format!("is {spread}; must be between 1ms and 24 hours")));
+        }
+    }
+
+    /// Whether each run executes once on every eligible TaskTracker.
+    pub fn is_broadcast(&self) -> bool {
+        self.extension.sharding.as_ref().is_some_and(|sharding| sharding.children == Children::Broadcast)
+    }
+
+    fn gate_error(&self, gate: &JobGate) -> Option<FieldError> {
+        if gate.key_from_item {
+            return Some(FieldError::new("gate.key_from_item", "applies only to a step with items; remove it"));
+        }
+        let holds_per_execution = gate.limits.is_some_and(|limits| limits.hold == GateHold::Execution);
+        (self.is_broadcast() && holds_per_execution).then(|| {
+            let problem = "is execution, but the children of a broadcast take no permits; hold per run instead";
+            FieldError::new("gate.limits.hold", problem)
+        })
+    }
+
+    fn debounce_error(&self) -> Option<FieldError> {
+        let debounce = self.extension.debounce?;
+        let (field, problem) = if self.job_type() != JobType::RealTime {
+            ("debounce", "applies only to real-time jobs; remove it or the schedule".to_owned())
+        } else if self.on_conflict == OnConflict::Reject {
+            ("on_conflict", "is REJECT, but debounce replaces the waiting job; remove it".to_owned())
+        } else if !(1..=SPAN_MS_MAX).contains(&debounce.delay.get()) {
+            ("debounce.delay", format!("is {}; must be between 1ms and ten years", debounce.delay))
+        } else if !(debounce.delay.get()..=SPAN_MS_MAX).contains(&debounce.max_wait.get()) {
+            let (max_wait, delay) = (debounce.max_wait, debounce.delay);
+            ("debounce.max_wait", format!("is {max_wait}; must be between the delay of {delay} and ten years"))
+        } else {
+            return None;
+        };
+        Some(FieldError::new(field, problem))
+    }
+
+    fn calendar_error(&self) -> Option<FieldError> {
+        let (has_calendar, shift) = (self.extension.calendar.is_some(), self.extension.shift);
+        if has_calendar && self.job_type() != JobType::Cron {
+            Some(FieldError::new("cron.calendar", "applies only to cron jobs; remove it from this job"))
+        } else if !(-SHIFT_MAX..=SHIFT_MAX).contains(&shift) {
+            let problem = format!("is {shift}; must be between -{SHIFT_MAX} and {SHIFT_MAX}");
+            Some(FieldError::new("cron.shift", problem))
+        } else {
+            (shift != 0 && !has_calendar)
+                .then(|| FieldError::new("cron.shift", "counts working days, so it needs a calendar; name one"))
+        }
+    }
+}
+
+impl Workflow {
+    /// Whether any step, including a nested one, names a gate.
+    pub fn uses_gates(&self) -> bool {
+        let uses_gate =
+            |step: &Step| step.gate.is_some() || step.workflow.as_ref().is_some_and(|it| it.uses_gates());
+        self.steps.iter().any(uses_gate)
+    }
+
+    /// The feature level that the gates of the steps need; 0 if there are none.
+    pub fn level(&self) -> u32 {
+        if self.uses_gates() { GATES_LEVEL } else { 0 }
+    }
+}
+
+impl Step {
+    pub(in crate::domain) fn gate_errors(&self) -> Vec<FieldError> {
+        let Some(gate) = &self.gate else { return Vec::new() };
+        let mut errors = gate.errors();
+        if self.fan_out.children == Children::Broadcast {
+            errors.push(FieldError::new("gate", "is not allowed on a broadcast; limit it with parallel instead"));
+        }
+        let has_items = matches!(self.fan_out.children, Children::ItemsFrom(_) | Children::EachItem);
+        if gate.key_from_item && !has_items {
+            errors.push(FieldError::new("gate.key_from_item", "applies only to a step with items; remove it"));
+        } else if gate.key_from_item && !gate.key.as_str().is_empty() {
+            errors.push(FieldError::new("gate.key", "cannot be combined with key_from_item; remove one of them"));
+        }
+        errors
+    }
+}

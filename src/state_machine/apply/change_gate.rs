@@ -1,0 +1,113 @@
+//! Creates, changes or deletes a gate, overrides one of its keys, or reopens a halted key. No run is rewritten: the gate
+//! index applies the new limits to the runs that wait.
+
+use crate::domain::gate::limits::OVERRIDES_MAX;
+use crate::domain::{FieldError, GateKey, GateLimits, KeyLimits};
+use crate::state_machine::index::gates::GateState;
+use crate::state_machine::lifecycle::gates;
+use crate::state_machine::query::references;
+use crate::state_machine::schema::gate::{ChangeGate, GateChange, GateRow};
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::reply::{Rejection, Reply};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, command: &ChangeGate) -> Result<Reply, BaseError> {
+    let (group, name) = (&command.node_group, &command.name);
+    let existing = change.indexes().gates().get(group, name).and_then(|state| Some((state, &**state.row()?)));
+    match (&command.change, existing) {
+        (GateChange::Set { limits, expected_revision }, _) => set(change, command, existing, (*limits, *expected_revision)),
+        (_, None) => Ok(Reply::Rejected(Rejection::UnknownGate(group.clone(), name.clone()))),
+        (GateChange::SetKey { key, limits }, Some(gate)) => set_key(change, command, gate, (key, *limits)),
+        (GateChange::Release { key }, Some((state, _))) => {
+            let is_halted = state.key_row(key).is_some_and(|row| row.halted_by.is_some());
+            if is_halted {
+                gates::edit_key(change, (group, name, key), |row| row.halted_by = None)?;
+            }
+            Ok(Reply::Changed(is_halted))
+        }
+        (GateChange::Delete, Some((state, _))) => delete(change, command, state),
+    }
+}
+
+fn set(
+    change: &mut Change<'_>,
+    command: &ChangeGate,
+    existing: Option<(&GateState, &GateRow)>,
+    (limits, expected_revision): (GateLimits, Option<u64>),
+) -> Result<Reply, BaseError> {
+    let (name, revision) = (&command.name, existing.map_or(0, |(_, row)| row.revision));
+    if let Err(errors) = limits.check() {
+        return Ok(invalid(&errors));
+    }
+    if let Some(expected) = expected_revision.filter(|expected| *expected != revision) {
+        return Ok(conflict(format!("gate {name} has revision {revision}, not {expected}; read it again and retry")));
+    }
+    match existing {
+        Some((_, row)) if !row.declared && row.limits == limits => return Ok(Reply::Changed(false)),
+        Some((state, row)) if !row.limits.has_mode_of(&limits) && state.usage().active_runs > 0 => {
+            return Ok(conflict(format!(
+                "gate {name} {}, which cannot change while it has {} active runs; wait for them, or use a new gate",
+                row.limits.mode(),
+                state.usage().active_runs
+            )));
+        }
+        Some(_) => {}
+        None => {
+            if let Err(rejection) = references::check_room(change.meta_extension().gates) {
+                return Ok(Reply::Rejected(rejection));
+            }
+        }
+    }
+    let row = gates::next_revision(existing.map(|(_, row)| row), limits);
+    gates::put_limits(change, (&command.node_group, name), row)?;
+    Ok(Reply::Changed(true))
+}
+
+fn set_key(
+    change: &mut Change<'_>,
+    command: &ChangeGate,
+    (state, row): (&GateState, &GateRow),
+    (key, limits): (&GateKey, KeyLimits),
+) -> Result<Reply, BaseError> {
+    let (name, old) = (&command.name, state.key_row(key).map(|row| row.limits).unwrap_or_default());
+    if let Err(errors) = limits.check() {
+        return Ok(invalid(&errors));
+    }
+    if let Some(concurrency) = limits.concurrency.filter(|limit| row.limits.ordered && *limit > 1) {
+        return Ok(conflict(format!("gate {name} is ordered, so a key's concurrency must be 0 or 1, not {concurrency}")));
+    }
+    if old == limits {
+        return Ok(Reply::Changed(false));
+    }
+    if old.is_empty() && state.overridden_keys().len() >= OVERRIDES_MAX {
+        return Ok(conflict(format!("gate {name} already has the maximum of {OVERRIDES_MAX} overrides; remove one first")));
+    }
+    gates::edit_key(change, (&command.node_group, name, key), |row| row.limits = limits)?;
+    Ok(Reply::Changed(true))
+}
+
+/// The rows of keys without an override are left to expire, because there may be millions.
+fn delete(change: &mut Change<'_>, command: &ChangeGate, state: &GateState) -> Result<Reply, BaseError> {
+    let (group, name, usage) = (&command.node_group, &command.name, state.usage());
+    if usage.active_runs + usage.halted_keys > 0 {
+        return Ok(conflict(format!(
+            "gate {name} has {} active runs and {} halted keys; let the runs end and release the keys first",
+            usage.active_runs, usage.halted_keys
+        )));
+    }
+    for key in state.overridden_keys() {
+        change.delete(Key::gate_key(group, name, key))?;
+    }
+    change.delete(Key::Gate(group.clone(), name.clone()))?;
+    change.meta_extension().gates -= 1;
+    Ok(Reply::Changed(true))
+}
+
+fn conflict(problem: String) -> Reply {
+    Reply::Rejected(Rejection::GateConflict(problem))
+}
+
+fn invalid(errors: &[FieldError]) -> Reply {
+    conflict(errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))
+}

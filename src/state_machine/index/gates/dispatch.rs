@@ -1,0 +1,110 @@
+//! Finds the gated runs that TaskTrackers may start. `Dispatch` and the leader use the same rules, so the leader never
+//! asks for a run that the state machine would not start.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::GateState;
+use super::key::Turn;
+use super::lane::{Lane, Need, Target};
+use crate::domain::{NodeGroup, Rate, SessionId};
+use crate::state_machine::index::active::Indexes;
+use crate::state_machine::index::ready::ReadyRank;
+use crate::state_machine::index::routes::Demand;
+use crate::state_machine::schema::command::RunClass;
+use crate::state_machine::schema::gate::TokenBucket;
+
+impl Indexes {
+    /// Returns the gated run that the session would start next: each gate chooses fairly among its keys, and the
+    /// choices compete by priority and due time.
+    pub(crate) fn next_gated_run(&self, session: SessionId, only: Option<RunClass>) -> Option<ReadyRank> {
+        let (group, _) = self.session(session)?;
+        let accepts = |lane: &Lane| lane.is_dispatched_with(only) && !self.takers(group, lane, &[session]).is_empty();
+        self.open_gates(group).filter_map(|gate| gate.next_run(accepts)).min()
+    }
+
+    /// Estimates how many gated runs these sessions may start, except suspected poison jobs. No demand exceeds
+    /// `runs_max`, and at least one run of each can start.
+    pub fn gated_demand(&self, group: &NodeGroup, sessions: &[SessionId], runs_max: usize) -> Vec<Demand> {
+        let mut demands = Vec::new();
+        for gate in self.open_gates(group) {
+            let Some(row) = gate.row() else { continue };
+            let mut lanes: Vec<_> =
+                gate.open_lanes().filter(|(lane, _)| lane.is_dispatched_with(Some(RunClass::Ordinary))).collect();
+            // The gate's last permits go to the keys whose turn it is, whichever TaskTrackers serve them.
+            lanes.sort_by_key(|(_, turns)| turns.first());
+            let (mut permits, mut tokens) = (gate.free_permits(), known_tokens(&row.bucket, row.limits.total_rate));
+            for (lane, turns) in lanes {
+                let needs_permit = lane.need(row.limits.hold) == Need::PermitAndToken;
+                let max = runs_max.min(tokens).min(if needs_permit { permits } else { usize::MAX });
+                let sessions = if max > 0 { self.takers(group, lane, sessions) } else { Vec::new() };
+                if sessions.is_empty() {
+                    continue;
+                }
+                let runs = gate.count_startable(lane, turns, max);
+                tokens -= runs;
+                permits -= if needs_permit { runs } else { 0 };
+                demands.push(Demand { runs, sessions });
+            }
+        }
+        demands
+    }
+
+    /// A lower bound for the number of ready runs of a node group that no gate holds back.
+    pub fn unblocked_runs(&self, group: &NodeGroup) -> usize {
+        let ungated = self.ready(group).map_or(0, |ready| ready.len() - ready.gated());
+        let of_gate = |gate: &GateState| {
+            let turns: usize = gate.open_lanes().map(|(_, turns)| turns.len()).sum();
+            turns.min(gate.free_permits().max(1))
+        };
+        ungated + self.open_gates(group).map(of_gate).sum::<usize>()
+    }
+
+    fn open_gates(&self, group: &NodeGroup) -> impl Iterator<Item = &GateState> {
+        let gates = self.gates();
+        gates.with_runs.get(group).into_iter().flatten().filter_map(move |name| gates.get(group, name))
+    }
+
+    /// Returns those of the sessions that may take the runs of a lane.
+    fn takers(&self, group: &NodeGroup, lane: &Lane, sessions: &[SessionId]) -> Vec<SessionId> {
+        let chosen = match &lane.target {
+            Target::Any => None,
+            Target::Pinned(identity) => Some(identity),
+            Target::Sticky(bucket) => match self.bucket_owner(group, (&lane.kind, &lane.labels), *bucket) {
+                Some(owner) => Some(owner),
+                None => return Vec::new(),
+            },
+        };
+        let may_take = |session: &SessionId| {
+            let Some((_, identity)) = self.session(*session) else { return false };
+            let member = self.trackers.get(group, identity);
+            chosen.is_none_or(|chosen| chosen == identity)
+                && member.is_some_and(|member| member.is_available() && member.matches(&lane.kind, &lane.labels))
+        };
+        sessions.iter().copied().filter(may_take).collect()
+    }
+}
+
+impl GateState {
+    /// Counts the runs of a lane that the limits of their keys let start, up to `max`.
+    fn count_startable(&self, lane: &Arc<Lane>, turns: &BTreeSet<Turn>, max: usize) -> usize {
+        // Every open key can start at least one run.
+        if turns.len() >= max {
+            return max;
+        }
+        let (limits, mut count) = (self.limits(), 0);
+        for key in turns.iter().filter_map(|turn| self.keys.get(&turn.key)) {
+            let bucket = key.row.as_ref().map(|row| row.bucket).unwrap_or_default();
+            let tokens = known_tokens(&bucket, limits.rate_of(&key.limits()));
+            let needs_permit = lane.need(limits.hold) == Need::PermitAndToken;
+            let permits = if needs_permit { key.free_permits(&limits) } else { usize::MAX };
+            count += key.count_ready(lane, (max - count).min(tokens).min(permits));
+        }
+        count
+    }
+}
+
+/// The tokens that a bucket had when it was last written. A bucket that is not throttled allows at least one start.
+fn known_tokens(bucket: &TokenBucket, rate: Option<Rate>) -> usize {
+    rate.map_or(usize::MAX, |rate| bucket.stored_tokens(rate).max(1) as usize)
+}

@@ -1,0 +1,248 @@
+//! One gate: its keys, the totals over them, and the runs that the keys offer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::key::{KeyState, Turn};
+use super::lane::{Lane, Need};
+use super::{GateTimer, set_member};
+use crate::domain::{GateKey, GateLimits, RunId, Timestamp};
+use crate::state_machine::index::ready::ReadyRank;
+use crate::state_machine::schema::gate::{GateKeyRow, GateRow};
+use crate::state_machine::schema::row::{ActiveRun, ActiveState};
+
+/// The indexed state of one gate.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct GateState {
+    /// `None` if the gate was deleted although later runs name it.
+    row: Option<Arc<GateRow>>,
+    pub(super) keys: BTreeMap<GateKey, Box<KeyState>>,
+    /// The number of ready runs in each lane. All runs of a lane share its allocation.
+    lanes: BTreeMap<Arc<Lane>, usize>,
+    pub(super) totals: Totals,
+}
+
+/// The sum of the [`Contribution`]s of all keys.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Totals {
+    offers: BTreeMap<Arc<Lane>, BTreeSet<Turn>>,
+    timers: BTreeSet<(Timestamp, GateKey)>,
+    pub(super) permits: usize,
+    pub(super) ready_runs: usize,
+    pub(super) active_runs: usize,
+    pub(super) active_keys: usize,
+    /// The keys that have permits.
+    pub(super) holding: BTreeSet<GateKey>,
+    pub(super) halted: BTreeSet<GateKey>,
+    pub(super) overridden: BTreeSet<GateKey>,
+}
+
+/// What one key adds to the totals of its gate.
+struct Contribution {
+    offers: Vec<(Arc<Lane>, Turn)>,
+    timer: Option<Timestamp>,
+    permits: usize,
+    ready_runs: usize,
+    active_runs: usize,
+    is_halted: bool,
+    is_overridden: bool,
+}
+
+impl GateState {
+    /// The gate's row, or `None` if the gate does not exist.
+    pub fn row(&self) -> Option<&Arc<GateRow>> {
+        self.row.as_ref()
+    }
+
+    /// The number of active runs of a key.
+    pub(crate) fn runs_of(&self, key: &GateKey) -> usize {
+        self.keys.get(key).map_or(0, |state| state.runs as usize)
+    }
+
+    pub(crate) fn key_row(&self, key: &GateKey) -> Option<&GateKeyRow> {
+        self.keys.get(key)?.row.as_deref()
+    }
+
+    pub(crate) fn overridden_keys(&self) -> &BTreeSet<GateKey> {
+        &self.totals.overridden
+    }
+
+    pub(super) fn limits(&self) -> GateLimits {
+        self.row.as_ref().map(|row| row.limits).unwrap_or_default()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.row.is_none() && self.keys.is_empty()
+    }
+
+    /// The number of permits that the gate may still grant.
+    pub(super) fn free_permits(&self) -> usize {
+        let limit = self.row.as_ref().map_or(Some(0), |row| row.limits.total_concurrency);
+        limit.map_or(usize::MAX, |limit| (limit as usize).saturating_sub(self.totals.permits))
+    }
+
+    /// The lanes that the gate's totals leave open, each with the turns of its open keys.
+    pub(super) fn open_lanes(&self) -> impl Iterator<Item = (&Arc<Lane>, &BTreeSet<Turn>)> {
+        self.totals.offers.iter().filter(|(lane, _)| self.is_open(lane))
+    }
+
+    pub(super) fn has_open_workflow_lane(&self) -> bool {
+        self.totals.offers.keys().rev().take_while(|lane| lane.is_workflow).any(|lane| self.is_open(lane))
+    }
+
+    /// Returns the run that starts next among the lanes that `accepts` allows. It is asked only about lanes that would
+    /// improve the choice, because finding the owner of a sticky key is expensive.
+    pub(super) fn next_run(&self, accepts: impl Fn(&Lane) -> bool) -> Option<ReadyRank> {
+        let mut best: Option<&Turn> = None;
+        for (lane, turns) in self.open_lanes() {
+            if turns.first().is_some_and(|turn| best.is_none_or(|best| turn < best)) && accepts(lane) {
+                best = turns.first();
+            }
+        }
+        best.map(Turn::rank)
+    }
+
+    pub(super) fn ready_workflows(&self) -> impl Iterator<Item = RunId> {
+        let ready = self.keys.values().flat_map(|key| key.ready_runs().iter());
+        ready.filter(|(lane, _)| lane.is_workflow).map(|(_, (_, _, run))| *run)
+    }
+
+    /// The time at which the total rate allows a start again, if it is exhausted.
+    pub(super) fn reopens_at(&self) -> Option<Timestamp> {
+        self.row.as_ref().and_then(|row| row.bucket.reopens_at(row.limits.total_rate))
+    }
+
+    pub(super) fn next_timer(&self) -> Option<Timestamp> {
+        self.reopens_at().into_iter().chain(self.totals.timers.first().map(|(at, _)| *at)).min()
+    }
+
+    pub(super) fn due(&self, now: Timestamp) -> impl Iterator<Item = GateTimer> {
+        let of_gate = self.reopens_at().filter(|at| *at <= now).map(|_| GateTimer::ReopenGate);
+        let keys = self.totals.timers.iter().take_while(move |(at, _)| *at <= now);
+        of_gate.into_iter().chain(keys.map(|(_, key)| match self.runs_of(key) {
+            0 => GateTimer::ExpireKey(key.clone()),
+            _ => GateTimer::ReopenKey(key.clone()),
+        }))
+    }
+
+    /// Replaces the gate's row. New limits in the same mode affect only the keys that have permits or a row, because
+    /// every limit lets an unused key start one run.
+    pub(super) fn set_row(&mut self, row: Option<Arc<GateRow>>) {
+        let old = self.limits();
+        self.row = row;
+        let new = self.limits();
+        if old == new {
+            return;
+        }
+        let is_affected =
+            |state: &KeyState| !old.has_mode_of(&new) || state.row.is_some() || state.permits(old.hold) > 0;
+        for (key, state) in self.keys.iter().filter(|(_, state)| is_affected(state)) {
+            self.totals.replace(key, Contribution::of(key, state, &old), Contribution::of(key, state, &new));
+        }
+    }
+
+    pub(super) fn set_key_row(&mut self, key: &GateKey, row: Option<Arc<GateKeyRow>>) {
+        self.edit_key(key, |state| state.row = row);
+    }
+
+    pub(super) fn replace_run(&mut self, key: &GateKey, run: RunId, old: Option<&ActiveRun>, new: Option<&ActiveRun>) {
+        let is_ready = |live: &&ActiveRun| matches!(live.state, ActiveState::Ready { .. });
+        let new_lane = new.filter(is_ready).map(|live| self.enter_lane(Lane::of(live)));
+        let old_lane = old.filter(is_ready).and_then(|live| self.leave_lane(&Lane::of(live)));
+        self.edit_key(key, |state| {
+            if let Some(old) = old {
+                state.remove(run, old, old_lane);
+            }
+            if let Some(new) = new {
+                state.insert(run, new, new_lane);
+            }
+        });
+    }
+
+    fn is_open(&self, lane: &Lane) -> bool {
+        self.row.as_ref().is_some_and(|row| match lane.need(row.limits.hold) {
+            Need::Nothing => true,
+            Need::Token => !row.bucket.throttled,
+            Need::PermitAndToken => !row.bucket.throttled && self.free_permits() > 0,
+        })
+    }
+
+    fn enter_lane(&mut self, lane: Lane) -> Arc<Lane> {
+        let shared = self.lanes.get_key_value(&lane).map(|(lane, _)| Arc::clone(lane));
+        let lane = shared.unwrap_or_else(|| Arc::new(lane));
+        *self.lanes.entry(Arc::clone(&lane)).or_default() += 1;
+        lane
+    }
+
+    fn leave_lane(&mut self, lane: &Lane) -> Option<Arc<Lane>> {
+        let (lane, runs) = self.lanes.get_key_value(lane).map(|(lane, runs)| (Arc::clone(lane), *runs))?;
+        match runs {
+            1 => self.lanes.remove(&lane),
+            _ => self.lanes.insert(Arc::clone(&lane), runs - 1),
+        };
+        Some(lane)
+    }
+
+    fn edit_key(&mut self, key: &GateKey, change: impl FnOnce(&mut KeyState)) {
+        let limits = self.limits();
+        let state = self.keys.entry(key.clone()).or_default();
+        let before = Contribution::of(key, state, &limits);
+        change(state);
+        self.totals.replace(key, before, Contribution::of(key, state, &limits));
+        if state.is_empty() {
+            self.keys.remove(key);
+        }
+    }
+}
+
+impl Contribution {
+    fn of(key: &GateKey, state: &KeyState, limits: &GateLimits) -> Contribution {
+        Contribution {
+            offers: state.offers(key, limits),
+            timer: state.timer(limits),
+            permits: state.permits(limits.hold),
+            ready_runs: state.ready_runs().len(),
+            active_runs: state.runs as usize,
+            is_halted: state.halted_by().is_some(),
+            is_overridden: !state.limits().is_empty(),
+        }
+    }
+}
+
+impl Totals {
+    fn replace(&mut self, key: &GateKey, old: Contribution, new: Contribution) {
+        self.permits = self.permits - old.permits + new.permits;
+        self.ready_runs = self.ready_runs - old.ready_runs + new.ready_runs;
+        self.active_runs = self.active_runs - old.active_runs + new.active_runs;
+        self.active_keys = self.active_keys - usize::from(old.active_runs > 0) + usize::from(new.active_runs > 0);
+        for (keys, was_member, is_member) in [
+            (&mut self.holding, old.permits > 0, new.permits > 0),
+            (&mut self.halted, old.is_halted, new.is_halted),
+            (&mut self.overridden, old.is_overridden, new.is_overridden),
+        ] {
+            if was_member != is_member {
+                set_member(keys, key.clone(), is_member);
+            }
+        }
+        if old.timer != new.timer {
+            if let Some(at) = old.timer {
+                self.timers.remove(&(at, key.clone()));
+            }
+            self.timers.extend(new.timer.map(|at| (at, key.clone())));
+        }
+        if old.offers != new.offers {
+            old.offers.iter().for_each(|(lane, turn)| self.withdraw(lane, turn));
+            for (lane, turn) in new.offers {
+                self.offers.entry(lane).or_default().insert(turn);
+            }
+        }
+    }
+
+    fn withdraw(&mut self, lane: &Lane, turn: &Turn) {
+        let Some(turns) = self.offers.get_mut(lane) else { return };
+        turns.remove(turn);
+        if turns.is_empty() {
+            self.offers.remove(lane);
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Read-only views of gates, for the API, metrics and explanations.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use super::key::KeyState;
+use super::lane::{Lane, Need};
+use super::{GateIndex, GateState};
+use crate::domain::{GateKey, GateName, KeyLimits, RunId, Timestamp};
+use crate::state_machine::schema::row::{ActiveRun, ActiveState};
+
+/// The number of runs that a view names.
+const RUNS_SHOWN_MAX: usize = 10;
+
+/// The current use of a gate.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct GateUsage {
+    pub permits: u64,
+    pub ready_runs: u64,
+    pub active_runs: u64,
+    pub active_keys: u64,
+    pub halted_keys: u64,
+    pub overridden_keys: u64,
+    /// Set while the total rate allows no start.
+    pub throttled_until: Option<Timestamp>,
+}
+
+/// The state of one key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyStatus {
+    pub key: GateKey,
+    pub permits: u64,
+    /// The concurrency limit that applies to the key.
+    pub concurrency: Option<u32>,
+    pub ready_runs: u64,
+    pub oldest_due: Option<Timestamp>,
+    /// The first runs that hold permits.
+    pub holders: Vec<RunId>,
+    pub halted_by: Option<RunId>,
+    /// Set while the key's rate allows none of its runs to start.
+    pub throttled_until: Option<Timestamp>,
+    /// The key's override, which may be empty.
+    pub limits: KeyLimits,
+}
+
+/// The keys of a gate that are most likely to interest an operator.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TopKeys {
+    pub busiest: Vec<KeyStatus>,
+    pub most_delayed: Vec<KeyStatus>,
+    pub halted: Vec<KeyStatus>,
+    pub overridden: Vec<KeyStatus>,
+}
+
+/// Why a gate holds a ready run back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GateWait {
+    pub name: GateName,
+    pub key: GateKey,
+    pub cause: GateCause,
+    /// The first runs that hold the permits, or the run that is ahead or has halted the key.
+    pub runs: Vec<RunId>,
+    /// When an exhausted rate allows the next start.
+    pub until: Option<Timestamp>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GateCause {
+    Missing,
+    Halted,
+    Order,
+    /// All permits of the key, which has this limit, are in use.
+    Concurrency(u32),
+    TotalConcurrency(u32),
+    Rate(crate::domain::Rate),
+    TotalRate(crate::domain::Rate),
+}
+
+impl GateCause {
+    /// The stable name of the cause in the API.
+    pub fn code(self) -> &'static str {
+        match self {
+            GateCause::Missing => "gate_missing",
+            GateCause::Halted => "gate_halted",
+            GateCause::Order => "gate_order",
+            GateCause::Concurrency(_) => "gate_concurrency",
+            GateCause::TotalConcurrency(_) => "gate_total_concurrency",
+            GateCause::Rate(_) => "gate_rate",
+            GateCause::TotalRate(_) => "gate_total_rate",
+        }
+    }
+}
+
+impl GateIndex {
+    /// Returns why the run's gate holds it back, or `None` if the run is not ready or may start.
+    pub fn wait_of(&self, run: RunId, live: &ActiveRun) -> Option<GateWait> {
+        let gate = live.extension.gate.as_deref().filter(|_| matches!(live.state, ActiveState::Ready { .. }))?;
+        let state = self.get(&live.node_group, &gate.name)?;
+        let (cause, runs, until) = state.obstacle(state.keys.get(&gate.key)?, run, &Lane::of(live))?;
+        Some(GateWait { name: gate.name.clone(), key: gate.key.clone(), cause, runs, until })
+    }
+}
+
+impl GateState {
+    pub fn usage(&self) -> GateUsage {
+        let totals = &self.totals;
+        GateUsage {
+            permits: totals.permits as u64,
+            ready_runs: totals.ready_runs as u64,
+            active_runs: totals.active_runs as u64,
+            active_keys: totals.active_keys as u64,
+            halted_keys: totals.halted.len() as u64,
+            overridden_keys: totals.overridden.len() as u64,
+            throttled_until: self.reopens_at(),
+        }
+    }
+
+    /// Returns the state of any key, including one that has never been used.
+    pub fn key_status(&self, key: &GateKey) -> KeyStatus {
+        let (unused, limits) = (KeyState::default(), self.limits());
+        let state = self.keys.get(key).map_or(&unused, Box::as_ref);
+        KeyStatus {
+            key: key.clone(),
+            permits: state.permits(limits.hold) as u64,
+            concurrency: limits.concurrency_of(&state.limits()),
+            ready_runs: state.ready_runs().len() as u64,
+            oldest_due: state.oldest_due(),
+            holders: state.holders(limits.hold).take(RUNS_SHOWN_MAX).collect(),
+            halted_by: state.halted_by(),
+            throttled_until: state.timer(&limits).filter(|_| state.runs > 0),
+            limits: state.limits(),
+        }
+    }
+
+    /// Returns up to `count` keys of each list. It visits every key once.
+    pub fn top_keys(&self, count: usize) -> TopKeys {
+        let hold = self.limits().hold;
+        let (mut busiest, mut most_delayed) = (BinaryHeap::new(), BinaryHeap::new());
+        for (key, state) in &self.keys {
+            let load = (state.permits(hold), state.ready_runs().len());
+            if load != (0, 0) {
+                keep_smallest(&mut busiest, (Reverse(load), key), count);
+            }
+            if let Some(due) = state.oldest_due() {
+                keep_smallest(&mut most_delayed, (due, key), count);
+            }
+        }
+        let status = |key| self.key_status(key);
+        TopKeys {
+            busiest: busiest.into_sorted_vec().into_iter().map(|(_, key)| status(key)).collect(),
+            most_delayed: most_delayed.into_sorted_vec().into_iter().map(|(_, key)| status(key)).collect(),
+            halted: self.totals.halted.iter().take(count).map(status).collect(),
+            overridden: self.totals.overridden.iter().take(count).map(status).collect(),
+        }
+    }
+
+    /// Returns the first rule that keeps a run from starting, with the runs and the time that it involves.
+    fn obstacle(&self, key: &KeyState, run: RunId, lane: &Lane) -> Option<(GateCause, Vec<RunId>, Option<Timestamp>)> {
+        let Some(row) = self.row() else { return Some((GateCause::Missing, Vec::new(), None)) };
+        let limits = &row.limits;
+        match lane.need(limits.hold) {
+            Need::Nothing => return None,
+            Need::Token => {}
+            Need::PermitAndToken => {
+                if let Some((cause, runs)) = self.missing_permit(key, run) {
+                    return Some((cause, runs, None));
+                }
+            }
+        }
+        if let Some(rate) = limits.rate_of(&key.limits()).filter(|_| key.is_throttled()) {
+            return Some((GateCause::Rate(rate), Vec::new(), key.timer(limits)));
+        }
+        let rate = limits.total_rate.filter(|_| row.bucket.throttled)?;
+        Some((GateCause::TotalRate(rate), Vec::new(), self.reopens_at()))
+    }
+
+    fn missing_permit(&self, key: &KeyState, run: RunId) -> Option<(GateCause, Vec<RunId>)> {
+        let limits = self.limits();
+        if let Some(failed) = key.halted_by() {
+            return Some((GateCause::Halted, vec![failed]));
+        }
+        let limit = limits.concurrency_of(&key.limits());
+        let ahead = key.holders(limits.hold).next().or(key.head()).filter(|ahead| *ahead != run);
+        if let Some(ahead) = ahead.filter(|_| limits.ordered && limit != Some(0)) {
+            return Some((GateCause::Order, vec![ahead]));
+        }
+        if let Some(limit) = limit.filter(|_| key.free_permits(&limits) == 0) {
+            return Some((GateCause::Concurrency(limit), key.holders(limits.hold).take(RUNS_SHOWN_MAX).collect()));
+        }
+        let limit = limits.total_concurrency.filter(|_| self.free_permits() == 0)?;
+        let holding = self.totals.holding.iter().filter_map(|key| self.keys.get(key));
+        let holders = holding.flat_map(|key| key.holders(limits.hold)).take(RUNS_SHOWN_MAX);
+        Some((GateCause::TotalConcurrency(limit), holders.collect()))
+    }
+}
+
+fn keep_smallest<T: Ord>(heap: &mut BinaryHeap<T>, value: T, count: usize) {
+    if heap.len() < count {
+        heap.push(value);
+    } else if let Some(mut largest) = heap.peek_mut().filter(|largest| value < **largest) {
+        *largest = value;
+    }
+}

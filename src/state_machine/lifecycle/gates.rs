@@ -1,0 +1,234 @@
+//! The steps in the life of a run that concern its gate: declaration, start, failure and retry, and the timers that
+//! reopen throttled keys. Which run may start is decided by the gate index.
+
+use std::sync::Arc;
+
+use crate::domain::{GateHold, GateKey, GateLimits, GateName, JobGate, JobSpec, NodeGroup, Position, RunId};
+use crate::state_machine::index::gates::GateTimer;
+use crate::state_machine::query::references::{self, GateUse};
+use crate::state_machine::schema::gate::{GateKeyRow, GateRow, RunGate, TokenBucket};
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::schema::row::{ActiveRun, FinalState, HistoryRow, Row};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Returns the gate of a new run of this job.
+pub(crate) fn of_spec(spec: &JobSpec) -> Option<Arc<RunGate>> {
+    let gate = spec.extension.gate.as_deref()?;
+    Some(Arc::new(RunGate { name: gate.name.clone(), key: gate.key.clone(), position: None }))
+}
+
+/// Checks that a job can use the gates and the calendar that it names.
+pub(crate) fn check(change: &mut Change<'_>, spec: &JobSpec) -> Result<Result<(), Rejection>, BaseError> {
+    let gates = change.meta_extension().gates;
+    let checked = references::check(spec, &[], &|key| change.get(key))?;
+    let references = match checked.and_then(|references| references.within_limit(gates)) {
+        Ok(references) => references,
+        Err(rejection) => return Ok(Err(rejection)),
+    };
+    if let Some((inner, parent)) = references.run_gate.zip(spec.extension.parent.as_ref())
+        && let Some(outer) = held_at_or_above(change, parent.run)?
+    {
+        return Ok(Err(Rejection::GateConflict(references::nested_run_gates(&inner, &outer))));
+    }
+    Ok(Ok(()))
+}
+
+/// Like [`check`], but lets an update of other fields pass even if the job's gate has been deleted.
+pub(crate) fn check_revision(
+    change: &mut Change<'_>,
+    old: &JobSpec,
+    new: &JobSpec,
+) -> Result<Result<(), Rejection>, BaseError> {
+    let (before, after) = (&old.extension, &new.extension);
+    let is_unchanged = old.node_group == new.node_group
+        && (&before.gate, &before.calendar) == (&after.gate, &after.calendar)
+        && (&before.workflow, &before.sharding) == (&after.workflow, &after.sharding);
+    if is_unchanged { Ok(Ok(())) } else { check(change, new) }
+}
+
+/// Creates the gates that a job declares, and updates those whose limits no operator has set.
+pub(crate) fn declare(change: &mut Change<'_>, spec: &JobSpec) -> Result<(), BaseError> {
+    for GateUse { group, gate, .. } in references::gate_uses(spec) {
+        let Some(limits) = gate.limits else { continue };
+        let old = change.gate(group, &gate.name)?;
+        if old.as_ref().is_none_or(|old| old.declared && old.limits != limits && old.limits.has_mode_of(&limits)) {
+            put_limits(change, (group, &gate.name), GateRow { declared: true, ..next_revision(old.as_deref(), limits) })?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the row of a gate whose limits an operator sets.
+pub(crate) fn next_revision(old: Option<&GateRow>, limits: GateLimits) -> GateRow {
+    let (revision, bucket) = old.map_or((1, TokenBucket::default()), |old| (old.revision + 1, old.bucket));
+    GateRow { limits, revision, declared: false, bucket }
+}
+
+/// Stores a new revision of a gate, and counts the gate if it is new.
+pub(crate) fn put_limits(
+    change: &mut Change<'_>,
+    (group, name): (&NodeGroup, &GateName),
+    row: GateRow,
+) -> Result<(), BaseError> {
+    change.meta_extension().gates += u32::from(row.revision == 1);
+    put_gate(change, group, name, row)
+}
+
+/// Checks the gate of a step that is about to start under `parent`, and creates it if the step declares it. Gates can
+/// change after the submit, and returned steps were never submitted.
+pub(crate) fn prepare_step(
+    change: &mut Change<'_>,
+    parent: RunId,
+    (group, gate): (&NodeGroup, &JobGate),
+) -> Result<Result<(), String>, BaseError> {
+    let existing = change.gate(group, &gate.name)?.map(|row| row.limits);
+    let Some(limits) = existing.or(gate.limits) else {
+        let unknown = Rejection::UnknownGate(group.clone(), gate.name.clone());
+        return Ok(Err(format!("{unknown}; create it and retry the workflow")));
+    };
+    if let Some(problem) = references::conflict(gate, &limits, held_at_or_above(change, parent)?.as_ref()) {
+        return Ok(Err(problem));
+    }
+    if existing.is_none() {
+        if let Err(rejection) = references::check_room(change.meta_extension().gates) {
+            return Ok(Err(rejection.to_string()));
+        }
+        put_limits(change, (group, &gate.name), GateRow { declared: true, ..next_revision(None, limits) })?;
+    }
+    Ok(Ok(()))
+}
+
+/// Returns the gate that the steps of a workflow use by default: its own, if that holds permits per execution.
+pub(crate) fn inherited(change: &Change<'_>, parent: &ActiveRun) -> Result<Option<Box<JobGate>>, BaseError> {
+    let found = gate_of(change, parent)?.filter(|(_, row)| row.limits.hold == GateHold::Execution);
+    Ok(found.map(|(gate, _)| Box::new(JobGate::new(gate.name.clone(), gate.key.clone()))))
+}
+
+/// Takes the tokens for a start, and records the start for fairness. The indexes must be current.
+pub(crate) fn on_start(change: &mut Change<'_>, live: &ActiveRun, start: Position) -> Result<(), BaseError> {
+    let Some((gate, row)) = gate_of(change, live)? else { return Ok(()) };
+    let (group, now) = (&live.node_group, change.now());
+    if live.extension.is_workflow && row.limits.hold == GateHold::Execution {
+        return Ok(());
+    }
+    if let Some(rate) = row.limits.total_rate {
+        let mut row = GateRow::clone(&row);
+        row.bucket.take(rate, now);
+        put_gate(change, group, &gate.name, row)?;
+    }
+    let Some(state) = change.indexes().gates().get(group, &gate.name) else { return Ok(()) };
+    let stored = state.key_row(&gate.key);
+    // A key with a single run and no rate has no history that matters, and most keys are like that.
+    if stored.is_none() && row.limits.rate.is_none() && state.runs_of(&gate.key) <= 1 {
+        return Ok(());
+    }
+    let mut key_row = GateKeyRow { last_start: (now, start), ..stored.cloned().unwrap_or_default() };
+    if let Some(rate) = row.limits.rate_of(&key_row.limits) {
+        key_row.bucket.take(rate, now);
+    }
+    put_key(change, (group, &gate.name, &gate.key), key_row)
+}
+
+/// Halts the key of a run that failed, if its gate asks for that. Returns the gate that the run's history keeps for a
+/// retry. A child never halts its key, because only the root of its tree can be retried.
+pub(crate) fn on_run_ended(
+    change: &mut Change<'_>,
+    (run, live): (RunId, &ActiveRun),
+    final_state: FinalState,
+) -> Result<Option<Arc<RunGate>>, BaseError> {
+    let found = gate_of(change, live)?.filter(|(_, row)| row.limits.ordered && live.extension.child.is_none());
+    let Some((gate, row)) = found else { return Ok(None) };
+    if row.limits.halt_on_failure && matches!(final_state, FinalState::Failed | FinalState::Dead) {
+        let id = (&live.node_group, &gate.name, &gate.key);
+        edit_key(change, id, |row| _ = row.halted_by.get_or_insert(run))?;
+    }
+    Ok(Some(Arc::clone(gate)))
+}
+
+/// Returns the gate of a retry that takes the place of this finished run in its key's order.
+pub(crate) fn of_retry(run: RunId, original: &HistoryRow) -> Option<Arc<RunGate>> {
+    let gate = original.extension.gate.as_deref()?;
+    Some(Arc::new(RunGate { position: gate.position.or(Some((original.due, run))), ..gate.clone() }))
+}
+
+/// Reopens the key that this run has halted, because the run is being retried.
+pub(crate) fn on_retry(change: &mut Change<'_>, group: &NodeGroup, run: RunId, gate: &RunGate) -> Result<(), BaseError> {
+    if change.gate_key(group, &gate.name, &gate.key)?.is_some_and(|row| row.halted_by == Some(run)) {
+        edit_key(change, (group, &gate.name, &gate.key), |row| row.halted_by = None)?;
+    }
+    Ok(())
+}
+
+/// Whether an ordered gate already keeps a new run from overlapping with the other active runs of its job.
+pub(crate) fn prevents_overlap(change: &Change<'_>, run: RunId, new: &ActiveRun) -> Result<bool, BaseError> {
+    Ok(gate_of(change, new)?.is_some_and(|(_, row)| row.limits.ordered)
+        && change.active_runs(run.job)?.iter().all(|(_, other)| other.shares_gate_key_with(new)))
+}
+
+/// Reopens throttled gates and keys, and deletes the rows of idle keys. Returns the number of timers, at most `budget`.
+pub(crate) fn expire_timers(change: &mut Change<'_>, budget: usize) -> Result<usize, BaseError> {
+    let (now, mut handled) = (change.now(), 0);
+    for (group, name, timer) in change.indexes().gates().due(now).take(budget) {
+        let row = change.gate(group, name)?;
+        let limits = row.as_ref().map(|row| row.limits).unwrap_or_default();
+        match (timer, row) {
+            (GateTimer::ReopenGate, Some(row)) => {
+                let bucket = row.bucket.reopened(limits.total_rate, now);
+                put_gate(change, group, name, GateRow { bucket, ..GateRow::clone(&row) })?;
+            }
+            (GateTimer::ReopenGate, None) => {}
+            (GateTimer::ReopenKey(key), _) => edit_key(change, (group, name, &key), |row| {
+                row.bucket = row.bucket.reopened(limits.rate_of(&row.limits), now);
+            })?,
+            (GateTimer::ExpireKey(key), _) => change.delete(Key::gate_key(group, name, &key))?,
+        }
+        handled += 1;
+    }
+    Ok(handled)
+}
+
+/// Changes the row of a key, which need not exist yet.
+pub(crate) fn edit_key(
+    change: &mut Change<'_>,
+    (group, name, key): (&NodeGroup, &GateName, &GateKey),
+    edit: impl FnOnce(&mut GateKeyRow),
+) -> Result<(), BaseError> {
+    let mut row = change.gate_key(group, name, key)?.map(Arc::unwrap_or_clone).unwrap_or_default();
+    edit(&mut row);
+    put_key(change, (group, name, key), row)
+}
+
+fn put_key(
+    change: &mut Change<'_>,
+    (group, name, key): (&NodeGroup, &GateName, &GateKey),
+    row: GateKeyRow,
+) -> Result<(), BaseError> {
+    change.put_untyped(Key::gate_key(group, name, key), Row::GateKey(Arc::new(row)))
+}
+
+fn put_gate(change: &mut Change<'_>, group: &NodeGroup, name: &GateName, row: GateRow) -> Result<(), BaseError> {
+    change.put_untyped(Key::Gate(group.clone(), name.clone()), Row::Gate(Arc::new(row)))
+}
+
+/// The gate of a run, with the gate's row.
+type FoundGate<'a> = (&'a Arc<RunGate>, Arc<GateRow>);
+
+#[inline]
+fn gate_of<'a>(change: &Change<'_>, live: &'a ActiveRun) -> Result<Option<FoundGate<'a>>, BaseError> {
+    let Some(gate) = &live.extension.gate else { return Ok(None) };
+    Ok(change.gate(&live.node_group, &gate.name)?.map(|row| (gate, row)))
+}
+
+/// Returns the gate whose permit this run or one of its ancestors holds for its whole duration.
+fn held_at_or_above(change: &Change<'_>, run: RunId) -> Result<Option<GateName>, BaseError> {
+    let mut next = Some(run);
+    while let Some(live) = next.map(|run| change.active_run(run)).transpose()?.flatten() {
+        if let Some((gate, _)) = gate_of(change, &live)?.filter(|(_, row)| row.limits.hold == GateHold::Run) {
+            return Ok(Some(gate.name.clone()));
+        }
+        next = live.extension.child.as_ref().map(|link| link.parent);
+    }
+    Ok(None)
+}

@@ -1,0 +1,140 @@
+//! Checks that a job can use the gates and the calendar that it names.
+
+use crate::domain::gate::limits::GATES_MAX;
+use crate::domain::{GateHold, GateLimits, GateName, JobGate, JobSpec, NodeGroup, Workflow};
+use crate::state_machine::schema::job_set::JobDefinition;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::tables::base_store::BaseError;
+
+/// Reads a row, inside or outside a transaction.
+pub(crate) type Getter<'a> = dyn Fn(&Key) -> Result<Option<Row>, BaseError> + 'a;
+
+/// The gate of a job or of one of its steps.
+pub(crate) struct GateUse<'a> {
+    pub(crate) group: &'a NodeGroup,
+    pub(crate) gate: &'a JobGate,
+    /// The position, in the list of uses, of the nearest enclosing step or job that has a gate.
+    outer: Option<usize>,
+}
+
+/// What a valid job needs from the gates.
+#[derive(Debug, Default)]
+pub(crate) struct References {
+    /// Whether the job declares a gate that does not exist yet.
+    creates_gate: bool,
+    /// A gate of the job or of a step whose permits are held per run.
+    pub(crate) run_gate: Option<GateName>,
+}
+
+/// Checks the job's references. The gates that `others` declare count as existing.
+pub(crate) fn check(
+    spec: &JobSpec,
+    others: &[JobDefinition],
+    get: &Getter<'_>,
+) -> Result<Result<References, Rejection>, BaseError> {
+    if let Some(name) = &spec.extension.calendar
+        && get(&Key::Calendar(name.clone()))?.is_none()
+    {
+        return Ok(Err(Rejection::UnknownCalendar(name.clone())));
+    }
+    let (uses, mut references) = (gate_uses(spec), References::default());
+    // For each use, the gate whose permit is held per run at that level or above.
+    let mut held: Vec<Option<&GateName>> = Vec::with_capacity(uses.len());
+    for GateUse { group, gate, outer } in &uses {
+        let limits = if let Some(Row::Gate(row)) = get(&Key::Gate((*group).clone(), gate.name.clone()))? {
+            row.limits
+        } else {
+            references.creates_gate = true;
+            let mut specs = others.iter().map(|other| other.spec.as_ref()).chain([spec]);
+            match specs.find_map(|spec| declaration(spec, group, &gate.name)) {
+                Some(limits) => limits,
+                None => return Ok(Err(Rejection::UnknownGate((*group).clone(), gate.name.clone()))),
+            }
+        };
+        let above = outer.and_then(|outer| held[outer]);
+        if let Some(problem) = conflict(gate, &limits, above) {
+            return Ok(Err(Rejection::GateConflict(problem)));
+        }
+        if spec.is_broadcast() && limits.hold == GateHold::Execution {
+            return Ok(Err(Rejection::GateConflict(format!(
+                "gate {} holds permits per execution, but the children of a broadcast take no permits; use a gate that \
+                 holds them per run",
+                gate.name
+            ))));
+        }
+        let own = (limits.hold == GateHold::Run).then_some(&gate.name);
+        references.run_gate = references.run_gate.or_else(|| own.cloned());
+        held.push(own.or(above));
+    }
+    Ok(Ok(references))
+}
+
+/// Explains why a job or step cannot use a gate with these limits. `above` is the gate whose permit an enclosing run
+/// holds.
+pub(crate) fn conflict(gate: &JobGate, limits: &GateLimits, above: Option<&GateName>) -> Option<String> {
+    let name = &gate.name;
+    if let Some(declared) = gate.limits.filter(|declared| !declared.has_mode_of(limits)) {
+        return Some(format!(
+            "gate {name} {}, but the job declares that it {}; change the gate with `raftsman gate set`, or use another \
+             name",
+            limits.mode(),
+            declared.mode()
+        ));
+    }
+    above.filter(|_| limits.hold == GateHold::Run).map(|above| nested_run_gates(name, above))
+}
+
+pub(crate) fn nested_run_gates(inner: &GateName, outer: &GateName) -> String {
+    format!(
+        "a step would wait for a permit of gate {inner} while its workflow holds one of gate {outer}, which can deadlock; \
+         hold permits per run at only one level"
+    )
+}
+
+/// Returns a rejection if the cluster already has the maximum number of gates.
+pub(crate) fn check_room(gates: u32) -> Result<(), Rejection> {
+    if gates < GATES_MAX {
+        return Ok(());
+    }
+    Err(Rejection::GateConflict(format!(
+        "the cluster already has the maximum of {GATES_MAX} gates; delete one, or use keys instead of separate gates"
+    )))
+}
+
+impl References {
+    /// Checks that a cluster with this many gates has room for those that the job declares.
+    pub(crate) fn within_limit(self, gates: u32) -> Result<References, Rejection> {
+        if self.creates_gate { check_room(gates).map(|()| self) } else { Ok(self) }
+    }
+}
+
+/// Returns the gates of a job and of its steps. Each comes after those that enclose it.
+pub(crate) fn gate_uses(spec: &JobSpec) -> Vec<GateUse<'_>> {
+    let group = &spec.node_group;
+    let mut uses: Vec<_> = spec.extension.gate.iter().map(|gate| GateUse { group, gate, outer: None }).collect();
+    if let Some(workflow) = &spec.extension.workflow {
+        let outer = uses.len().checked_sub(1);
+        add_steps(&mut uses, workflow, group, outer);
+    }
+    uses
+}
+
+fn add_steps<'a>(uses: &mut Vec<GateUse<'a>>, workflow: &'a Workflow, group: &'a NodeGroup, outer: Option<usize>) {
+    for step in &workflow.steps {
+        let group = step.node_group.as_ref().unwrap_or(group);
+        let own = step.gate.as_ref().map(|gate| {
+            uses.push(GateUse { group, gate, outer });
+            uses.len() - 1
+        });
+        if let Some(nested) = &step.workflow {
+            add_steps(uses, nested, group, own.or(outer));
+        }
+    }
+}
+
+fn declaration(spec: &JobSpec, group: &NodeGroup, name: &GateName) -> Option<GateLimits> {
+    let uses = gate_uses(spec).into_iter();
+    uses.filter(|it| it.group == group && it.gate.name == *name).find_map(|it| it.gate.limits)
+}
