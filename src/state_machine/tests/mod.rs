@@ -8,6 +8,7 @@ mod counters;
 mod determinism;
 mod filtered_listing;
 mod formats;
+mod gates;
 mod guard;
 mod io_budget;
 mod job_alarms;

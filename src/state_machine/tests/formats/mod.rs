@@ -1,6 +1,7 @@
 //! Tests that the stored formats stay readable: golden bytes, and logs that earlier releases recorded.
 
 mod codec;
+mod gates;
 mod golden_retries;
 mod job_sets;
 pub(super) mod released;

@@ -36,16 +36,16 @@ const SLOTS: u32 = 64;
 const ROUNDS_MAX: usize = 3000;
 
 /// A state machine with one TaskTracker in the node group `trade`.
-struct Fixture {
-    machine: StateMachine,
+pub(super) struct Fixture {
+    pub(super) machine: StateMachine,
     base: Arc<MemoryBase>,
-    now: Timestamp,
-    session: SessionId,
+    pub(super) now: Timestamp,
+    pub(super) session: SessionId,
     log: Vec<LogEntry>,
 }
 
 impl Fixture {
-    fn new() -> Fixture {
+    pub(super) fn new() -> Fixture {
         let base = Arc::new(MemoryBase::default());
         let machine = StateMachine::open(Arc::clone(&base) as _).unwrap();
         let now = Timestamp::from_millis(1_000_000);
@@ -68,7 +68,7 @@ impl Fixture {
         it
     }
 
-    fn entry(&mut self, commands: Vec<Command>) -> Vec<Reply> {
+    pub(super) fn entry(&mut self, commands: Vec<Command>) -> Vec<Reply> {
         let entry = LogEntry { at: self.now, commands };
         let applied = self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
         let violations = self.machine.check().unwrap();
@@ -77,17 +77,17 @@ impl Fixture {
         applied.replies
     }
 
-    fn run(&mut self, command: Command) -> Reply {
+    pub(super) fn run(&mut self, command: Command) -> Reply {
         self.entry(vec![command]).remove(0)
     }
 
-    fn wait(&mut self, seconds: u64) {
+    pub(super) fn wait(&mut self, seconds: u64) {
         self.now = self.now + Millis::from_secs(seconds);
         self.entry(vec![Command::Tick, Command::Expire]);
     }
 
     /// Flushes the tables and opens them again. Returns the number of rows and bytes that were written.
-    fn reopen(&mut self) -> (usize, usize) {
+    pub(super) fn reopen(&mut self) -> (usize, usize) {
         let Some(buffer) = self.machine.seal() else { return (0, 0) };
         self.base.write(&buffer);
         self.machine = StateMachine::open(Arc::clone(&self.base) as _).unwrap();
@@ -108,7 +108,7 @@ impl Fixture {
     }
 
     /// Replaces the TaskTracker, so that its executions are reclaimed.
-    fn lose_tracker(&mut self) {
+    pub(super) fn lose_tracker(&mut self) {
         self.run(Command::TrackerOffline(TrackerOffline {
             session: self.session,
             reason: OfflineReason::Silent,
@@ -116,7 +116,7 @@ impl Fixture {
         self.session = self.connect("w");
     }
 
-    fn submit(&mut self, spec: JobSpec) -> RunId {
+    pub(super) fn submit(&mut self, spec: JobSpec) -> RunId {
         let jobs = vec![Arc::new(spec)];
         let reply =
             self.run(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
@@ -144,7 +144,7 @@ impl Fixture {
         pushes(self.entry(vec![Command::Tick, dispatch(session)]).remove(1))
     }
 
-    fn dispatch(&mut self) -> Vec<Push> {
+    pub(super) fn dispatch(&mut self) -> Vec<Push> {
         self.dispatch_on(self.session)
     }
 
@@ -155,11 +155,11 @@ impl Fixture {
         pushes.remove(0)
     }
 
-    fn complete(&mut self, push: &Push, action: Action) {
+    pub(super) fn complete(&mut self, push: &Push, action: Action) {
         self.run(Command::Complete(Complete { results: vec![completion(push, action)] }));
     }
 
-    fn emit(&mut self, push: &Push, numbers: std::ops::Range<u32>, steps: Option<Arc<Workflow>>) -> Reply {
+    pub(super) fn emit(&mut self, push: &Push, numbers: std::ops::Range<u32>, steps: Option<Arc<Workflow>>) -> Reply {
         let first = numbers.start;
         let item = |number| Item { payload: format!("{}-{number}", push.attempt).into(), key: String::new() };
         let items = numbers.map(item).collect();
@@ -181,7 +181,7 @@ impl Fixture {
         panic!("run {run} does not end: {:#?}", self.progress(run));
     }
 
-    fn finish(&mut self, run: RunId) -> Vec<Push> {
+    pub(super) fn finish(&mut self, run: RunId) -> Vec<Push> {
         self.finish_with(run, |_| Action::ExecuteSuccess)
     }
 
@@ -195,7 +195,7 @@ impl Fixture {
         self.run(Command::RetrySteps(RetrySteps { retry, steps }))
     }
 
-    fn retry(&mut self, run: RunId, steps: StepChoices) -> RunId {
+    pub(super) fn retry(&mut self, run: RunId, steps: StepChoices) -> RunId {
         let reply = self.try_retry(run, steps);
         let Reply::Retried(retry) = reply else { panic!("{reply:?}") };
         retry
@@ -205,16 +205,16 @@ impl Fixture {
         self.machine.tables().get(key).unwrap()
     }
 
-    fn active(&self, run: RunId) -> Option<Arc<ActiveRun>> {
+    pub(super) fn active(&self, run: RunId) -> Option<Arc<ActiveRun>> {
         if let Some(Row::Active(active)) = self.get(&Key::Active(run)) { Some(active) } else { None }
     }
 
-    fn ended(&self, run: RunId) -> Arc<HistoryRow> {
+    pub(super) fn ended(&self, run: RunId) -> Arc<HistoryRow> {
         let Some(Row::History(row)) = self.get(&Key::History(run)) else { panic!("run {run} has not ended") };
         row
     }
 
-    fn final_state(&self, run: RunId) -> FinalState {
+    pub(super) fn final_state(&self, run: RunId) -> FinalState {
         self.ended(run).final_state
     }
 
@@ -254,7 +254,7 @@ impl Fixture {
     }
 }
 
-fn group() -> NodeGroup {
+pub(super) fn group() -> NodeGroup {
     NodeGroup::new("trade").unwrap()
 }
 
@@ -263,7 +263,7 @@ fn name(text: &str) -> StepName {
 }
 
 /// A step whose kind is its name.
-fn step(text: &str, after: &[&str]) -> Step {
+pub(super) fn step(text: &str, after: &[&str]) -> Step {
     let after = after.iter().map(|text| name(text)).collect();
     Step { kind: Some(Kind::new(text).unwrap()), after, ..Step::new(name(text)) }
 }
@@ -272,11 +272,11 @@ fn step_when(when: When, text: &str, after: &[&str]) -> Step {
     Step { when, ..step(text, after) }
 }
 
-fn fan_out(text: &str, children: Children) -> Step {
+pub(super) fn fan_out(text: &str, children: Children) -> Step {
     Step { fan_out: FanOut::of(children), ..step(text, &[]) }
 }
 
-fn workflow(steps: Vec<Step>) -> Arc<Workflow> {
+pub(super) fn workflow(steps: Vec<Step>) -> Arc<Workflow> {
     Arc::new(Workflow { steps, on_failure: OnFailure::Continue })
 }
 
@@ -284,7 +284,7 @@ fn nested(text: &str, children: Children, steps: Vec<Step>) -> Step {
     Step { kind: None, workflow: Some(workflow(steps)), ..fan_out(text, children) }
 }
 
-fn plain_job(task: &str) -> JobSpec {
+pub(super) fn plain_job(task: &str) -> JobSpec {
     JobSpec::new(group(), TaskId::new(task).unwrap(), Kind::new("plain").unwrap())
 }
 
@@ -294,7 +294,7 @@ fn job_of(workflow: Arc<Workflow>) -> JobSpec {
     spec
 }
 
-fn job(steps: Vec<Step>) -> JobSpec {
+pub(super) fn job(steps: Vec<Step>) -> JobSpec {
     job_of(workflow(steps))
 }
 
@@ -327,15 +327,15 @@ fn dispatch(session: SessionId) -> Command {
     Command::Dispatch(Dispatch { session, runs_max: SLOTS })
 }
 
-fn cancel(job: JobId) -> Command {
+pub(super) fn cancel(job: JobId) -> Command {
     Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(job), reason: String::new() })
 }
 
-fn terminate(run: RunId) -> Command {
+pub(super) fn terminate(run: RunId) -> Command {
     Command::Terminate(Terminate { request: RequestKey::None, run, reason: String::new() })
 }
 
-fn operation(job: JobId) -> JobOperation {
+pub(super) fn operation(job: JobId) -> JobOperation {
     JobOperation {
         request: RequestKey::None,
         job: JobRef::Id(job),
