@@ -199,6 +199,18 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="RaftsmanSubmitsSlow",alertstate="firing",severity="warning",job="r",method="JobService/Submit"}', value: 1}
 
+  - name: a key stays halted across a leader change
+    interval: 1m
+    input_series:
+      - {series: 'raftsman_gate_halted_keys{job="r",instance="n1",node_group="g",gate="orders"}', values: "0 1 1 stale"}
+      - {series: 'raftsman_gate_halted_keys{job="r",instance="n2",node_group="g",gate="orders"}', values: "_ _ _ 1x10"}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 7m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="RaftsmanGateHalted",alertstate="firing",severity="warning",job="r",node_group="g",gate="orders"}', value: 1}
+
   - name: a TaskTracker that no leader hears
     interval: 15s
     input_series:

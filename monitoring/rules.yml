@@ -82,6 +82,16 @@ groups:
           description: "Every attempt in the last 15 minutes failed. `raftsman alarm targets` shows the error."
           runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanalarmsunheard
 
+      # Gates
+      - alert: RaftsmanGateHalted
+        expr: max by (job, node_group, gate) (raftsman_gate_halted_keys) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Gate {{ $labels.gate }} of node group {{ $labels.node_group }} has {{ $value }} halted keys"
+          description: "A halted key starts nothing until its failed run is retried or the key is released."
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmangatehalted
+
       # Replication
       - alert: RaftsmanFollowerLags
         expr: raftsman_raft_replication_lag * on (job, peer) group_left (name) raftsman_node_info > 10000

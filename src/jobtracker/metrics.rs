@@ -12,6 +12,7 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 use super::JobTracker;
 use super::group_status::{NodeGroupStatus, group_statuses};
 use super::leader::AdmissionQueue;
+use super::node_state::gate_labels::{GateSample, sample_gates, with_bounded_labels};
 use super::node_state::group_labels::GroupLabels;
 use crate::domain::{Millis, NodeGroup, Timestamp};
 use crate::raft::Role;
@@ -20,6 +21,8 @@ use crate::state_machine::{LoadSnapshot, Rows, StateMachine};
 
 /// The maximum number of node groups that get their own label value.
 const GROUPS_MAX: usize = 256;
+/// The maximum number of gates that get their own label values.
+const GATES_MAX: usize = 256;
 
 /// The description of a metric, from which `docs/reference/metrics.md` is generated.
 #[derive(Clone, Copy, Debug)]
@@ -207,6 +210,31 @@ pub const METRICS: &[Metric] = &[
          workflows. Reported by the leader only.",
     ),
     g(
+        "raftsman_gate_permits",
+        "node_group, gate",
+        "Number of permits of a gate that are in use. Reported by the leader only.",
+    ),
+    g(
+        "raftsman_gate_permits_max",
+        "node_group, gate",
+        "A gate's total concurrency limit. Absent if it has none. Reported by the leader only.",
+    ),
+    g(
+        "raftsman_gate_ready_runs",
+        "node_group, gate",
+        "Number of runs of a gate that are due and wait for the gate or for a TaskTracker. Reported by the leader only.",
+    ),
+    g(
+        "raftsman_gate_active_keys",
+        "node_group, gate",
+        "Number of keys of a gate that have active runs. Reported by the leader only.",
+    ),
+    g(
+        "raftsman_gate_halted_keys",
+        "node_group, gate",
+        "Number of keys of a gate that a failed run has halted. Reported by the leader only.",
+    ),
+    g(
         "raftsman_periodic_instants_waiting",
         "",
         "Number of cron and repeat jobs that are waiting for their next planned occurrence. \
@@ -392,6 +420,7 @@ struct ClusterMetrics {
     trackers_offline: usize,
     occurrences_waiting: usize,
     workflows_running: usize,
+    gates: Vec<GateSample>,
     groups: BTreeMap<NodeGroup, NodeGroupStatus>,
 }
 
@@ -401,11 +430,16 @@ impl ClusterMetrics {
             let indexes = machine.tables().indexes();
             let waiting: usize = indexes.waiting_runs().map(|(_, waiting)| waiting).sum();
             let workflows: usize = indexes.workflows().parents().values().map(|runs| runs.len()).sum();
-            (machine.tables().queue_heads(), indexes.waiting().saturating_sub(waiting), workflows)
+            (
+                machine.tables().queue_heads(),
+                indexes.waiting().saturating_sub(waiting),
+                workflows,
+                sample_gates(machine),
+            )
         };
         // A disk failure here also fails the next entry, which stops the node. Until then, a scrape just
         // reports less.
-        let read = |rows: &Rows<'_>, (heads, occurrences_waiting, workflows_running)| {
+        let read = |rows: &Rows<'_>, (heads, occurrences_waiting, workflows_running, gates)| {
             let trackers = rows.trackers(&LoadSnapshot::default()).unwrap_or_default();
             let trackers_online = trackers.iter().filter(|tracker| tracker.row.is_online()).count();
             ClusterMetrics {
@@ -414,6 +448,7 @@ impl ClusterMetrics {
                 trackers_offline: trackers.len() - trackers_online,
                 occurrences_waiting,
                 workflows_running,
+                gates,
                 groups: group_statuses(rows, heads).unwrap_or_default(),
             }
         };
@@ -425,6 +460,7 @@ impl ClusterMetrics {
         gauge!("raftsman_tasktrackers", "state" => "offline").set(self.trackers_offline as f64);
         gauge!("raftsman_periodic_instants_waiting").set(self.occurrences_waiting as f64);
         gauge!("raftsman_workflows_running").set(self.workflows_running as f64);
+        with_bounded_labels(self.gates, GATES_MAX).into_iter().for_each(gate);
         let groups = self.groups.into_iter().map(|(name, group)| (name.to_string(), group)).collect();
         for (name, now) in reported.assign(groups, GROUPS_MAX) {
             let oldest = now.depth.ready_since.map_or(0, |since| self.now.since(since).get());
@@ -436,6 +472,21 @@ impl ClusterMetrics {
 
 fn seconds(ms: u64) -> f64 {
     ms as f64 / 1000.0
+}
+
+fn gate(GateSample { node_group, gate, usage, total_concurrency }: GateSample) {
+    let values = [
+        ("raftsman_gate_permits", Some(usage.permits)),
+        ("raftsman_gate_permits_max", total_concurrency.map(u64::from)),
+        ("raftsman_gate_ready_runs", Some(usage.ready_runs)),
+        ("raftsman_gate_active_keys", Some(usage.active_keys)),
+        ("raftsman_gate_halted_keys", Some(usage.halted_keys)),
+    ];
+    for (metric, value) in values {
+        if let Some(value) = value {
+            gauge!(metric, "node_group" => node_group.clone(), "gate" => gate.clone()).set(value as f64);
+        }
+    }
 }
 
 fn group(name: &str, now: &NodeGroupStatus) {
@@ -548,6 +599,9 @@ changes. The standard `process_*` metrics (memory, CPU time, threads, file descr
 
 At most 256 node groups get their own `node_group` value: those that were busiest when the node first reported them. The
 remaining groups are aggregated as `other`.
+
+Gates have no series per key; `raftsman gate show` lists the keys. At most 256 gates get their own series: first those with
+halted keys, and then by name. The remaining gates are aggregated with both labels set to `other`.
 
 ";
 

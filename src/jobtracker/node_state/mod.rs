@@ -10,6 +10,8 @@ pub(super) mod alarms;
 #[cfg(feature = "server")]
 pub(super) mod auth;
 #[cfg(feature = "server")]
+pub(super) mod gate_labels;
+#[cfg(feature = "server")]
 pub(super) mod group_labels;
 #[cfg(feature = "server")]
 pub(super) mod member_secrets;

@@ -7,9 +7,22 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use crate::domain::{Identity, Kind, Labels, NodeGroup, RunId, Timestamp};
+use crate::jobtracker::JobTracker;
 use crate::protocol::{pb, timestamp};
 use crate::state_machine::schema::row::{ActiveRun, ActiveState, Hold};
-use crate::state_machine::{BaseError, JobView, LoadSnapshot, Rows, RunState, RunView, TrackerView};
+use crate::state_machine::{
+    BaseError, GateCause, GateWait, JobView, LoadSnapshot, Rows, RunState, RunView, TrackerView,
+};
+
+/// Finds out why a gate holds a run back. Only the indexes know this, so it is looked up on demand.
+pub(crate) type GateLookup<'a> = &'a dyn Fn(RunId, &ActiveRun) -> Option<GateWait>;
+
+/// Returns a lookup that locks the state machine briefly for each gated run. Do not use it while holding that lock.
+pub(crate) fn gate_lookup(tracker: &JobTracker) -> impl Fn(RunId, &ActiveRun) -> Option<GateWait> {
+    move |run: RunId, active: &ActiveRun| {
+        tracker.with_state(|machine| machine.tables().indexes().gates().wait_of(run, active))
+    }
+}
 
 /// One reason for waiting, in both forms.
 #[derive(Clone, Debug)]
@@ -29,6 +42,7 @@ pub(crate) enum WaitDetail {
     PinnedUnavailable(Identity),
     PinnedBusy,
     Sticky,
+    Gate(GateWait),
 }
 
 /// What a ready run requires of a TaskTracker.
@@ -70,13 +84,19 @@ impl WaitExplanation {
 pub(crate) struct WaitExplainer<'a> {
     rows: &'a Rows<'a>,
     busy: &'a LoadSnapshot,
+    gates: Option<GateLookup<'a>>,
     ready: RefCell<BTreeMap<Demand, WaitExplanation>>,
 }
 
 impl<'a> WaitExplainer<'a> {
     /// `busy` must hold the index counts from the moment at which `rows` was taken.
     pub(crate) fn new(rows: &'a Rows<'a>, busy: &'a LoadSnapshot) -> WaitExplainer<'a> {
-        WaitExplainer { rows, busy, ready: RefCell::default() }
+        WaitExplainer { rows, busy, gates: None, ready: RefCell::default() }
+    }
+
+    /// Also explains the runs that a gate holds back.
+    pub(crate) fn with_gates(self, gates: GateLookup<'a>) -> WaitExplainer<'a> {
+        WaitExplainer { gates: Some(gates), ..self }
     }
 
     /// Returns the reason that blocks the job's next execution, or `None` if the job is running or has ended.
@@ -116,9 +136,19 @@ impl<'a> WaitExplainer<'a> {
             ),
             // A workflow needs no TaskTracker.
             (ActiveState::Ready { .. }, _) if active.extension.is_workflow => {
+                let busy = || WaitExplanation::new(pb::WaitReason::SlotsBusy, String::new());
                 paused(self.rows, &active.node_group)?
+                    .or_else(|| self.gate_wait(run, active).map(|wait| at_gate(busy(), wait)))
             }
-            (ActiveState::Ready { .. }, _) => Some(self.ready(view, run, active)?),
+            (ActiveState::Ready { .. }, _) => {
+                let reason = self.ready(view, run, active)?;
+                // A gate does not matter while no TaskTracker could take the run.
+                let has_tasktracker = reason.details.reason() == pb::WaitReason::SlotsBusy;
+                Some(match has_tasktracker.then(|| self.gate_wait(run, active)).flatten() {
+                    Some(wait) => at_gate(reason, wait),
+                    None => reason,
+                })
+            }
             (ActiveState::Suspended { .. } | ActiveState::Parent(_), Some(since)) => {
                 Some(self.suspended_run(view, active, since)?)
             }
@@ -130,6 +160,10 @@ impl<'a> WaitExplainer<'a> {
                 )
             })),
         })
+    }
+
+    fn gate_wait(&self, run: RunId, active: &ActiveRun) -> Option<GateWait> {
+        self.gates.filter(|_| active.extension.gate.is_some()).and_then(|lookup| lookup(run, active))
     }
 
     fn suspended_run(
@@ -176,6 +210,43 @@ impl<'a> WaitExplainer<'a> {
         self.ready.borrow_mut().insert(demand, reason.clone());
         Ok(reason)
     }
+}
+
+/// Names the gate in a reason whose counts of slots stay valid.
+fn at_gate(mut busy: WaitExplanation, wait: GateWait) -> WaitExplanation {
+    let run_ids: Vec<String> = wait.runs.iter().map(RunId::to_string).collect();
+    let (gate, runs) = (&wait.name, run_ids.join(", "));
+    let key = match wait.key.as_str() {
+        "" => format!("the empty key of gate {gate}"),
+        key => format!("key {key:?} of gate {gate}"),
+    };
+    let holders = |limit: u32| {
+        let among = if limit as usize > run_ids.len() { "runs such as " } else { "" };
+        format!("; its permits are held by {among}{runs}")
+    };
+    let next = wait.until.map(|at| format!("; the next start is at {at}")).unwrap_or_default();
+    busy.sentence = match wait.cause {
+        GateCause::Missing => format!("its gate {gate} does not exist"),
+        GateCause::Halted => format!("{key} is halted, because run {runs} failed"),
+        GateCause::Order => format!("{key} runs its jobs in order, and run {runs} is ahead"),
+        GateCause::Concurrency(0) => format!("{key} is paused, because its concurrency limit is 0"),
+        GateCause::Concurrency(limit) => {
+            format!("{key} is at its concurrency limit of {limit}{}", holders(limit))
+        }
+        GateCause::TotalConcurrency(0) => {
+            format!("gate {gate} is paused, because its total concurrency limit is 0")
+        }
+        GateCause::TotalConcurrency(limit) => {
+            format!("gate {gate} is at its total concurrency limit of {limit}{}", holders(limit))
+        }
+        GateCause::Rate(rate) => format!("{key} is at its rate limit of {rate}{next}"),
+        GateCause::TotalRate(rate) => format!("gate {gate} is at its total rate limit of {rate}{next}"),
+    };
+    busy.details.until_time = wait.until.map(timestamp);
+    let code = wait.cause.code().to_owned();
+    busy.details.gate =
+        Some(pb::GateWait { name: gate.to_string(), key: wait.key.to_string(), code, run_ids });
+    busy.because(WaitDetail::Gate(wait))
 }
 
 fn suspended(view: &JobView, active: Option<&ActiveState>, since: Timestamp) -> WaitExplanation {

@@ -1,8 +1,11 @@
 //! Explains why an active run or a job is waiting. The facts come from `job::wait_reasons`, and this file adds the
 //! stable names and the remedies.
 
-use crate::api::services::job::wait_reasons::{WaitDetail, WaitExplainer, WaitExplanation, label_list};
-use crate::domain::{Identity, JobId, Millis, Principal, RunId, Timestamp};
+use super::gate_causes::gate_cause;
+use crate::api::services::job::wait_reasons::{
+    GateLookup, WaitDetail, WaitExplainer, WaitExplanation, label_list,
+};
+use crate::domain::{Debounce, Identity, JobId, Millis, Principal, RunId, Timestamp};
 use crate::protocol::pb;
 use crate::state_machine::schema::row::{ActiveRun, LoggedOperation};
 use crate::state_machine::{AuditFilter, BaseError, JobView, LoadSnapshot, Order, Rows, RunState, TimeRange};
@@ -48,9 +51,16 @@ impl<'a> Explainer<'a> {
         rows: &'a Rows<'a>,
         load: &'a LoadSnapshot,
         sticky_owner: &'a dyn Fn(&ActiveRun) -> Option<Identity>,
+        gates: GateLookup<'a>,
         may_read_audit: bool,
     ) -> Explainer<'a> {
-        Explainer { rows, load, waits: WaitExplainer::new(rows, load), sticky_owner, may_read_audit }
+        Explainer {
+            rows,
+            load,
+            waits: WaitExplainer::new(rows, load).with_gates(gates),
+            sticky_owner,
+            may_read_audit,
+        }
     }
 
     /// Returns what holds back an active run, or `None` if nothing does.
@@ -68,6 +78,14 @@ impl<'a> Explainer<'a> {
         }
         let (id, group, kind) = (job.id, &active.node_group, &active.kind);
         let trigger = format!("wait, or start it now with `raftsman job trigger {id}`");
+        if let Some(Debounce { delay, max_wait }) = job.row.spec.extension.debounce
+            && details.reason() == pb::WaitReason::NotDue
+        {
+            let latest = active.created + max_wait;
+            let description =
+                format!("{sentence}; each submit postpones it to {delay} later, but not beyond {latest}");
+            return Ok(Some(cause("debounced", description, trigger)));
+        }
         Ok(Some(match details.reason() {
             pb::WaitReason::Retry if active.is_queued() => {
                 let earlier = self.earlier_active_run(run)?;
@@ -157,6 +175,7 @@ impl<'a> Explainer<'a> {
                     format!("start {identity} again, or give up this child with `raftsman job cancel {id}`");
                 cause("pinned_tasktracker_offline", sentence, remedy)
             }
+            WaitDetail::Gate(wait) => gate_cause(group, &wait, sentence),
             WaitDetail::PinnedBusy => cause("pinned_tasktracker_busy", sentence, add_slots),
             WaitDetail::Sticky => {
                 let identity = (self.sticky_owner)(active);
@@ -180,8 +199,29 @@ impl<'a> Explainer<'a> {
             return self.suspension_cause(job.id, since).map(Some);
         }
         let remedy = format!("wait, or start a run now with `raftsman job trigger {}`", job.id);
-        let next = periodic.next_scheduled_time();
-        Ok(next.map(|at| cause("not_due", format!("the job's next scheduled time is {at}"), remedy)))
+        let options = &job.row.spec.extension;
+        let Some(at) = periodic.next_scheduled_time() else {
+            return Ok(options.calendar.as_ref().map(|calendar| {
+                let description = format!(
+                    "the job has no planned time; if this lasts, its calendar {calendar} has no working day \
+                     that fits the schedule"
+                );
+                cause(
+                    "no_working_day",
+                    description,
+                    format!("check it with `raftsman calendar show {calendar}`"),
+                )
+            }));
+        };
+        let next = format!("the job's next scheduled time is {at}");
+        Ok(Some(match options.spread {
+            Some(spread) => cause(
+                "spread_delay",
+                format!("{next}, and its spread delays the start by up to {spread}"),
+                remedy,
+            ),
+            None => cause("not_due", next, remedy),
+        }))
     }
 
     fn suspension_cause(&self, job: JobId, since: Timestamp) -> Result<pb::Cause, BaseError> {

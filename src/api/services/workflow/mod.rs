@@ -6,6 +6,7 @@ mod backfill_times;
 pub(crate) mod execution;
 mod explain;
 mod explainer;
+mod gate_causes;
 mod late_start;
 mod nested_path;
 mod step_causes;

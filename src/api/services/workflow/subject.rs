@@ -7,6 +7,7 @@ use super::nested_path::{NestedChild, NestedPath};
 use crate::api::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
 use crate::api::services::job::not_found;
 use crate::api::services::job::service::resolve;
+use crate::api::services::job::wait_reasons::gate_lookup;
 use crate::domain::{FieldError, Parent, Principal, Right, RunId, Scope, Workflow};
 use crate::jobtracker::{CallerContext, JobTracker};
 use crate::protocol::{Reason, RpcError, parse_id, pb};
@@ -135,7 +136,8 @@ impl Target {
             let sticky_owner = |run: &ActiveRun| {
                 tracker.with_state(|machine| machine.tables().indexes().sticky_owner(run).cloned())
             };
-            let explainer = Explainer::new(rows, &load, &sticky_owner, may_read_audit);
+            let gates = gate_lookup(tracker);
+            let explainer = Explainer::new(rows, &load, &sticky_owner, &gates, may_read_audit);
             read(&explainer, &subject).map(Some)
         })
         .await?;

@@ -123,7 +123,8 @@ impl Fixture {
         let mut subject = Target::Run(run).find(tables, &Scope::default()).unwrap().unwrap();
         subject.children = oldest_children(tables, run);
         let (load, owner) = (tables.load_snapshot(), |_: &ActiveRun| None::<Identity>);
-        let explainer = Explainer::new(tables, &load, &owner, false);
+        let gates = |run: RunId, active: &ActiveRun| tables.indexes().gates().wait_of(run, active);
+        let explainer = Explainer::new(tables, &load, &owner, &gates, false);
         read(&explainer, &subject)
     }
 
