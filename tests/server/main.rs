@@ -19,6 +19,8 @@ mod fail_store;
 mod feedback;
 mod feedback_polling;
 mod full_groups;
+mod gate_api;
+mod gate_stories;
 mod health_and_metrics;
 mod http_api;
 mod http_conditional_requests;

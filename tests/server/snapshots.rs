@@ -54,7 +54,7 @@ async fn save(cluster: &Cluster, node: usize, stale: bool) -> (NamedTempFile, Sn
     (file, summary)
 }
 
-async fn restore(file: &Path, summary: &SnapshotSummary, missed: MissedPolicy) -> Cluster {
+pub(crate) async fn restore(file: &Path, summary: &SnapshotSummary, missed: MissedPolicy) -> Cluster {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let options = NodeOptions::on_loopback("r1", dir.path());
     let restored = backup::restore(file, summary, &options, (SystemClock.wall(), missed)).await;

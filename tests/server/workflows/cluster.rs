@@ -14,14 +14,14 @@ use crate::support::process_cluster::{Node, Processes};
 const IP: &str = if cfg!(target_os = "linux") { "127.0.0.38" } else { "127.0.0.1" };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     None,
     KillLeader,
 }
 
-pub(super) struct SharedCluster {
+pub(crate) struct SharedCluster {
     /// The client addresses, separated by commas.
-    pub(super) addresses: String,
+    pub(crate) addresses: String,
     client: JobClient,
     fault: Fault,
     nodes: [Node; 3],
@@ -30,7 +30,7 @@ pub(super) struct SharedCluster {
 }
 
 impl SharedCluster {
-    pub(super) async fn start(fault: Fault) -> SharedCluster {
+    pub(crate) async fn start(fault: Fault) -> SharedCluster {
         let mut processes = Processes::new();
         let mut nodes = Vec::new();
         for name in ["n1", "n2", "n3"] {
@@ -59,7 +59,7 @@ impl SharedCluster {
 
     /// Kills the leader with SIGKILL and restarts it, if that is the cluster's fault. Stories that are waiting here at
     /// the same time share one kill.
-    pub(super) async fn inject_fault(&self) {
+    pub(crate) async fn inject_fault(&self) {
         if self.fault == Fault::None {
             return;
         }
@@ -78,7 +78,7 @@ impl SharedCluster {
         }
     }
 
-    pub(super) async fn set_limit(&self, name: &str, value: u64) {
+    pub(crate) async fn set_limit(&self, name: &str, value: u64) {
         let changes = vec![pb::LimitChange { name: name.into(), value }];
         let request = pb::SetLimitsRequest { changes, ..Default::default() };
         let set = async |via, request| ClusterServiceClient::new(via).set_limits(request).await;

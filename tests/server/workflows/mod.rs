@@ -6,13 +6,13 @@
 //! `RAFTSMAN_BACKFILL_DAYS=365` select the full sizes.
 
 mod backfill;
-mod cluster;
+pub(crate) mod cluster;
 mod fan_out;
 mod invalid;
 mod routes;
-mod runner;
+pub(crate) mod runner;
 mod steps;
-mod story;
+pub(crate) mod story;
 
 use futures_util::future::{join, join_all};
 

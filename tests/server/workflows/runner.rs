@@ -17,56 +17,58 @@ use raftsman::tasktracker::{Input, RawRun};
 use raftsman::{JobContext, JobError, JobResult, RawRunner};
 use tokio_util::sync::CancellationToken;
 
-pub(super) const KINDS: [&str; 4] = ["work", "throw", "emit", "join"];
+pub(crate) const KINDS: [&str; 4] = ["work", "throw", "emit", "join"];
 
 /// The start of one execution.
 #[derive(Clone, Debug)]
-pub(super) struct Start {
-    pub(super) job: String,
+pub(crate) struct Start {
+    pub(crate) job: String,
     /// All fields are empty if the job is not a child.
-    pub(super) parent: pb::Parent,
-    pub(super) shard_total: Option<u32>,
-    pub(super) item_key: String,
-    pub(super) tasktracker: String,
-    pub(super) planned_ms: u64,
-    pub(super) fencing_token: u64,
+    pub(crate) parent: pb::Parent,
+    pub(crate) payload: Bytes,
+    pub(crate) shard_total: Option<u32>,
+    pub(crate) item_key: String,
+    pub(crate) tasktracker: String,
+    pub(crate) planned_ms: u64,
+    pub(crate) fencing_token: u64,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Record {
-    pub(super) starts: Vec<Start>,
+pub(crate) struct Record {
+    pub(crate) starts: Vec<Start>,
     /// The number of executions that have reached their hold.
-    pub(super) held: usize,
+    pub(crate) held: usize,
     /// The inputs of the most recent `join`.
-    pub(super) inputs: Option<Vec<Input>>,
+    pub(crate) inputs: Option<Vec<Input>>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Runner {
+pub(crate) struct Runner {
     record: Arc<Mutex<Record>>,
     released: CancellationToken,
     repaired: CancellationToken,
 }
 
 impl Runner {
-    pub(super) fn read<T>(&self, read: impl FnOnce(&Record) -> T) -> T {
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&Record) -> T) -> T {
         read(&self.record.lock())
     }
 
-    pub(super) fn release(&self) {
+    pub(crate) fn release(&self) {
         self.released.cancel();
     }
 
-    pub(super) fn repair(&self) {
+    pub(crate) fn repair(&self) {
         self.repaired.cancel();
     }
 
-    async fn execute(&self, context: JobContext) -> JobResult<Bytes> {
+    async fn execute(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
         let parent = context.parent().cloned().unwrap_or_default();
         let index = parent.index;
         self.record.lock().starts.push(Start {
             job: context.job_id().into(),
             parent,
+            payload,
             shard_total: context.shard().map(|shard| shard.total),
             item_key: context.item_key().unwrap_or_default().into(),
             tasktracker: context.tasktracker().into(),
@@ -101,8 +103,8 @@ impl Runner {
 }
 
 impl RawRunner for Runner {
-    fn run_raw(&self, context: JobContext, _payload: Bytes) -> RawRun<'_> {
-        Box::pin(self.execute(context))
+    fn run_raw(&self, context: JobContext, payload: Bytes) -> RawRun<'_> {
+        Box::pin(self.execute(context, payload))
     }
 }
 

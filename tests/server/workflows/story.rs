@@ -14,30 +14,30 @@ use tokio_util::task::AbortOnDropHandle;
 use super::cluster::SharedCluster;
 use super::runner::{KINDS, Record, Runner, Start};
 
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
-pub(super) const SLOTS: u32 = 8;
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const SLOTS: u32 = 8;
 
 /// The time limit of one story, which is far longer than it takes on a busy machine.
-pub(super) fn patience() -> Duration {
+pub(crate) fn patience() -> Duration {
     Duration::from_secs(300 + u64::from(super::fan_out::children()) / 50)
 }
 
 /// A running TaskTracker. Dropping it stops it like a crash: it neither drains nor reports anything.
-pub(super) type Tracker = AbortOnDropHandle<()>;
+pub(crate) type Tracker = AbortOnDropHandle<()>;
 
-pub(super) struct Story<'a> {
-    pub(super) cluster: &'a SharedCluster,
-    pub(super) group: &'static str,
+pub(crate) struct Story<'a> {
+    pub(crate) cluster: &'a SharedCluster,
+    pub(crate) group: &'static str,
     /// A client whose default node group is that of the story.
-    pub(super) client: JobClient,
-    pub(super) runner: Runner,
+    pub(crate) client: JobClient,
+    pub(crate) runner: Runner,
     /// What the story waited for most recently, for the message of a timeout.
     waiting_for: Cell<&'static str>,
     has_reached_partway: Cell<bool>,
 }
 
 impl<'a> Story<'a> {
-    pub(super) fn run(
+    pub(crate) fn run(
         cluster: &'a SharedCluster,
         group: &'static str,
         body: impl AsyncFnOnce(&Story<'a>) + 'a,
@@ -63,17 +63,17 @@ impl<'a> Story<'a> {
     }
 
     /// Marks the point at which the story must survive the loss of the leader.
-    pub(super) async fn partway(&self) {
+    pub(crate) async fn partway(&self) {
         self.waiting_for.set("a new leader");
         self.cluster.inject_fault().await;
         self.has_reached_partway.set(true);
     }
 
-    pub(super) fn tracker(&self, identity: &str) -> Tracker {
+    pub(crate) fn tracker(&self, identity: &str) -> Tracker {
         self.tracker_with(identity, SLOTS, &[])
     }
 
-    pub(super) fn tracker_with(&self, identity: &str, slots: u32, labels: &[(&str, &str)]) -> Tracker {
+    pub(crate) fn tracker_with(&self, identity: &str, slots: u32, labels: &[(&str, &str)]) -> Tracker {
         let mut builder = TaskTracker::builder(self.group)
             .addresses(&self.cluster.addresses)
             .identity(identity)
@@ -90,40 +90,40 @@ impl<'a> Story<'a> {
     }
 
     /// Submits a workflow and returns its job id.
-    pub(super) async fn submit(&self, steps: impl IntoIterator<Item = Step>) -> String {
+    pub(crate) async fn submit(&self, steps: impl IntoIterator<Item = Step>) -> String {
         self.client.submit_workflow(steps).await.expect("the workflow is accepted").id().to_owned()
     }
 
     /// Submits a job without steps and waits for its success.
-    pub(super) async fn run_plain_job(&self) {
+    pub(crate) async fn run_plain_job(&self) {
         let job = self.client.submit_raw("work", "").await.expect("the job is accepted");
         self.ends_as(job.id(), pb::RunState::Succeeded).await;
     }
 
     /// Waits for the end of a job or run, and asserts its state.
-    pub(super) async fn ends_as(&self, id: &str, state: pb::RunState) -> pb::Run {
+    pub(crate) async fn ends_as(&self, id: &str, state: pb::RunState) -> pb::Run {
         self.waiting_for.set("the end of a run");
         let run = self.client.wait(id, None).await.expect("the run ends").run.expect("the job has a run");
         assert_eq!(run.state(), state, "{}: {run:?}", self.group);
         run
     }
 
-    pub(super) async fn until(&self, what: &'static str, condition: impl AsyncFn() -> bool) {
+    pub(crate) async fn until(&self, what: &'static str, condition: impl AsyncFn() -> bool) {
         self.waiting_for.set(what);
         while !condition().await {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    pub(super) async fn until_recorded(&self, what: &'static str, condition: impl Fn(&Record) -> bool) {
+    pub(crate) async fn until_recorded(&self, what: &'static str, condition: impl Fn(&Record) -> bool) {
         self.until(what, async || self.runner.read(&condition)).await;
     }
 
-    pub(super) async fn until_held(&self, executions: usize) {
+    pub(crate) async fn until_held(&self, executions: usize) {
         self.until_recorded("executions to reach their hold", |record| record.held >= executions).await;
     }
 
-    pub(super) async fn until_step(
+    pub(crate) async fn until_step(
         &self,
         id: &str,
         name: &'static str,
@@ -140,7 +140,7 @@ impl<'a> Story<'a> {
     }
 
     /// Waits until exactly these TaskTrackers are online.
-    pub(super) async fn until_online(&self, identities: &[&str]) {
+    pub(crate) async fn until_online(&self, identities: &[&str]) {
         let wanted: BTreeSet<String> = identities.iter().map(ToString::to_string).collect();
         self.waiting_for.set("TaskTrackers to go online or offline");
         loop {
@@ -160,7 +160,7 @@ impl<'a> Story<'a> {
         }
     }
 
-    pub(super) async fn step(&self, id: &str, name: &str) -> pb::StepStatus {
+    pub(crate) async fn step(&self, id: &str, name: &str) -> pb::StepStatus {
         let steps = self.client.steps(id).await.expect("the steps are readable").steps;
         let found =
             steps.into_iter().find(|status| status.step.as_ref().is_some_and(|step| step.name == name));
@@ -168,14 +168,14 @@ impl<'a> Story<'a> {
     }
 
     /// Returns the executions of a step. The empty name selects the jobs that are not children.
-    pub(super) fn starts(&self, step: &str) -> Vec<Start> {
+    pub(crate) fn starts(&self, step: &str) -> Vec<Start> {
         self.runner
             .read(|record| record.starts.iter().filter(|start| start.parent.step == step).cloned().collect())
     }
 
     /// Returns the sorted indexes of the jobs that have executed a step. An execution may repeat after a fault, so
     /// each job counts once. A child that was created twice appears twice.
-    pub(super) fn executed(&self, step: &str) -> Vec<u32> {
+    pub(crate) fn executed(&self, step: &str) -> Vec<u32> {
         let jobs: BTreeSet<(u32, String)> =
             self.starts(step).into_iter().map(|start| (start.parent.index, start.job)).collect();
         jobs.into_iter().map(|(index, _)| index).collect()
@@ -183,13 +183,13 @@ impl<'a> Story<'a> {
 
     /// Asserts that a step had this many children, and that each was created once.
     #[track_caller]
-    pub(super) fn assert_children(&self, step: &str, count: u32) {
+    pub(crate) fn assert_children(&self, step: &str, count: u32) {
         assert_eq!(self.executed(step), Vec::from_iter(0..count), "{}: the children of {step}", self.group);
     }
 
     /// Asserts that `join` read the successful results of these steps, which have these numbers of children.
     #[track_caller]
-    pub(super) fn assert_inputs(&self, steps: &[(&str, u32)]) {
+    pub(crate) fn assert_inputs(&self, steps: &[(&str, u32)]) {
         let inputs = self.runner.read(|record| record.inputs.clone()).expect("the join has run");
         let read: Vec<(&str, u32)> = inputs.iter().map(|input| (input.step.as_str(), input.index)).collect();
         let expected = steps.iter().flat_map(|&(step, count)| (0..count).map(move |index| (step, index)));
@@ -201,20 +201,20 @@ impl<'a> Story<'a> {
     }
 }
 
-pub(super) fn work(name: &str) -> Step {
+pub(crate) fn work(name: &str) -> Step {
     Step::new(name, "work")
 }
 
 /// A step whose first child waits for the release.
-pub(super) fn held(name: &str) -> Step {
+pub(crate) fn held(name: &str) -> Step {
     work(name).param("hold", "0")
 }
 
-pub(super) fn emit(name: &str, items: u32) -> Step {
+pub(crate) fn emit(name: &str, items: u32) -> Step {
     Step::new(name, "emit").param("count", items.to_string())
 }
 
 /// The step `join`, which records its inputs.
-pub(super) fn join_after(step: &str) -> Step {
+pub(crate) fn join_after(step: &str) -> Step {
     Step::new("join", "join").after(step)
 }

@@ -1,0 +1,79 @@
+//! Stories about rate limits and debouncing.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use raftsman::protocol::pb;
+
+use super::gates::{gate, millis};
+use crate::workflows::story::{POLL_INTERVAL, Story};
+
+pub(super) async fn rates_are_cluster_wide(story: &Story<'_>) {
+    const PER_SECOND: u64 = 10;
+    let rate = |rate: String| pb::GateLimits { rate, ..Default::default() };
+    let _first = story.tracker_with("w0", 1, &[]);
+    let daily = gate("daily", "", rate("1/d".into()));
+    story.submit_many(3, || story.gated("work", &daily)).await;
+    let is_throttled = async || {
+        let status = story.key_status(&daily).await;
+        status.throttled_until_time.is_some() && status.permits == 0 && status.ready_runs >= 2
+    };
+    story.until("the daily gate to throttle", is_throttled).await;
+
+    // The throttled runs leave the only slot to these.
+    let api = gate("api", "", rate(format!("{PER_SECOND}/s")));
+    let mut attempts = story.attempts_of(&story.submit_many(10, || story.gated("work", &api)).await).await;
+    let _others: Vec<_> = (1..20).map(|number| story.tracker_with(&format!("w{number}"), 1, &[])).collect();
+    let jobs = story.submit_many(30, || story.gated("work", &api)).await;
+    story.until_recorded("some of the second batch", |record| record.starts.len() >= 20).await;
+    story.partway().await;
+    attempts.extend(story.attempts_of(&jobs).await);
+
+    let mut times: Vec<u64> = attempts.iter().map(|attempt| millis(attempt.dispatch_time)).collect();
+    times.sort_unstable();
+    for (position, from) in times.iter().enumerate() {
+        // The burst of one covers the start at `from`.
+        for (further_starts, to) in (0..).zip(&times[position..]) {
+            assert!(further_starts * 1000 <= PER_SECOND * (to - from), "from {from} to {to} in {times:?}");
+        }
+    }
+}
+
+pub(super) async fn debounce_neither_starves_nor_loses_the_last_event(story: &Story<'_>) {
+    const MAX_WAIT: Duration = Duration::from_secs(3);
+    let _tracker = story.tracker("w1");
+    let submit = async |payload: String| {
+        let (delay, max_wait) = (Duration::from_secs(2).try_into().ok(), MAX_WAIT.try_into().ok());
+        let debounce = Some(pb::Debounce { delay, max_wait });
+        let job = pb::Job { kind: "work".into(), payload: payload.into(), debounce, ..Default::default() };
+        let job = story.client.submit_job(job).node_group(story.group).task_id("reindex");
+        story.accepted(job.param("hold", "0")).await
+    };
+    let job = submit("first".into()).await;
+    let stored = story.client.get(job.as_str()).await.expect("the job exists");
+    let latest = millis(stored.create_time) + u64::try_from(MAX_WAIT.as_millis()).expect("it is short");
+    let mut number = 0;
+    while story.runner.read(|record| record.held == 0) {
+        number += 1;
+        submit(format!("event {number}")).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    submit("during the execution".into()).await;
+    story.partway().await;
+    let last = submit("newest".into()).await;
+    story.runner.release();
+    let has_newest = |payload: &Bytes| &payload[..] == b"newest";
+    story
+        .until_recorded("the newest payload", |record| record.starts.iter().any(|it| has_newest(&it.payload)))
+        .await;
+    story.ends_as(&last, pb::RunState::Succeeded).await;
+
+    let first = story.client.wait(&format!("{job}/0"), None).await.expect("the run ends").run;
+    let first = first.expect("the job has a run");
+    assert!(!first.attempts.is_empty(), "{first:?}");
+    assert!(millis(first.planned_time) <= latest, "{first:?}");
+    // An execution may repeat after a fault.
+    let mut payloads: Vec<Bytes> = story.starts("").into_iter().map(|start| start.payload).collect();
+    payloads.dedup();
+    assert!(payloads.len() == 2 && has_newest(&payloads[1]), "{payloads:?}");
+}
