@@ -92,6 +92,23 @@ rare! {
     WorkflowsSucceeded: 0 per mille, "workflows that succeeded";
     WorkflowsDead: 0 per mille, "workflows that are dead";
     WorkflowsCancelled: 0 per mille, "workflows that were cancelled";
+    // Likewise for the seeds of gates.
+    GatedStarts: 0 per mille, "starts of gated runs";
+    KeysFilled: 0 per mille, "starts that took the last permit of a key";
+    GatesFilled: 0 per mille, "starts that took the last permit of a gate";
+    LastTokens: 0 per mille, "starts that took the last token of a rate";
+    StartsWithHeldPermit: 0 per mille, "further attempts of runs that held their permit";
+    OrderedStarts: 0 per mille, "starts in ordered keys that had other runs";
+    KeysHalted: 0 per mille, "failures in gates that halt";
+    KeysReleased: 0 per mille, "halted keys that were released";
+    HaltsRetried: 0 per mille, "halted keys that a retry reopened";
+    GateLimitChanges: 0 per mille, "changes of a gate's limits";
+    KeyOverrides: 0 per mille, "changes of a key's override";
+    DebounceMerges: 0 per mille, "submits that merged into a debounced run";
+    DebounceMaxWaits: 0 per mille, "merges that reached the maximum wait";
+    CalendarEdits: 0 per mille, "changes of a calendar";
+    CalendarOccurrences: 0 per mille, "occurrences of calendar jobs";
+    CalendarExclusions: 0 per mille, "occurrences that a calendar left out";
 }
 
 const COUNT: usize = EVENTS.len();

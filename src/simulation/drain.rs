@@ -113,6 +113,9 @@ impl World {
 
     fn finish_remaining_jobs(&mut self) {
         if self.calls.is_idle() {
+            if self.has_gates {
+                self.reopen_gates();
+            }
             for job in self.suspended_jobs() {
                 let (request, job, reason) = (RequestKey::None, JobRef::Id(job), String::new());
                 self.schedule_call(

@@ -13,6 +13,9 @@ use crate::state_machine::schema::row::{
 };
 use crate::state_machine::{Key, Order, RunState, StateMachine};
 
+/// The additional time in which a calendar job is planned again, even if an edit has made its first plan outdated.
+const REPLANNED_WITHIN: Millis = Millis::from_secs(3);
+
 /// The run history of one job.
 type Runs = BTreeMap<u64, Arc<HistoryRow>>;
 
@@ -51,7 +54,11 @@ pub(super) fn check(history: &mut History, machine: &StateMachine) -> Result<(),
         for revision in revisions {
             let triggered =
                 runs.keys().any(|number| history.was_triggered(RunId { job: *id, number: *number }));
-            check_occurrences(*id, revision, &runs, triggered, &mut rare)
+            let checked = match revision.spec.extension.calendar {
+                Some(_) => check_calendar_occurrences(history, revision, &runs, &mut rare),
+                None => check_occurrences(*id, revision, &runs, triggered, &mut rare),
+            };
+            checked
                 .and_then(|()| check_misfires(&history.ticks, revision, &runs))
                 .map_err(|failure| format!("job {id} revision {}: {failure}", revision.number))?;
         }
@@ -394,6 +401,32 @@ fn check_occurrences(
     Ok(())
 }
 
+/// Checks that the run history has exactly the occurrences that the calendar allowed when they were due.
+fn check_calendar_occurrences(
+    history: &History,
+    revision: &Revision,
+    runs: &Runs,
+    rare: &mut Vec<(RareEvent, u64)>,
+) -> Result<(), CheckFailure> {
+    let spec = &revision.spec;
+    let (Schedule::Cron(cron), Some(name), Some(until)) =
+        (&spec.schedule, &spec.extension.calendar, revision.until)
+    else {
+        return Err("a calendar job ended although its schedule has no end".into());
+    };
+    let recorded = recorded_occurrences(revision, runs);
+    let end = recorded.last().map_or(revision.from, |(_, last, _)| *last).max(until - REPLANNED_WITHIN);
+    let zone = jiff::tz::TimeZone::get(&cron.time_zone).map_err(|error| error.to_string())?;
+    let prepared =
+        PreparedCron::new(cron).map_err(|invalid| format!("{invalid:?}"))?.anchored_at(revision.from);
+    let matching = prepared.occurrences_between(revision.from, end, 100_000);
+    let (expected, excluded): (Vec<Timestamp>, Vec<Timestamp>) =
+        matching.into_iter().partition(|time| history.is_working_time(name, &zone, *time));
+    rare.push((RareEvent::CalendarOccurrences, expected.len() as u64));
+    rare.push((RareEvent::CalendarExclusions, excluded.len() as u64));
+    check_coverage(&expected, &recorded)
+}
+
 /// Checks that, of the occurrences that were missed before the same tick, no more ran than the misfire policy
 /// allows.
 fn check_misfires(ticks: &[Timestamp], revision: &Revision, runs: &Runs) -> Result<(), CheckFailure> {
@@ -427,7 +460,8 @@ fn check_misfires(ticks: &[Timestamp], revision: &Revision, runs: &Runs) -> Resu
 fn check_one_shot(revision: &Revision, recorded: &[(Timestamp, Timestamp, u64)]) -> Result<(), CheckFailure> {
     let wanted = revision.spec.one_shot_due(revision.from).unwrap_or(revision.from);
     match recorded {
-        [(due, _, 1)] if *due >= wanted => Ok(()),
+        // A debounced run may be older than its revision. Its due time is checked at each submit.
+        [(due, _, 1)] if *due >= wanted || revision.spec.extension.debounce.is_some() => Ok(()),
         [] if revision.until.is_some() => Ok(()),
         other => Err(format!("a {} job due at {wanted} has the occurrences {other:?}", JobType::TriggerTime)),
     }

@@ -7,7 +7,7 @@
 //! history, so a seed is a complete bug report. `RAFTSMAN_SEED=n` replays one seed and `RAFTSMAN_SEEDS=n`
 //! runs the first n. `RAFTSMAN_TRACE=42.0` prints the commands that mention that job or execution. `history`
 //! checks the log during the run, `guarantees` checks the final state, and `coverage` counts the rare events that a
-//! run must cover. The seeds from 2^32 on simulate workflows.
+//! run must cover. The seeds from 2^32 on simulate workflows, and those from 2^33 on gates, debouncing and calendars.
 //!
 //! The full-cluster simulation in `full_cluster` adds the real consensus, storage and peer protocol. Neither
 //! simulation runs the SDK's own code.
@@ -30,6 +30,8 @@ mod drain;
 mod feedback;
 #[cfg(feature = "simulation")]
 mod full_cluster;
+#[cfg(test)]
+mod gates;
 mod guarantees;
 #[cfg_attr(not(test), expect(dead_code, reason = "parts are used only by the state machine simulation"))]
 mod history;

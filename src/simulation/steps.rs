@@ -87,6 +87,9 @@ impl World {
         if self.has_workflows {
             return self.submit_workflow();
         }
+        if self.has_gates {
+            return self.submit_gated(size);
+        }
         let now = self.true_time();
         let jobs = jobs::batch(&mut self.rng, now, size);
         let request = self.request_key();

@@ -165,7 +165,7 @@ impl World {
         while self.cluster.replicas[node].up && self.cluster.replicas[node].machine.applied_index() < up_to {
             let Some((index, first)) = self.cluster.apply_next(node)? else { return Ok(()) };
             if first {
-                self.first_applied(index)?;
+                self.first_applied(node, index)?;
             }
             if index % PAGE_EVERY == 0 && first {
                 self.pagination.read_next_page(&self.cluster.replicas[node].machine)?;
@@ -187,12 +187,16 @@ impl World {
         Ok(())
     }
 
-    fn first_applied(&mut self, index: u64) -> Result<(), CheckFailure> {
+    fn first_applied(&mut self, node: usize, index: u64) -> Result<(), CheckFailure> {
         self.history.true_time = self.true_time() + Millis::new(SKEW);
-        match self.cluster.entry(index) {
-            Some(entry) => self.history.entry(entry, self.cluster.applied(index)),
-            None => Ok(()),
+        let Some(entry) = self.cluster.entry(index) else { return Ok(()) };
+        let (applied, machine) = (self.cluster.applied(index), &self.cluster.replicas[node].machine);
+        self.history.entry(entry, applied)?;
+        if self.has_gates {
+            let checked = self.start_checker.entry((entry, applied), machine, &mut self.history);
+            checked.map_err(|failure| format!("at {index}: {failure}"))?;
         }
+        Ok(())
     }
 
     pub(super) fn check(&mut self, node: usize) -> Result<(), CheckFailure> {

@@ -7,8 +7,8 @@ use std::thread;
 use parking_lot::Mutex;
 
 use super::coverage::{EventCounts, RareEvent};
-use super::workflows;
 use super::world::World;
+use super::{gates, workflows};
 use crate::domain::{Clock, SystemClock};
 
 const STEPS: usize = 500;
@@ -136,6 +136,40 @@ fn simulation_upholds_the_guarantees_of_workflows() {
         RareEvent::Suspended,
         RareEvent::LeaderChanges,
         RareEvent::ReclaimsRestarted,
+    ];
+    for event in required {
+        assert!(covered.of(event) >= seeds / 2, "{event:?} was too rare:\n{}", covered.report());
+    }
+}
+
+#[test]
+fn simulation_upholds_the_guarantees_of_gates_and_calendars() {
+    // `RAFTSMAN_SEED` replays a seed of this test through the first one.
+    if env_number("RAFTSMAN_SEED").is_some() {
+        return;
+    }
+    let seeds = env_number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT).max(SEEDS_TO_COUNT) / 8;
+    let mut covered = EventCounts::default();
+    for seed in (gates::FIRST_SEED..).take(seeds as usize) {
+        covered.merge(&simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}")).counts);
+    }
+    let required = [
+        RareEvent::GatedStarts,
+        RareEvent::KeysFilled,
+        RareEvent::GatesFilled,
+        RareEvent::LastTokens,
+        RareEvent::StartsWithHeldPermit,
+        RareEvent::OrderedStarts,
+        RareEvent::KeysHalted,
+        RareEvent::KeysReleased,
+        RareEvent::GateLimitChanges,
+        RareEvent::KeyOverrides,
+        RareEvent::DebounceMerges,
+        RareEvent::DebounceMaxWaits,
+        RareEvent::CalendarEdits,
+        RareEvent::CalendarOccurrences,
+        RareEvent::CalendarExclusions,
+        RareEvent::LeaderChanges,
     ];
     for event in required {
         assert!(covered.of(event) >= seeds / 2, "{event:?} was too rare:\n{}", covered.report());

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use super::calls::Calls;
 use super::cluster::{Cluster, NODES};
 use super::coverage::RareEvent;
+use super::gates::{self, StartChecker};
 use super::history::{CheckFailure, History};
 use super::jobs;
 use super::leader_term::{LeaderTerm, Now};
@@ -145,6 +146,9 @@ pub(super) struct World {
     pub(super) healing: bool,
     /// Whether the clients submit workflows instead of plain jobs.
     pub(super) has_workflows: bool,
+    /// Whether the clients submit gated, debounced and calendar jobs.
+    pub(super) has_gates: bool,
+    pub(super) start_checker: StartChecker,
 }
 
 impl World {
@@ -176,7 +180,9 @@ impl World {
             pagination: PaginationCheck::default(),
             check_every,
             healing: false,
-            has_workflows: seed >= super::workflows::FIRST_SEED,
+            has_workflows: (super::workflows::FIRST_SEED..gates::FIRST_SEED).contains(&seed),
+            has_gates: seed >= gates::FIRST_SEED,
+            start_checker: StartChecker::default(),
         };
         world.populate();
         world.after(1, SimEvent::Elect);

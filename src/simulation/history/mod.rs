@@ -4,6 +4,7 @@
 //!
 //! The checks that need the final state are in `guarantees`.
 
+mod calendars;
 mod executions;
 mod jobs;
 mod operations;
@@ -17,8 +18,8 @@ use bytes::Bytes;
 
 use super::coverage::{EventCounts, RareEvent};
 use crate::domain::{
-    Action, ClientId, ExecutionId, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Parent, RequestId,
-    RunId, SessionId, Timestamp,
+    Action, CalendarName, ClientId, ExecutionId, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Parent, RequestId,
+    RunId, SessionId, Timestamp, WorkCalendar,
 };
 use crate::state_machine::schema::command::{OfflineReason, ReclaimReason, RequestKey};
 use crate::state_machine::{Applied, Command, LogEntry, Reply};
@@ -94,6 +95,8 @@ pub(super) struct History {
     identities: BTreeMap<(NodeGroup, Identity), SessionId>,
     replies: BTreeMap<RequestIdentity, Reply>,
     pub(super) jobs: BTreeMap<JobId, Vec<Revision>>,
+    /// The revisions of each calendar, with the times at which they were set.
+    pub(super) calendars: BTreeMap<CalendarName, Vec<(Timestamp, Arc<WorkCalendar>)>>,
     /// The children of workflows that were dispatched.
     pub(super) children: BTreeMap<RunId, Parent>,
     outputs: BTreeMap<ExecutionId, outputs::Output>,
@@ -230,6 +233,10 @@ impl History {
             }
             (Command::Plan(plan), _) => {
                 self.planned(plan);
+                Ok(())
+            }
+            (Command::SetCalendar(set), Reply::Changed(true)) => {
+                self.calendar_changed(set);
                 Ok(())
             }
             (Command::Tick, _) => {
