@@ -51,7 +51,7 @@ pub(crate) use finding::{Finding, Verdict};
 pub(crate) use operation::{Operation, Outcome};
 pub(crate) use overload_recovery::left_by;
 pub(crate) use trace::{End, Execution};
-pub(crate) use values::{Id, RunRef};
+pub(crate) use values::{Id, RunRef, WallTime};
 
 /// One rule: its code, its name, the guarantee that it checks, and the function that checks it.
 #[derive(Clone, Copy, Debug)]

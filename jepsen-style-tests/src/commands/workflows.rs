@@ -29,12 +29,14 @@ use crate::nemesis::{self, Nemesis};
 use crate::workflows::checker::check;
 use crate::workflows::client::{Phase, WorkflowClient};
 use crate::workflows::evidence::{Case, EVIDENCE_FILE, OBSERVATIONS_FILE, Observation, WorkflowEvidence};
+use crate::workflows::log_events::{LogEvent, MergedLog};
 use crate::workflows::plan::WorkflowWorkload;
 use crate::workflows::runner::WORKFLOWS_VARIABLE;
 
 /// The total number of clients, which the workloads share equally.
 const CLIENTS: usize = 12;
 const AGREE_TIMEOUT: Duration = Duration::from_secs(60);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the last workflows may take after healing. They normally need a few seconds.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
 const DEFAULT_NEMESES: [Nemesis; 8] = [
@@ -133,6 +135,9 @@ impl WorkflowsArgs {
 
         let digest_record = Recorder::create(&dir.join("digests.jsonl"))?;
         let compared = digests(&cluster, &digest_record, "drained", AGREE_TIMEOUT).await;
+        if let Ok(Some(index)) = compared {
+            exports.reach(index, EXPORT_TIMEOUT).await;
+        }
         cluster.stop().await?;
         exports.end()?;
         digest_record.flush()?;
@@ -145,10 +150,26 @@ impl WorkflowsArgs {
             workloads: self.workload.clone(),
             cases,
             observations: observations(dir)?,
+            log: self.log_events(dir)?,
             cluster_problems: summary.wrong,
             // As for the other workloads, the limit is 5% of the test run.
             was_overloaded: Duration::from_millis(stalls.stalled_ms()) > started.elapsed() / 20,
         })
+    }
+
+    /// Reads the exported logs if a workload needs them.
+    fn log_events(&self, dir: &Path) -> anyhow::Result<Vec<LogEvent>> {
+        let mut log = MergedLog::default();
+        if self.workload.iter().any(|one| matches!(one, WorkflowWorkload::Gates | WorkflowWorkload::Calendar))
+        {
+            for entry in fs::read_dir(dir.join("nodes"))? {
+                let path = entry?.path().join("log.jsonl");
+                if path.exists() {
+                    log.add(lines(&path)?);
+                }
+            }
+        }
+        log.events()
     }
 
     /// Returns the requested nemeses that this host supports.

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::log_events::LogEvent;
 use super::plan::{Action, Plan, WorkflowWorkload};
 
 pub(crate) const EVIDENCE_FILE: &str = "workflows.json";
@@ -16,13 +17,16 @@ pub(crate) struct WorkflowEvidence {
     pub(crate) workloads: Vec<WorkflowWorkload>,
     pub(crate) cases: Vec<Case>,
     pub(crate) observations: Vec<Observation>,
+    /// Empty unless the workloads include `gates` or `calendar`.
+    #[serde(default)]
+    pub(crate) log: Vec<LogEvent>,
     /// Unexpected exits of JobTrackers, and digests that differ.
     pub(crate) cluster_problems: Vec<String>,
     /// True if the host stalled so much that a missed deadline proves nothing.
     pub(crate) was_overloaded: bool,
 }
 
-/// One workflow, as its client saw it.
+/// One workflow or script, as its client saw it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Case {
     pub(super) task: String,
@@ -90,6 +94,12 @@ pub(crate) enum Event {
     Succeeded,
     /// The child failed permanently.
     Failed,
+}
+
+impl Case {
+    pub(super) fn new(task: String, plan: Plan) -> Case {
+        Case { task, plan, operations: Vec::new(), runs: Vec::new(), error: None }
+    }
 }
 
 impl Observation {

@@ -9,7 +9,8 @@ use super::plan::{DagStep, LEAVES, MAPPER, PRODUCER, Plan, REDUCER, When, Work, 
 use super::runner::{Behavior, STEP_KIND};
 use crate::generator::spec::{GROUP, span_ms};
 
-pub(super) fn job(task: &str, plan: &Plan) -> pb::Job {
+/// Returns `None` for a script, which has several jobs.
+pub(super) fn job(task: &str, plan: &Plan) -> Option<pb::Job> {
     let root = pb::Job {
         task_id: task.into(),
         node_group: GROUP.into(),
@@ -17,7 +18,8 @@ pub(super) fn job(task: &str, plan: &Plan) -> pb::Job {
         payload: payload(&Behavior::Work(Work { ms: 60, ..Work::default() })),
         ..pb::Job::default()
     };
-    match plan {
+    Some(match plan {
+        Plan::Gate { .. } | Plan::Calendar { .. } => return None,
         Plan::Dag(steps) => {
             let steps = steps.iter().enumerate().map(|(position, planned)| dag_step(position, planned));
             pb::Job { steps: steps.collect(), ..root }
@@ -62,7 +64,7 @@ pub(super) fn job(task: &str, plan: &Plan) -> pb::Job {
             sticky_key: if *is_sticky { task.to_owned() } else { String::new() },
             ..root
         },
-    }
+    })
 }
 
 fn dag_step(position: usize, planned: &DagStep) -> pb::Step {

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
 
+use super::script::Script;
+
 /// The steps of a `fanout` workflow.
 pub(super) const PRODUCER: &str = "produce";
 pub(super) const MAPPER: &str = "map";
@@ -26,6 +28,10 @@ pub(crate) enum WorkflowWorkload {
     TreeCancel,
     /// Sharded and broadcast jobs that require labels.
     Routes,
+    /// Jobs behind concurrency limits, rates and ordered keys, with cancels, deletes, retries and limit changes.
+    Gates,
+    /// Cron jobs whose calendar changes while they are being planned.
+    Calendar,
 }
 
 /// One workflow and what the client does with it.
@@ -40,6 +46,10 @@ pub(crate) enum Plan {
     Tree { branches: u32, actions: Vec<(u64, Action)> },
     /// Without `shards`, the job is a broadcast.
     Routes { shards: Option<u32>, labels: BTreeMap<String, String>, is_sticky: bool },
+    /// With `permits`, the script runs after the faults, and its jobs must hold that many permits at once.
+    Gate { script: Script, permits: Option<u32> },
+    /// The client sets `finished_until` to the time in milliseconds up to which it saw all runs finish.
+    Calendar { script: Script, finished_until: i64 },
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -81,15 +91,18 @@ pub(crate) enum Action {
 }
 
 impl WorkflowWorkload {
-    pub(crate) const ALL: [WorkflowWorkload; 4] = [Self::Dag, Self::Fanout, Self::TreeCancel, Self::Routes];
+    pub(crate) const ALL: [WorkflowWorkload; 6] =
+        [Self::Dag, Self::Fanout, Self::TreeCancel, Self::Routes, Self::Gates, Self::Calendar];
 
     pub(crate) fn name(self) -> String {
         clap::ValueEnum::to_possible_value(&self)
             .map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    pub(super) fn generate(self, rng: &mut Rng) -> Plan {
+    pub(super) fn generate(self, client: &str, rng: &mut Rng) -> Plan {
         match self {
+            Self::Gates => Plan::Gate { script: Script::gate(client, rng), permits: None },
+            Self::Calendar => Plan::Calendar { script: Script::calendar(client, rng), finished_until: 0 },
             Self::Dag => random_dag(rng),
             Self::Fanout => {
                 let (producers, items, parallel) = match rng.u8(..10) {
@@ -123,6 +136,8 @@ impl Plan {
             Plan::Fanout { .. } => WorkflowWorkload::Fanout,
             Plan::Tree { .. } => WorkflowWorkload::TreeCancel,
             Plan::Routes { .. } => WorkflowWorkload::Routes,
+            Plan::Gate { .. } => WorkflowWorkload::Gates,
+            Plan::Calendar { .. } => WorkflowWorkload::Calendar,
         }
     }
 }

@@ -1,9 +1,15 @@
 //! Evaluates the workflow rules. Like the main checker, it is pure and shares no code with Raftsman. It judges
-//! from what the TaskTrackers observed, the acknowledged operations and the final states, without the log.
+//! from what the TaskTrackers observed, the acknowledged operations and the final states. Only the rules
+//! for gates and calendars read the log.
 
+mod calendar;
 mod dag;
 mod fanout;
+mod gates;
 mod routes;
+#[cfg(test)]
+mod script_tests;
+mod scripts;
 #[cfg(test)]
 mod self_tests;
 mod tree;
@@ -45,6 +51,7 @@ pub(crate) fn check(evidence: &WorkflowEvidence) -> Vec<(&'static str, &'static 
         }
         findings.push((id, name, finding));
     }
+    findings.extend(scripts::check(evidence));
     findings
 }
 

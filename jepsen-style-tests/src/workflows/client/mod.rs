@@ -1,6 +1,8 @@
 //! A client that submits one workflow after another and follows each to its end. It resends every request with
 //! the same id until a JobTracker answers, so the outcome of each operation is known.
 
+mod scripts;
+
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -16,6 +18,7 @@ use tonic::{Code, Response, Status};
 use super::evidence::{Case, EXPIRED, FinishedRun, FinishedStep, Operation};
 use super::jobs::job;
 use super::plan::{Action, Plan, WorkflowWorkload};
+use super::script::{Mode, Script};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -42,20 +45,35 @@ pub(crate) struct WorkflowClient {
 }
 
 impl WorkflowClient {
-    /// Runs at least one workflow, and more until the draining begins.
+    /// Runs at least one workflow or script, and more until the draining begins. A client of `gates` then fills each of
+    /// its gates.
     pub(crate) async fn run(self) -> Vec<Case> {
         let (mut rng, mut cases) = (Rng::with_seed(self.seed), Vec::new());
-        loop {
-            let (task, plan) = (format!("{}-{}", self.name, cases.len()), self.workload.generate(&mut rng));
-            let mut case = Case { task, plan, operations: Vec::new(), runs: Vec::new(), error: None };
-            let followed = self.follow(&mut case).await;
-            case.error = followed.err().map(|error| format!("{error:#}"));
-            let has_failed = case.error.is_some();
-            cases.push(case);
-            if has_failed || self.phase() != Phase::Submitting {
+        while cases.is_empty() || self.phase() == Phase::Submitting {
+            if !self.add_case(&mut cases, self.workload.generate(&self.name, &mut rng)).await {
                 return cases;
             }
         }
+        for mode in Mode::ALL.into_iter().filter(|_| self.workload == WorkflowWorkload::Gates) {
+            let (script, permits) = Script::full_gate(&self.name, mode);
+            self.add_case(&mut cases, Plan::Gate { script, permits: Some(permits) }).await;
+        }
+        cases
+    }
+
+    /// Returns whether the client could follow the plan to its end.
+    async fn add_case(&self, cases: &mut Vec<Case>, plan: Plan) -> bool {
+        let mut case = Case::new(format!("{}-{}", self.name, cases.len()), plan);
+        let followed = match &mut case.plan {
+            Plan::Gate { script, permits } => self.follow_gate(&case.task, script, *permits).await,
+            Plan::Calendar { script, finished_until } => {
+                self.follow_calendar(&case.task, script).await.map(|until| *finished_until = until)
+            }
+            _ => self.follow(&mut case).await,
+        };
+        case.error = followed.as_ref().err().map(|error| format!("{error:#}"));
+        cases.push(case);
+        followed.is_ok()
     }
 
     fn phase(&self) -> Phase {
@@ -64,7 +82,7 @@ impl WorkflowClient {
 
     async fn follow(&self, case: &mut Case) -> anyhow::Result<()> {
         let request = pb::SubmitJobRequest {
-            job: Some(job(&case.task, &case.plan)),
+            job: job(&case.task, &case.plan),
             idempotency: idempotency(case.task.clone()),
         };
         let submit = |channel: Channel, request| async move {
