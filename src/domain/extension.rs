@@ -13,7 +13,10 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{CalendarName, Debounce, FanOut, JobGate, Labels, Millis, NotifyPolicy, Owner, Parent, Route, SpawnTarget, Tag, Timestamp, Workflow};
+use super::{
+    CalendarName, Debounce, FanOut, JobGate, Labels, Millis, NotifyPolicy, Owner, Parent, Route, SpawnTarget,
+    Tag, Timestamp, Workflow,
+};
 
 /// A set of tagged fields. Declare one with [`extension!`].
 pub trait Extension: Default + 'static {

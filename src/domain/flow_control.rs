@@ -23,14 +23,18 @@ impl JobSpec {
         }
         errors.extend(self.debounce_error());
         errors.extend(self.calendar_error());
-        let periodic_fields =
-            [("start_time", fields.start.is_some()), ("end_time", fields.end.is_some()), ("spread", fields.spread.is_some())];
+        let periodic_fields = [
+            ("start_time", fields.start.is_some()),
+            ("end_time", fields.end.is_some()),
+            ("spread", fields.spread.is_some()),
+        ];
         for (field, _) in periodic_fields.into_iter().filter(|(_, is_set)| *is_set && !self.is_periodic()) {
             let problem = "applies only to cron and repeat jobs; remove it from this one-shot job";
             errors.push(FieldError::new(field, problem));
         }
         if let Some((start, end)) = fields.start.zip(fields.end).filter(|(start, end)| end <= start) {
-            errors.push(FieldError::new("end_time", format!("is {end}; must be after the start time {start}")));
+            errors
+                .push(FieldError::new("end_time", format!("is {end}; must be after the start time {start}")));
         }
         if let Some(spread) = fields.spread.filter(|spread| !(1..=SPREAD_MS_MAX).contains(&spread.get())) {
             errors.push(FieldError::new("spread", format!("is {spread}; must be between 1ms and 24 hours")));
@@ -44,11 +48,15 @@ impl JobSpec {
 
     fn gate_error(&self, gate: &JobGate) -> Option<FieldError> {
         if gate.key_from_item {
-            return Some(FieldError::new("gate.key_from_item", "applies only to a step with items; remove it"));
+            return Some(FieldError::new(
+                "gate.key_from_item",
+                "applies only to a step with items; remove it",
+            ));
         }
         let holds_per_execution = gate.limits.is_some_and(|limits| limits.hold == GateHold::Execution);
         (self.is_broadcast() && holds_per_execution).then(|| {
-            let problem = "is execution, but the children of a broadcast take no permits; hold per run instead";
+            let problem =
+                "is execution, but the children of a broadcast take no permits; hold per run instead";
             FieldError::new("gate.limits.hold", problem)
         })
     }
@@ -63,7 +71,10 @@ impl JobSpec {
             ("debounce.delay", format!("is {}; must be between 1ms and ten years", debounce.delay))
         } else if !(debounce.delay.get()..=SPAN_MS_MAX).contains(&debounce.max_wait.get()) {
             let (max_wait, delay) = (debounce.max_wait, debounce.delay);
-            ("debounce.max_wait", format!("is {max_wait}; must be between the delay of {delay} and ten years"))
+            (
+                "debounce.max_wait",
+                format!("is {max_wait}; must be between the delay of {delay} and ten years"),
+            )
         } else {
             return None;
         };
@@ -78,8 +89,9 @@ impl JobSpec {
             let problem = format!("is {shift}; must be between -{SHIFT_MAX} and {SHIFT_MAX}");
             Some(FieldError::new("cron.shift", problem))
         } else {
-            (shift != 0 && !has_calendar)
-                .then(|| FieldError::new("cron.shift", "counts working days, so it needs a calendar; name one"))
+            (shift != 0 && !has_calendar).then(|| {
+                FieldError::new("cron.shift", "counts working days, so it needs a calendar; name one")
+            })
         }
     }
 }
@@ -103,13 +115,20 @@ impl Step {
         let Some(gate) = &self.gate else { return Vec::new() };
         let mut errors = gate.errors();
         if self.fan_out.children == Children::Broadcast {
-            errors.push(FieldError::new("gate", "is not allowed on a broadcast; limit it with parallel instead"));
+            errors.push(FieldError::new(
+                "gate",
+                "is not allowed on a broadcast; limit it with parallel instead",
+            ));
         }
         let has_items = matches!(self.fan_out.children, Children::ItemsFrom(_) | Children::EachItem);
         if gate.key_from_item && !has_items {
-            errors.push(FieldError::new("gate.key_from_item", "applies only to a step with items; remove it"));
+            errors
+                .push(FieldError::new("gate.key_from_item", "applies only to a step with items; remove it"));
         } else if gate.key_from_item && !gate.key.as_str().is_empty() {
-            errors.push(FieldError::new("gate.key", "cannot be combined with key_from_item; remove one of them"));
+            errors.push(FieldError::new(
+                "gate.key",
+                "cannot be combined with key_from_item; remove one of them",
+            ));
         }
         errors
     }

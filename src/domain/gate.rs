@@ -122,7 +122,10 @@ impl GateKey {
     pub fn new(text: impl AsRef<str>) -> Result<GateKey, FieldError> {
         let (text, max) = (text.as_ref(), limits::KEY_BYTES_MAX);
         if text.len() > max {
-            return Err(FieldError::new("key", format!("has {} bytes; at most {max} are allowed", text.len())));
+            return Err(FieldError::new(
+                "key",
+                format!("has {} bytes; at most {max} are allowed", text.len()),
+            ));
         }
         match text.chars().find(|c| c.is_control()) {
             Some(c) => {
@@ -156,10 +159,12 @@ impl GateLimits {
             errors.push(FieldError::new("concurrency", problem));
         }
         if self.ordered && self.hold != GateHold::Run {
-            errors.push(FieldError::new("hold", "is execution, but an ordered gate holds per run; remove it"));
+            errors
+                .push(FieldError::new("hold", "is execution, but an ordered gate holds per run; remove it"));
         }
         if self.halt_on_failure && !self.ordered {
-            errors.push(FieldError::new("halt_on_failure", "applies only to an ordered gate; set ordered too"));
+            errors
+                .push(FieldError::new("halt_on_failure", "applies only to an ordered gate; set ordered too"));
         }
         if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
@@ -260,8 +265,9 @@ impl FromStr for Rate {
         };
         let rate = parse().ok_or_else(|| {
             let start: String = text.chars().take(40).collect();
-            let problem =
-                format!("is {start:?}; give whole starts per period, such as 100/s, 30/m, 5/h, 1/d or 10/15s");
+            let problem = format!(
+                "is {start:?}; give whole starts per period, such as 100/s, 30/m, 5/h, 1/d or 10/15s"
+            );
             FieldError::new("rate", problem)
         })?;
         rate.error("rate", "burst").map_or(Ok(rate), Err)
@@ -273,7 +279,11 @@ impl fmt::Display for Rate {
         let period = self.period.get();
         let unit = PERIOD_UNITS.iter().find(|(ms, _)| period.is_multiple_of(*ms));
         let (units, name) = unit.map_or((period, "ms"), |(ms, names)| (period / ms, names[0]));
-        if units == 1 { write!(f, "{}/{name}", self.count) } else { write!(f, "{}/{units}{name}", self.count) }
+        if units == 1 {
+            write!(f, "{}/{name}", self.count)
+        } else {
+            write!(f, "{}/{units}{name}", self.count)
+        }
     }
 }
 
@@ -342,7 +352,10 @@ mod tests {
             limits.check().err().into_iter().flatten().map(|error| error.field.into_owned()).collect()
         };
         let none = GateLimits::default();
-        assert_eq!(fields(GateLimits { ordered: true, concurrency: Some(2), ..none }), ["concurrency", "hold"]);
+        assert_eq!(
+            fields(GateLimits { ordered: true, concurrency: Some(2), ..none }),
+            ["concurrency", "hold"]
+        );
         assert_eq!(fields(GateLimits { halt_on_failure: true, ..none }), ["halt_on_failure"]);
         assert_eq!(fields(GateLimits { concurrency: Some(0), ..none }), ["concurrency"]);
         assert!(fields(GateLimits { total_concurrency: Some(0), ..none }).is_empty());

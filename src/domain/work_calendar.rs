@@ -88,7 +88,8 @@ impl WorkCalendar {
             let problem = format!("has {} entries; at most {days_max} are allowed", self.days.len());
             errors.push(FieldError::new("days", problem));
         }
-        let is_invalid = |day: &CalendarDay| day.name.len() > bytes_max || day.name.contains(char::is_control);
+        let is_invalid =
+            |day: &CalendarDay| day.name.len() > bytes_max || day.name.contains(char::is_control);
         if let Some((date, _)) = self.days.iter().find(|(_, day)| is_invalid(day)) {
             let problem = format!("has an invalid name for {date}; give at most {bytes_max} printable bytes");
             errors.push(FieldError::new("days", problem));

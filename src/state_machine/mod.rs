@@ -213,9 +213,12 @@ impl StateMachine {
         disk_reads: impl Iterator<Item = (Key, Row)>,
         digest: &mut Digest,
     ) {
-        let groups = if self.tables.indexes().gates().is_empty() { Vec::new() } else { self.writes.groups_of_gates() };
+        let groups =
+            if self.tables.indexes().gates().is_empty() { Vec::new() } else { self.writes.groups_of_gates() };
         self.commit_command(applied.index, meta, disk_reads, digest);
-        for group in groups.into_iter().filter(|group| self.tables.indexes().gates().has_startable_runs(group)) {
+        for group in
+            groups.into_iter().filter(|group| self.tables.indexes().gates().has_startable_runs(group))
+        {
             let effect = Effect::Ready(group);
             if applied.effects.last() != Some(&effect) {
                 applied.effects.push(effect);

@@ -31,7 +31,8 @@ impl Step {
         child.extension.workflow = self.workflow.clone().or_else(|| self.kind.is_none().then(Arc::default));
         child.extension.may_spawn = self.child_may_spawn(parent);
         child.extension.route = self.child_route(parent, child.node_group == parent.node_group);
-        child.extension.gate = self.gate.as_ref().map(|gate| Box::new(JobGate::new(gate.name.clone(), gate.key.clone())));
+        child.extension.gate =
+            self.gate.as_ref().map(|gate| Box::new(JobGate::new(gate.name.clone(), gate.key.clone())));
         child
     }
 

@@ -16,7 +16,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{ContentType, JobGate, JobSpec, Kind, Labels, Millis, NodeGroup, RetryPolicy, RunId, StepName, Timestamp};
+use super::{
+    ContentType, JobGate, JobSpec, Kind, Labels, Millis, NodeGroup, RetryPolicy, RunId, StepName, Timestamp,
+};
 
 /// The limits of workflows.
 pub mod limits {

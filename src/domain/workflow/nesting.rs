@@ -15,7 +15,9 @@ thread_local! {
 }
 
 /// Decodes a step, which may contain further steps.
-pub(super) fn deserialize<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
+pub(super) fn deserialize<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<T, D::Error> {
     let depth = DEPTH.get();
     if depth >= DECODED_DEPTH_MAX {
         return Err(D::Error::custom(format!("the steps are nested more than {DECODED_DEPTH_MAX} deep")));

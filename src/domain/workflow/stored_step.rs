@@ -59,7 +59,8 @@ impl<'de> Deserialize<'de> for Step {
 
 impl Hash for Step {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.name, &self.kind, &self.node_group, &self.content_type, &self.payload, &self.payload_from).hash(state);
+        (&self.name, &self.kind, &self.node_group, &self.content_type, &self.payload, &self.payload_from)
+            .hash(state);
         (&self.params, self.priority, &self.retry, self.run_timeout, self.start_deadline).hash(state);
         (&self.after, self.when, self.delay, self.approval, &self.fan_out, &self.labels).hash(state);
         (self.sticky, &self.may_spawn, self.need_feedback, &self.workflow).hash(state);

@@ -21,7 +21,9 @@ pub(crate) struct RoutedDemand {
 
 impl RoutedDemand {
     pub(crate) fn of(roster: &Roster, indexes: &Indexes, group: &NodeGroup) -> RoutedDemand {
-        if !indexes.ready(group).is_some_and(|ready| ready.has_routes()) && !indexes.gates().has_startable_runs(group) {
+        if !indexes.ready(group).is_some_and(|ready| ready.has_routes())
+            && !indexes.gates().has_startable_runs(group)
+        {
             return RoutedDemand::default();
         }
         let (mut order, mut reserved) = (Vec::new(), BTreeMap::new());

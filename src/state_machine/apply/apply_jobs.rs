@@ -34,7 +34,8 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ApplyJobs) -> Result<Repl
 /// Plans against the state before the command. That is valid because no two definitions share a key or a job.
 fn decide(change: &Change<'_>, command: &ApplyJobs) -> Result<Vec<Decision>, BaseError> {
     let rows = change.rows_before();
-    let planner = Planner { rows, set: &command.set, take_over: command.take_over, definitions: &command.jobs };
+    let planner =
+        Planner { rows, set: &command.set, take_over: command.take_over, definitions: &command.jobs };
     let mut claimed = BTreeSet::<JobId>::new();
     for definition in &command.jobs {
         claimed.extend(rows.find_job(&definition.spec.node_group, &definition.spec.task_id)?);

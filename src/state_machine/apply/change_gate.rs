@@ -16,7 +16,9 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ChangeGate) -> Result<Rep
     let (group, name) = (&command.node_group, &command.name);
     let existing = change.indexes().gates().get(group, name).and_then(|state| Some((state, &**state.row()?)));
     match (&command.change, existing) {
-        (GateChange::Set { limits, expected_revision }, _) => set(change, command, existing, (*limits, *expected_revision)),
+        (GateChange::Set { limits, expected_revision }, _) => {
+            set(change, command, existing, (*limits, *expected_revision))
+        }
         (_, None) => Ok(Reply::Rejected(Rejection::UnknownGate(group.clone(), name.clone()))),
         (GateChange::SetKey { key, limits }, Some(gate)) => set_key(change, command, gate, (key, *limits)),
         (GateChange::Release { key }, Some((state, _))) => {
@@ -41,7 +43,9 @@ fn set(
         return Ok(invalid(&errors));
     }
     if let Some(expected) = expected_revision.filter(|expected| *expected != revision) {
-        return Ok(conflict(format!("gate {name} has revision {revision}, not {expected}; read it again and retry")));
+        return Ok(conflict(format!(
+            "gate {name} has revision {revision}, not {expected}; read it again and retry"
+        )));
     }
     match existing {
         Some((_, row)) if !row.declared && row.limits == limits => return Ok(Reply::Changed(false)),
@@ -75,13 +79,17 @@ fn set_key(
         return Ok(invalid(&errors));
     }
     if let Some(concurrency) = limits.concurrency.filter(|limit| row.limits.ordered && *limit > 1) {
-        return Ok(conflict(format!("gate {name} is ordered, so a key's concurrency must be 0 or 1, not {concurrency}")));
+        return Ok(conflict(format!(
+            "gate {name} is ordered, so a key's concurrency must be 0 or 1, not {concurrency}"
+        )));
     }
     if old == limits {
         return Ok(Reply::Changed(false));
     }
     if old.is_empty() && state.overridden_keys().len() >= OVERRIDES_MAX {
-        return Ok(conflict(format!("gate {name} already has the maximum of {OVERRIDES_MAX} overrides; remove one first")));
+        return Ok(conflict(format!(
+            "gate {name} already has the maximum of {OVERRIDES_MAX} overrides; remove one first"
+        )));
     }
     gates::edit_key(change, (&command.node_group, name, key), |row| row.limits = limits)?;
     Ok(Reply::Changed(true))

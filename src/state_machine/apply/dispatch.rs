@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use crate::domain::{ExecutionId, Identity, RunId};
 use crate::state_machine::index::active::{Indexes, ReadyGroup, ReadyRank};
-use crate::state_machine::lifecycle::{end, gates};
 use crate::state_machine::lifecycle::workflow::control;
+use crate::state_machine::lifecycle::{end, gates};
 use crate::state_machine::schema::command::{Dispatch, RunClass};
 use crate::state_machine::schema::limits::CAPACITY_MAX;
 use crate::state_machine::schema::reply::{Dispatched, Push, Rejection, Reply};
@@ -50,9 +50,11 @@ pub(in crate::state_machine) fn apply_round(
     let free = slots.saturating_sub(change.indexes().executing_on(session));
     let want = free.min(dispatch.runs_max as usize).min(CAPACITY_MAX as usize);
     let indexes = change.indexes();
-    let gated = indexes.gates().has_startable_runs(&group).then(|| indexes.next_gated_run(session, only)).flatten();
-    let mut runs =
-        indexes.ready(&group).map_or_else(Vec::new, |ready| next_ready_runs(indexes, ready, &tracker, (want, gated), only));
+    let gated =
+        indexes.gates().has_startable_runs(&group).then(|| indexes.next_gated_run(session, only)).flatten();
+    let mut runs = indexes
+        .ready(&group)
+        .map_or_else(Vec::new, |ready| next_ready_runs(indexes, ready, &tracker, (want, gated), only));
     let mut runs_left = 0;
     if let Some((_, _, run)) = gated.filter(|_| runs.len() < want) {
         runs.push(run);
@@ -92,7 +94,11 @@ fn next_ready_runs(
 }
 
 /// Returns the first `want` ranks of several sorted queues that come before `limit`.
-fn merge<'a>(mut queues: Vec<impl Iterator<Item = &'a ReadyRank>>, want: usize, limit: Option<ReadyRank>) -> Vec<ReadyRank> {
+fn merge<'a>(
+    mut queues: Vec<impl Iterator<Item = &'a ReadyRank>>,
+    want: usize,
+    limit: Option<ReadyRank>,
+) -> Vec<ReadyRank> {
     let mut next: BinaryHeap<_> = queues
         .iter_mut()
         .enumerate()

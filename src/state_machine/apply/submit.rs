@@ -2,19 +2,22 @@
 
 use std::sync::Arc;
 
-use crate::domain::{Debounce, JobId, JobSpec, OnConflict, RunId};
 use super::update;
+use crate::domain::{Debounce, JobId, JobSpec, OnConflict, RunId};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::apply::common::{audit_records, idempotency};
 use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::{active, gates, occurrences, revision, revision_history, start, suspension};
+use crate::state_machine::lifecycle::{
+    active, gates, occurrences, revision, revision_history, start, suspension,
+};
 use crate::state_machine::schema::command::Submit;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::level::{EXTENSIONS, GATES};
 use crate::state_machine::schema::reply::{Reply, SubmitReply};
 use crate::state_machine::schema::row::{
-    ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason, StoredReply,
+    ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
+    StoredReply,
 };
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
@@ -151,8 +154,15 @@ fn is_held_by_debounced_job(change: &Change<'_>, spec: &JobSpec) -> Result<bool,
 }
 
 /// Returns the run into which a debounced submit merges: the only run of a real-time job, if it has not begun.
-fn mergeable_run(change: &Change<'_>, (job, old): (JobId, &JobRow), new: &JobSpec) -> Result<Option<RunId>, BaseError> {
-    if new.extension.debounce.is_none() || old.spec.schedule != new.schedule || change.periodic(job)?.is_some() {
+fn mergeable_run(
+    change: &Change<'_>,
+    (job, old): (JobId, &JobRow),
+    new: &JobSpec,
+) -> Result<Option<RunId>, BaseError> {
+    if new.extension.debounce.is_none()
+        || old.spec.schedule != new.schedule
+        || change.periodic(job)?.is_some()
+    {
         return Ok(None);
     }
     let mut runs = change.active_runs(job)?.into_iter();
@@ -161,7 +171,12 @@ fn mergeable_run(change: &Change<'_>, (job, old): (JobId, &JobRow), new: &JobSpe
 
 /// Makes a debounced run due after the delay, but no later than its maximum wait. A run that is already ready keeps its
 /// place in the queue.
-fn postpone(change: &mut Change<'_>, run: RunId, spec: &JobSpec, debounce: Debounce) -> Result<(), BaseError> {
+fn postpone(
+    change: &mut Change<'_>,
+    run: RunId,
+    spec: &JobSpec,
+    debounce: Debounce,
+) -> Result<(), BaseError> {
     let Some(live) = change.active_run(run)? else { return Ok(()) };
     let (mut live, now) = (ActiveRun::clone(&live), change.now());
     live.due = (now + debounce.delay).min(live.created + debounce.max_wait).max(now);

@@ -63,7 +63,12 @@ impl Indexes {
         self.bucket_owner(&run.node_group, (&run.kind, &route.labels), bucket)
     }
 
-    pub(super) fn bucket_owner(&self, group: &NodeGroup, (kind, labels): (&Kind, &Labels), bucket: Bucket) -> Option<&Identity> {
+    pub(super) fn bucket_owner(
+        &self,
+        group: &NodeGroup,
+        (kind, labels): (&Kind, &Labels),
+        bucket: Bucket,
+    ) -> Option<&Identity> {
         let available = self.trackers.available(group).into_iter();
         let matching = available.filter(|(_, member)| member.matches(kind, labels));
         matching.max_by_key(|(_, member)| member.weight(bucket)).map(|(identity, _)| identity)

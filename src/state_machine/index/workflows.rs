@@ -73,7 +73,13 @@ impl WorkflowIndex {
 
     /// Returns the run that the advance pass serves in this turn. Starting workflows and continuing them alternate, so
     /// that neither starves the other. `gated` returns the first workflow that a gate lets start.
-    pub(crate) fn next(&self, now: Timestamp, paused: &BTreeSet<NodeGroup>, turn: usize, gated: impl Fn() -> Option<ReadyRank>) -> Option<RunId> {
+    pub(crate) fn next(
+        &self,
+        now: Timestamp,
+        paused: &BTreeSet<NodeGroup>,
+        turn: usize,
+        gated: impl Fn() -> Option<ReadyRank>,
+    ) -> Option<RunId> {
         let timed_out = self.deadlines.first().filter(|(deadline, _)| *deadline <= now).map(|(_, run)| *run);
         let queued = || self.first_queued();
         let ready = || self.first_ready(paused).into_iter().chain(gated()).min().map(|(_, _, run)| run);

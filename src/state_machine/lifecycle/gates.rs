@@ -53,8 +53,15 @@ pub(crate) fn declare(change: &mut Change<'_>, spec: &JobSpec) -> Result<(), Bas
     for GateUse { group, gate, .. } in references::gate_uses(spec) {
         let Some(limits) = gate.limits else { continue };
         let old = change.gate(group, &gate.name)?;
-        if old.as_ref().is_none_or(|old| old.declared && old.limits != limits && old.limits.has_mode_of(&limits)) {
-            put_limits(change, (group, &gate.name), GateRow { declared: true, ..next_revision(old.as_deref(), limits) })?;
+        if old
+            .as_ref()
+            .is_none_or(|old| old.declared && old.limits != limits && old.limits.has_mode_of(&limits))
+        {
+            put_limits(
+                change,
+                (group, &gate.name),
+                GateRow { declared: true, ..next_revision(old.as_deref(), limits) },
+            )?;
         }
     }
     Ok(())
@@ -138,7 +145,8 @@ pub(crate) fn on_run_ended(
     (run, live): (RunId, &ActiveRun),
     final_state: FinalState,
 ) -> Result<Option<Arc<RunGate>>, BaseError> {
-    let found = gate_of(change, live)?.filter(|(_, row)| row.limits.ordered && live.extension.child.is_none());
+    let found =
+        gate_of(change, live)?.filter(|(_, row)| row.limits.ordered && live.extension.child.is_none());
     let Some((gate, row)) = found else { return Ok(None) };
     if row.limits.halt_on_failure && matches!(final_state, FinalState::Failed | FinalState::Dead) {
         let id = (&live.node_group, &gate.name, &gate.key);
@@ -154,7 +162,12 @@ pub(crate) fn of_retry(run: RunId, original: &HistoryRow) -> Option<Arc<RunGate>
 }
 
 /// Reopens the key that this run has halted, because the run is being retried.
-pub(crate) fn on_retry(change: &mut Change<'_>, group: &NodeGroup, run: RunId, gate: &RunGate) -> Result<(), BaseError> {
+pub(crate) fn on_retry(
+    change: &mut Change<'_>,
+    group: &NodeGroup,
+    run: RunId,
+    gate: &RunGate,
+) -> Result<(), BaseError> {
     if change.gate_key(group, &gate.name, &gate.key)?.is_some_and(|row| row.halted_by == Some(run)) {
         edit_key(change, (group, &gate.name, &gate.key), |row| row.halted_by = None)?;
     }
@@ -208,7 +221,12 @@ fn put_key(
     change.put_untyped(Key::gate_key(group, name, key), Row::GateKey(Arc::new(row)))
 }
 
-fn put_gate(change: &mut Change<'_>, group: &NodeGroup, name: &GateName, row: GateRow) -> Result<(), BaseError> {
+fn put_gate(
+    change: &mut Change<'_>,
+    group: &NodeGroup,
+    name: &GateName,
+    row: GateRow,
+) -> Result<(), BaseError> {
     change.put_untyped(Key::Gate(group.clone(), name.clone()), Row::Gate(Arc::new(row)))
 }
 

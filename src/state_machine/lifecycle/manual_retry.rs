@@ -31,8 +31,14 @@ pub(crate) fn create(
     // A retry repeats the original's input, whereas a trigger brings its own.
     let overrides = original.extension.overrides.clone().filter(|_| planned.is_some());
     let gate = gates::of_retry(run, &original).filter(|_| planned.is_some());
-    let extension =
-        ActiveRunExtension { planned, resolves, overrides, resumption, gate: gate.clone(), ..ActiveRunExtension::default() };
+    let extension = ActiveRunExtension {
+        planned,
+        resolves,
+        overrides,
+        resumption,
+        gate: gate.clone(),
+        ..ActiveRunExtension::default()
+    };
     let created = manual_run::create(change, run.job, job, extension)?;
     if let Ok(retry) = created {
         if let Some(gate) = gate {

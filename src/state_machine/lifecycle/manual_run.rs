@@ -48,14 +48,16 @@ pub(crate) fn create(
         job.spec.rely_on_previous_cycle && periodic.as_ref().is_some_and(|row| row.active_runs > 0);
     let mut new_run = start::new_run(now, &job.spec, revisions, now, ActiveState::Ready { since: now });
     // In an ordered gate, a retry goes before the later runs of its job instead of waiting for them.
-    let is_queued = overlaps && extension.planned.is_some() && !gates::prevents_overlap(change, run, &new_run)?;
+    let is_queued =
+        overlaps && extension.planned.is_some() && !gates::prevents_overlap(change, run, &new_run)?;
     if is_queued {
         new_run.state = ActiveState::QUEUED;
     }
     let ActiveRunExtension { planned, resolves, overrides, resumption, gate, .. } = extension;
     let is_workflow = new_run.extension.is_workflow || resumption.is_some();
     let fresh = ActiveRunExtension::clone(&new_run.extension);
-    let gate = fresh.gate.clone().map(|new| gate.filter(|original| original.is_same_key(&new)).unwrap_or(new));
+    let gate =
+        fresh.gate.clone().map(|new| gate.filter(|original| original.is_same_key(&new)).unwrap_or(new));
     new_run.extension =
         ActiveRunExtension { planned, resolves, overrides, resumption, is_workflow, gate, ..fresh }.into();
     new_run.periodic = periodic.is_some();

@@ -22,7 +22,9 @@ pub(crate) fn eligible_trackers(change: &Change<'_>, spec: &JobSpec) -> Result<V
 
 /// Tells the leader that a change to a TaskTracker may have moved sticky keys to others that have free slots.
 pub(crate) fn on_tracker_changed(change: &mut Change<'_>, group: &NodeGroup) {
-    if change.indexes().ready(group).is_some_and(|ready| ready.has_routes()) || change.indexes().gates().has_startable_runs(group) {
+    if change.indexes().ready(group).is_some_and(|ready| ready.has_routes())
+        || change.indexes().gates().has_startable_runs(group)
+    {
         change.effect(Effect::Ready(group.clone()));
     }
 }

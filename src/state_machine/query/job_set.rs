@@ -105,8 +105,11 @@ impl Planner<'_, '_> {
         let situation = Situation::read(self.rows, definition, is_claimed)?;
         let mut decided = self.step(&situation);
         if matches!(decided, Ok((ApplyOutcome::Created | ApplyOutcome::Updated, _))) {
-            let checked = super::references::check(&situation.created, self.definitions, &|key| self.rows.get(key))?;
-            if let Err(rejection) = checked.and_then(|found| found.within_limit(self.rows.meta().extension.gates)) {
+            let checked =
+                super::references::check(&situation.created, self.definitions, &|key| self.rows.get(key))?;
+            if let Err(rejection) =
+                checked.and_then(|found| found.within_limit(self.rows.meta().extension.gates))
+            {
                 decided = Err(ApplyRefusal::Invalid(rejection.to_string()));
             }
         }

@@ -113,7 +113,8 @@ impl References {
 /// Returns the gates of a job and of its steps. Each comes after those that enclose it.
 pub(crate) fn gate_uses(spec: &JobSpec) -> Vec<GateUse<'_>> {
     let group = &spec.node_group;
-    let mut uses: Vec<_> = spec.extension.gate.iter().map(|gate| GateUse { group, gate, outer: None }).collect();
+    let mut uses: Vec<_> =
+        spec.extension.gate.iter().map(|gate| GateUse { group, gate, outer: None }).collect();
     if let Some(workflow) = &spec.extension.workflow {
         let outer = uses.len().checked_sub(1);
         add_steps(&mut uses, workflow, group, outer);
@@ -121,7 +122,12 @@ pub(crate) fn gate_uses(spec: &JobSpec) -> Vec<GateUse<'_>> {
     uses
 }
 
-fn add_steps<'a>(uses: &mut Vec<GateUse<'a>>, workflow: &'a Workflow, group: &'a NodeGroup, outer: Option<usize>) {
+fn add_steps<'a>(
+    uses: &mut Vec<GateUse<'a>>,
+    workflow: &'a Workflow,
+    group: &'a NodeGroup,
+    outer: Option<usize>,
+) {
     for step in &workflow.steps {
         let group = step.node_group.as_ref().unwrap_or(group);
         let own = step.gate.as_ref().map(|gate| {

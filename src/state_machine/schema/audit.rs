@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::gate::GateChange;
 use super::workflow::StepChoices;
 use crate::domain::{
-    Actor, AlarmRule, AlarmSubject, AlarmTarget, CalendarName, GateName, Identity, JobId, JobSet, NodeGroup, Role, RunId, Scope,
-    TaskId, Timestamp, TokenId,
+    Actor, AlarmRule, AlarmSubject, AlarmTarget, CalendarName, GateName, Identity, JobId, JobSet, NodeGroup,
+    Role, RunId, Scope, TaskId, Timestamp, TokenId,
 };
 
 /// An audit record of an operation that changed something.
@@ -230,7 +230,9 @@ impl AuditEvent {
     pub fn node_group(&self) -> Option<&NodeGroup> {
         match self {
             AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => Some(&job.node_group),
-            AuditEvent::Group(group, _) | AuditEvent::TaskTracker(group, ..) | AuditEvent::Gate(group, ..) => Some(group),
+            AuditEvent::Group(group, _)
+            | AuditEvent::TaskTracker(group, ..)
+            | AuditEvent::Gate(group, ..) => Some(group),
             AuditEvent::Token(..)
             | AuditEvent::Calendar(..)
             | AuditEvent::Alarm(..)

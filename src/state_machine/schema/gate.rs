@@ -5,7 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{GateKey, GateLimits, GateName, KeyLimits, Millis, NodeGroup, Position, Rate, RunId, Timestamp};
+use crate::domain::{
+    GateKey, GateLimits, GateName, KeyLimits, Millis, NodeGroup, Position, Rate, RunId, Timestamp,
+};
 
 /// The parts of one token in a [`TokenBucket`].
 const TOKEN: u64 = 1_000_000_000;
@@ -75,11 +77,19 @@ pub struct ChangeGate {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum GateChange {
     /// Creates the gate or replaces its limits. The expected revision of a gate that does not exist is 0.
-    Set { limits: GateLimits, expected_revision: Option<u64> },
+    Set {
+        limits: GateLimits,
+        expected_revision: Option<u64>,
+    },
     /// Replaces the override of a key. Empty limits remove it.
-    SetKey { key: GateKey, limits: KeyLimits },
+    SetKey {
+        key: GateKey,
+        limits: KeyLimits,
+    },
     /// Reopens a halted key.
-    Release { key: GateKey },
+    Release {
+        key: GateKey,
+    },
     Delete,
 }
 

@@ -7,8 +7,8 @@
 use super::gate::GateKeyId;
 use super::workflow::{TreeId, TreePart};
 use crate::domain::{
-    AlarmRule, AlarmSubject, AlarmTarget, CalendarName, ClientId, GateKey, GateName, Identity, JobId, NodeGroup, Position, RequestId, RunId,
-    TaskId, Timestamp, TokenId,
+    AlarmRule, AlarmSubject, AlarmTarget, CalendarName, ClientId, GateKey, GateName, Identity, JobId,
+    NodeGroup, Position, RequestId, RunId, TaskId, Timestamp, TokenId,
 };
 
 /// The key of a row. Each variant is one table, and the variants are in the order of their tags.
@@ -551,7 +551,8 @@ impl Key {
             tag::TREE => Key::Tree(TreeId(rest.position()?), rest.tree_part()?),
             tag::GATE => Key::Gate(NodeGroup::new(rest.name()?).ok()?, GateName::new(rest.name()?).ok()?),
             tag::GATE_KEY => {
-                let (node_group, gate) = (NodeGroup::new(rest.name()?).ok()?, GateName::new(rest.name()?).ok()?);
+                let (node_group, gate) =
+                    (NodeGroup::new(rest.name()?).ok()?, GateName::new(rest.name()?).ok()?);
                 Key::GateKey(Box::new(GateKeyId { node_group, gate, key: GateKey::new(rest.name()?).ok()? }))
             }
             tag::CALENDAR => Key::Calendar(CalendarName::new(rest.name()?).ok()?),
@@ -697,7 +698,11 @@ mod tests {
             any::<u8>().prop_map(Key::RaftMeta),
             Just(Key::Meta),
             named.clone().prop_map(|(g, n)| Key::Gate(g.parse().unwrap(), n.parse().unwrap())),
-            ("[ab]{1,2}", "[ab]{1,2}", "[ -~]{0,3}").prop_map(|(g, n, k)| Key::gate_key(&g.parse().unwrap(), &n.parse().unwrap(), &k.parse().unwrap())),
+            ("[ab]{1,2}", "[ab]{1,2}", "[ -~]{0,3}").prop_map(|(g, n, k)| Key::gate_key(
+                &g.parse().unwrap(),
+                &n.parse().unwrap(),
+                &k.parse().unwrap()
+            )),
             any_name().prop_map(|name| Key::Calendar(name.parse().unwrap())),
             any::<u64>().prop_map(|id| Key::Job(JobId::from_u64(id))),
             (any::<u64>(), any::<u32>())

@@ -11,7 +11,8 @@ use super::limits::{ACTIVE_RUNS_MAX, DEAD_RUN_LOOKBACK};
 use super::row::FinalState;
 use super::target::TARGETS_MAX;
 use crate::domain::{
-    CalendarName, ClientId, ExecutionId, FieldError, GateName, Identity, JobId, JobSpec, NodeGroup, RunId, SessionId, Timestamp,
+    CalendarName, ClientId, ExecutionId, FieldError, GateName, Identity, JobId, JobSpec, NodeGroup, RunId,
+    SessionId, Timestamp,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -295,7 +296,10 @@ impl fmt::Display for Rejection {
             Rejection::NoDeadRun(job) => {
                 write!(f, "none of the last {DEAD_RUN_LOOKBACK} runs of job {job} is dead")
             }
-            Rejection::OutOfScope(problem) | Rejection::Workflow(problem) | Rejection::GateConflict(problem) | Rejection::CalendarConflict(problem) => f.write_str(problem),
+            Rejection::OutOfScope(problem)
+            | Rejection::Workflow(problem)
+            | Rejection::GateConflict(problem)
+            | Rejection::CalendarConflict(problem) => f.write_str(problem),
             Rejection::UnknownGate(group, gate) => write!(f, "node group {group} has no gate {gate}"),
             Rejection::UnknownCalendar(calendar) => write!(f, "calendar {calendar} does not exist"),
             Rejection::UnknownExecution(execution) => {

@@ -45,7 +45,10 @@ impl Rows<'_> {
     }
 
     pub fn calendar(&self, name: &CalendarName) -> Result<Option<Arc<CalendarRow>>, BaseError> {
-        self.typed(&Key::Calendar(name.clone()), |row| if let Row::Calendar(row) = row { Some(row) } else { None })
+        self.typed(
+            &Key::Calendar(name.clone()),
+            |row| if let Row::Calendar(row) = row { Some(row) } else { None },
+        )
     }
 
     pub fn target(&self, name: &AlarmTarget) -> Result<Option<Box<TargetRow>>, BaseError> {

@@ -476,7 +476,9 @@ impl Model {
             Command::Emit(_) | Command::RetrySteps(_) | Command::TrackerOnlineWith(_) => {
                 unreachable!("the model has no workflows or labels")
             }
-            Command::ChangeGate(_) | Command::SetCalendar(_) => unreachable!("the model has no gates or calendars"),
+            Command::ChangeGate(_) | Command::SetCalendar(_) => {
+                unreachable!("the model has no gates or calendars")
+            }
             Command::SetJobAlarms(_) => unreachable!("the model has no alarms about jobs"),
         }
     }

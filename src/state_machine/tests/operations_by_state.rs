@@ -173,7 +173,10 @@ fn result_name(reply: &Reply) -> &'static str {
             UpdateReply::AlreadyFinished(..) => "ALREADY_FINISHED",
             UpdateReply::NotFound => "NOT_FOUND",
             UpdateReply::KeyTaken(_) => "KEY_TAKEN",
-            UpdateReply::TypeDiffers(_) | UpdateReply::Invalid(_) | UpdateReply::Rejected | UpdateReply::Refused(_) => "REFUSED",
+            UpdateReply::TypeDiffers(_)
+            | UpdateReply::Invalid(_)
+            | UpdateReply::Rejected
+            | UpdateReply::Refused(_) => "REFUSED",
         },
         Reply::Terminating(_) => "REQUESTED",
         Reply::Retried(_) => "ACCEPTED",

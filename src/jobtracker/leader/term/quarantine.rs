@@ -45,7 +45,11 @@ impl LeaderState {
         };
         let first_of = |session: SessionId, class: RunClass, plain: Option<ReadyRank>| {
             let routed = indexes.routed_queues(session, Some(class)).into_iter();
-            routed.filter_map(|ranks| ranks.first().copied()).chain(plain).chain(indexes.next_gated_run(session, Some(class))).min()
+            routed
+                .filter_map(|ranks| ranks.first().copied())
+                .chain(plain)
+                .chain(indexes.next_gated_run(session, Some(class)))
+                .min()
         };
         let mut pools = BTreeMap::new();
         let load = |session| indexes.executing_on(session) + roster.reserved_of(session) as usize;

@@ -212,9 +212,8 @@ impl PendingAudit {
                 (None, Reply::Changed(true)) => Some(AuditEvent::TargetDeleted { name: it.name.clone() }),
                 _ => None,
             },
-            Command::ChangeGate(it) => {
-                is_changed.then(|| AuditEvent::Gate(it.node_group.clone(), it.name.clone(), it.change.clone()))
-            }
+            Command::ChangeGate(it) => is_changed
+                .then(|| AuditEvent::Gate(it.node_group.clone(), it.name.clone(), it.change.clone())),
             Command::SetCalendar(it) => is_changed.then(|| {
                 // The command has just written the row, so this reads no disk.
                 let revision = change.calendar(&it.name).ok().flatten().map(|row| row.revision);

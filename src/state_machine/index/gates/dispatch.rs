@@ -19,7 +19,8 @@ impl Indexes {
     /// choices compete by priority and due time.
     pub(crate) fn next_gated_run(&self, session: SessionId, only: Option<RunClass>) -> Option<ReadyRank> {
         let (group, _) = self.session(session)?;
-        let accepts = |lane: &Lane| lane.is_dispatched_with(only) && !self.takers(group, lane, &[session]).is_empty();
+        let accepts =
+            |lane: &Lane| lane.is_dispatched_with(only) && !self.takers(group, lane, &[session]).is_empty();
         self.open_gates(group).filter_map(|gate| gate.next_run(accepts)).min()
     }
 
@@ -29,11 +30,14 @@ impl Indexes {
         let mut demands = Vec::new();
         for gate in self.open_gates(group) {
             let Some(row) = gate.row() else { continue };
-            let mut lanes: Vec<_> =
-                gate.open_lanes().filter(|(lane, _)| lane.is_dispatched_with(Some(RunClass::Ordinary))).collect();
+            let mut lanes: Vec<_> = gate
+                .open_lanes()
+                .filter(|(lane, _)| lane.is_dispatched_with(Some(RunClass::Ordinary)))
+                .collect();
             // The gate's last permits go to the keys whose turn it is, whichever TaskTrackers serve them.
             lanes.sort_by_key(|(_, turns)| turns.first());
-            let (mut permits, mut tokens) = (gate.free_permits(), known_tokens(&row.bucket, row.limits.total_rate));
+            let (mut permits, mut tokens) =
+                (gate.free_permits(), known_tokens(&row.bucket, row.limits.total_rate));
             for (lane, turns) in lanes {
                 let needs_permit = lane.need(row.limits.hold) == Need::PermitAndToken;
                 let max = runs_max.min(tokens).min(if needs_permit { permits } else { usize::MAX });
@@ -79,7 +83,8 @@ impl Indexes {
             let Some((_, identity)) = self.session(*session) else { return false };
             let member = self.trackers.get(group, identity);
             chosen.is_none_or(|chosen| chosen == identity)
-                && member.is_some_and(|member| member.is_available() && member.matches(&lane.kind, &lane.labels))
+                && member
+                    .is_some_and(|member| member.is_available() && member.matches(&lane.kind, &lane.labels))
         };
         sessions.iter().copied().filter(may_take).collect()
     }

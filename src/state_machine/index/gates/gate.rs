@@ -145,7 +145,13 @@ impl GateState {
         self.edit_key(key, |state| state.row = row);
     }
 
-    pub(super) fn replace_run(&mut self, key: &GateKey, run: RunId, old: Option<&ActiveRun>, new: Option<&ActiveRun>) {
+    pub(super) fn replace_run(
+        &mut self,
+        key: &GateKey,
+        run: RunId,
+        old: Option<&ActiveRun>,
+        new: Option<&ActiveRun>,
+    ) {
         let is_ready = |live: &&ActiveRun| matches!(live.state, ActiveState::Ready { .. });
         let new_lane = new.filter(is_ready).map(|live| self.enter_lane(Lane::of(live)));
         let old_lane = old.filter(is_ready).and_then(|live| self.leave_lane(&Lane::of(live)));
@@ -214,7 +220,8 @@ impl Totals {
         self.permits = self.permits - old.permits + new.permits;
         self.ready_runs = self.ready_runs - old.ready_runs + new.ready_runs;
         self.active_runs = self.active_runs - old.active_runs + new.active_runs;
-        self.active_keys = self.active_keys - usize::from(old.active_runs > 0) + usize::from(new.active_runs > 0);
+        self.active_keys =
+            self.active_keys - usize::from(old.active_runs > 0) + usize::from(new.active_runs > 0);
         for (keys, was_member, is_member) in [
             (&mut self.holding, old.permits > 0, new.permits > 0),
             (&mut self.halted, old.is_halted, new.is_halted),

@@ -60,7 +60,10 @@ impl GateIndex {
 
     /// The gates that exist or that runs wait for, sorted by node group and name.
     pub fn all(&self) -> impl Iterator<Item = (&NodeGroup, &GateName, &GateState)> {
-        let all = self.groups.iter().flat_map(|(group, gates)| gates.iter().map(move |(name, gate)| (group, name, gate)));
+        let all = self
+            .groups
+            .iter()
+            .flat_map(|(group, gates)| gates.iter().map(move |(name, gate)| (group, name, gate)));
         all.filter(|(_, _, gate)| gate.row().is_some() || gate.usage().active_runs > 0)
     }
 

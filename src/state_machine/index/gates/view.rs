@@ -94,7 +94,8 @@ impl GateCause {
 impl GateIndex {
     /// Returns why the run's gate holds it back, or `None` if the run is not ready or may start.
     pub fn wait_of(&self, run: RunId, live: &ActiveRun) -> Option<GateWait> {
-        let gate = live.extension.gate.as_deref().filter(|_| matches!(live.state, ActiveState::Ready { .. }))?;
+        let gate =
+            live.extension.gate.as_deref().filter(|_| matches!(live.state, ActiveState::Ready { .. }))?;
         let state = self.get(&live.node_group, &gate.name)?;
         let (cause, runs, until) = state.obstacle(state.keys.get(&gate.key)?, run, &Lane::of(live))?;
         Some(GateWait { name: gate.name.clone(), key: gate.key.clone(), cause, runs, until })
@@ -155,7 +156,12 @@ impl GateState {
     }
 
     /// Returns the first rule that keeps a run from starting, with the runs and the time that it involves.
-    fn obstacle(&self, key: &KeyState, run: RunId, lane: &Lane) -> Option<(GateCause, Vec<RunId>, Option<Timestamp>)> {
+    fn obstacle(
+        &self,
+        key: &KeyState,
+        run: RunId,
+        lane: &Lane,
+    ) -> Option<(GateCause, Vec<RunId>, Option<Timestamp>)> {
         let Some(row) = self.row() else { return Some((GateCause::Missing, Vec::new(), None)) };
         let limits = &row.limits;
         match lane.need(limits.hold) {
@@ -185,7 +191,10 @@ impl GateState {
             return Some((GateCause::Order, vec![ahead]));
         }
         if let Some(limit) = limit.filter(|_| key.free_permits(&limits) == 0) {
-            return Some((GateCause::Concurrency(limit), key.holders(limits.hold).take(RUNS_SHOWN_MAX).collect()));
+            return Some((
+                GateCause::Concurrency(limit),
+                key.holders(limits.hold).take(RUNS_SHOWN_MAX).collect(),
+            ));
         }
         let limit = limits.total_concurrency.filter(|_| self.free_permits() == 0)?;
         let holding = self.totals.holding.iter().filter_map(|key| self.keys.get(key));

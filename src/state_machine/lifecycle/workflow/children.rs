@@ -105,7 +105,8 @@ impl Progress<'_> {
     fn template(&self, change: &Change<'_>, step: &Step) -> Result<JobSpec, BaseError> {
         let mut spec = step.child_spec(&*self.parent_spec(change)?, change.now());
         // A step that only waits executes nothing, and a broadcast must reach every TaskTracker.
-        let is_limited = (step.kind.is_some() || step.workflow.is_some()) && step.fan_out.children != Children::Broadcast;
+        let is_limited =
+            (step.kind.is_some() || step.workflow.is_some()) && step.fan_out.children != Children::Broadcast;
         if step.gate.is_none() && is_limited && spec.node_group == self.live.node_group {
             spec.extension.gate = gates::inherited(change, self.live)?;
         }

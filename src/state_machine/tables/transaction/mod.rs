@@ -18,8 +18,8 @@ use super::state::Tables;
 use super::typed_rows::{named_target, wrong_table};
 use super::write_set::{Write, WriteSet};
 use crate::domain::{
-    AlarmRule, AlarmSubject, AlarmTarget, CalendarName, ClientId, GateKey, GateName, Identity, JobId, JobSpec, Millis, NodeGroup, Position,
-    RequestId, RunId, SessionId, TaskId, Timestamp, TokenId,
+    AlarmRule, AlarmSubject, AlarmTarget, CalendarName, ClientId, GateKey, GateName, Identity, JobId,
+    JobSpec, Millis, NodeGroup, Position, RequestId, RunId, SessionId, TaskId, Timestamp, TokenId,
 };
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::index::active::Indexes;
@@ -27,10 +27,10 @@ use crate::state_machine::index::retained_runs::RetainedRuns;
 use crate::state_machine::schema::alarm::{AlarmRow, SilenceRow};
 use crate::state_machine::schema::audit::{AuditRange, AuditRow};
 use crate::state_machine::schema::calendar::CalendarRow;
-use crate::state_machine::schema::gate::{GateKeyRow, GateRow};
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::extension::MetaExtension;
 use crate::state_machine::schema::finished_index::FinishedBatch;
+use crate::state_machine::schema::gate::{GateKeyRow, GateRow};
 use crate::state_machine::schema::job_set::SetMemberRow;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::limits::{JOB_LINES_MAX, Limits};

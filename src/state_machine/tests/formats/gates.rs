@@ -7,8 +7,8 @@ use expect_test::expect_file;
 
 use super::codec::key_line;
 use crate::domain::{
-    Debounce, GateHold, GateLimits, JobGate, JobPatch, JobSpec, KeyLimits, Millis, Position, Rate, RunId, Step,
-    Timestamp, Workflow,
+    Debounce, GateHold, GateLimits, JobGate, JobPatch, JobSpec, KeyLimits, Millis, Position, Rate, RunId,
+    Step, Timestamp, Workflow,
 };
 use crate::state_machine::lifecycle::start;
 use crate::state_machine::schema::codec::{decode_command, decode_row, encode_command, encode_row};
@@ -32,7 +32,10 @@ const LIMITS: GateLimits = GateLimits {
 };
 
 fn gate() -> Option<Box<JobGate>> {
-    Some(Box::new(JobGate { limits: Some(LIMITS), ..JobGate::new("g".parse().unwrap(), "acme".parse().unwrap()) }))
+    Some(Box::new(JobGate {
+        limits: Some(LIMITS),
+        ..JobGate::new("g".parse().unwrap(), "acme".parse().unwrap())
+    }))
 }
 
 fn job(edit: impl FnOnce(&mut JobSpec)) -> JobSpec {
@@ -42,10 +45,18 @@ fn job(edit: impl FnOnce(&mut JobSpec)) -> JobSpec {
 }
 
 fn commands() -> Vec<Command> {
-    let submit = |spec| Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: vec![] });
+    let submit = |spec| {
+        Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: vec![] })
+    };
     let update = |patch| {
         let (request, job) = (RequestKey::None, JobRef::Id(RunId::default().job));
-        Command::Update(Update { request, job, expected_revision: 0, patch: Some(Box::new(patch)), reason: String::new() })
+        Command::Update(Update {
+            request,
+            job,
+            expected_revision: 0,
+            patch: Some(Box::new(patch)),
+            reason: String::new(),
+        })
     };
     let only = |step| Arc::new(Workflow { steps: vec![step], ..Workflow::default() });
     let inner = Step { gate: gate(), ..Step::new("inner".parse().unwrap()) };
@@ -65,14 +76,23 @@ fn commands() -> Vec<Command> {
         GateChange::Delete,
     ];
     let change = |change| {
-        Command::ChangeGate(Box::new(ChangeGate { node_group: "trade".parse().unwrap(), name: "g".parse().unwrap(), change }))
+        Command::ChangeGate(Box::new(ChangeGate {
+            node_group: "trade".parse().unwrap(),
+            name: "g".parse().unwrap(),
+            change,
+        }))
     };
     let mut commands = vec![
         update(JobPatch::restoring(&full)),
         update(new_steps),
         submit(full),
         submit(job(|spec| spec.extension.workflow = Some(Arc::clone(&steps)))),
-        Command::Emit(Emit { execution: Default::default(), first: 0, items: Vec::new(), steps: Some(steps) }),
+        Command::Emit(Emit {
+            execution: Default::default(),
+            first: 0,
+            items: Vec::new(),
+            steps: Some(steps),
+        }),
     ];
     commands.extend(changes.map(change));
     commands
@@ -85,7 +105,12 @@ fn rows() -> Vec<Row> {
     let spec = job(|spec| spec.extension.gate = gate());
     vec![
         Row::Gate(Arc::new(GateRow { limits: LIMITS, revision: 3, declared: true, bucket })),
-        Row::GateKey(Arc::new(GateKeyRow { limits: KEY_LIMITS, last_start, bucket, halted_by: Some(RunId::default()) })),
+        Row::GateKey(Arc::new(GateKeyRow {
+            limits: KEY_LIMITS,
+            last_start,
+            bucket,
+            halted_by: Some(RunId::default()),
+        })),
         Row::Active(Arc::new(start::new_run(now, &spec, (1, 1), now, ActiveState::Ready { since: now }))),
     ]
 }

@@ -5,7 +5,8 @@ use crate::state_machine::schema::reply::Push;
 use crate::state_machine::tests::workflows::{Fixture, plain_job};
 
 fn event(number: u32) -> JobSpec {
-    let mut spec = JobSpec { payload: number.to_string().into(), on_conflict: OnConflict::Replace, ..plain_job("sync") };
+    let mut spec =
+        JobSpec { payload: number.to_string().into(), on_conflict: OnConflict::Replace, ..plain_job("sync") };
     spec.extension.debounce = Some(Debounce::new(Millis::from_secs(5), Some(Millis::from_secs(12))));
     spec
 }

@@ -1,7 +1,9 @@
 //! Concurrency, rates, fairness, overrides and declarations.
 
 use super::{gated, key, ordered, per_key, tasks};
-use crate::domain::{Action, GateHold, GateLimits, KeyLimits, Millis, Rate, Schedule, RepeatSchedule, Timestamp};
+use crate::domain::{
+    Action, GateHold, GateLimits, KeyLimits, Millis, Rate, RepeatSchedule, Schedule, Timestamp,
+};
 use crate::state_machine::schema::gate::GateChange;
 use crate::state_machine::schema::reply::{Rejection, SubmitReply};
 use crate::state_machine::tests::workflows::{Fixture, cancel, group, plain_job};
@@ -138,7 +140,9 @@ fn the_leader_asks_only_for_runs_that_can_start() {
 fn a_declaration_creates_and_updates_a_gate_until_an_operator_sets_it() {
     let mut it = Fixture::with_gate(GateLimits::default());
     it.change_gate(GateChange::Delete);
-    assert!(matches!(it.try_submit(gated("a0")), SubmitReply::Refused(why) if matches!(*why, Rejection::UnknownGate(..))));
+    assert!(
+        matches!(it.try_submit(gated("a0")), SubmitReply::Refused(why) if matches!(*why, Rejection::UnknownGate(..)))
+    );
     let declare = |it: &mut Fixture, task: &str, limits: GateLimits| {
         let mut spec = gated(task);
         spec.extension.gate.as_mut().unwrap().limits = Some(limits);
@@ -169,7 +173,8 @@ fn a_later_run_waits_for_its_deleted_gate() {
     let mut it = Fixture::with_gate(per_key(1));
     let first: Timestamp = it.now + Millis::from_secs(5);
     let mut spec = gated("a1");
-    spec.schedule = Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(60), count: None, first: Some(first) });
+    spec.schedule =
+        Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(60), count: None, first: Some(first) });
     let run = it.submit(spec);
     assert_eq!(it.change_gate(GateChange::Delete), Reply::Changed(true));
     it.wait(5);

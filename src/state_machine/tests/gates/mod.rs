@@ -28,7 +28,11 @@ impl Fixture {
     }
 
     fn change_gate(&mut self, change: GateChange) -> Reply {
-        self.run(Command::ChangeGate(Box::new(ChangeGate { node_group: group(), name: GATE.parse().unwrap(), change })))
+        self.run(Command::ChangeGate(Box::new(ChangeGate {
+            node_group: group(),
+            name: GATE.parse().unwrap(),
+            change,
+        })))
     }
 
     fn set_limits(&mut self, limits: GateLimits) -> Reply {
@@ -46,7 +50,9 @@ impl Fixture {
 
     fn try_submit(&mut self, spec: JobSpec) -> SubmitReply {
         let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
-        let Reply::Submitted(mut results) = self.run(Command::Submit(submit)) else { panic!("not a submit's reply") };
+        let Reply::Submitted(mut results) = self.run(Command::Submit(submit)) else {
+            panic!("not a submit's reply")
+        };
         results.remove(0)
     }
 

@@ -76,7 +76,8 @@ fn a_halt_outlives_its_job() {
 #[test]
 fn the_retry_of_a_periodic_run_goes_before_the_occurrence_that_it_halts() {
     let mut it = Fixture::with_gate(halting());
-    let schedule = Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(10), count: None, first: None });
+    let schedule =
+        Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(10), count: None, first: None });
     let failed = it.submit(JobSpec { schedule, ..gated("a1") });
     let push = it.expect_starts(&["a1"]).remove(0);
     it.complete(&push, Action::ExecuteFailed);

@@ -30,7 +30,8 @@ impl Scenario {
         match (operation_code, run) {
             (0..=3, _) | (_, None) => {
                 let (key, position) = (KEYS[choice % KEYS.len()], self.runs.len());
-                let mut spec = JobSpec { priority: i32::from(choice % 5 == 0), ..gated(&format!("{key}{position}")) };
+                let mut spec =
+                    JobSpec { priority: i32::from(choice % 5 == 0), ..gated(&format!("{key}{position}")) };
                 spec.retry.retries_max = 1;
                 self.runs.insert(self.it.submit(spec), (key, position));
             }
@@ -40,11 +41,14 @@ impl Scenario {
                 let actions = [Action::ExecuteSuccess, Action::ExecuteFailed, Action::ExecuteException];
                 self.it.complete(&push, actions[usize::from(operation_code - 7)]);
             }
-            (10, Some(run)) => drop(self.it.run(if choice % 2 == 0 { cancel(run.job) } else { terminate(run) })),
+            (10, Some(run)) => {
+                drop(self.it.run(if choice % 2 == 0 { cancel(run.job) } else { terminate(run) }))
+            }
             (11, Some(run)) => drop(self.it.run(Command::Suspend(operation(run.job)))),
             (12, Some(run)) => drop(self.it.run(Command::Resume(operation(run.job)))),
             (13, Some(run)) => {
-                let retry = Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() };
+                let retry =
+                    Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() };
                 if let Reply::Retried(retry) = self.it.run(Command::Retry(retry)) {
                     self.runs.insert(retry, self.runs[&run]);
                 }
@@ -60,7 +64,8 @@ impl Scenario {
         for push in &pushes {
             let (key, position) = self.runs[&push.run];
             self.starts.push((key, self.it.now));
-            let active = self.runs.iter().filter_map(|(run, place)| Some((*run, *place, self.it.active(*run)?)));
+            let active =
+                self.runs.iter().filter_map(|(run, place)| Some((*run, *place, self.it.active(*run)?)));
             let (mut of_key, mut total) = (0, 0);
             for (run, (other_key, other_position), live) in active {
                 let holds = match self.limits.hold {
@@ -71,7 +76,9 @@ impl Scenario {
                 let is_overtaken = other_key == key && other_position < position && push.attempt == 1;
                 assert!(!(self.limits.ordered && is_overtaken), "{} overtook {run}", push.run);
             }
-            assert!(of_key <= if self.limits.ordered { 1 } else { self.limits.concurrency.unwrap_or(u32::MAX) });
+            assert!(
+                of_key <= if self.limits.ordered { 1 } else { self.limits.concurrency.unwrap_or(u32::MAX) }
+            );
             assert!(total <= self.limits.total_concurrency.unwrap_or(u32::MAX));
             self.check_rate(self.limits.rate, |other| other == key);
             self.check_rate(self.limits.total_rate, |_| true);

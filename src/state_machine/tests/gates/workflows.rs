@@ -38,14 +38,17 @@ fn steps_inherit_a_gate_that_holds_permits_per_execution() {
 #[test]
 fn children_can_use_the_keys_of_their_items() {
     let mut it = Fixture::with_gate(per_key(1));
-    let mut each = Step { gate: at_gate(""), ..fan_out("each", Children::ItemsFrom("list".parse().unwrap())) };
+    let mut each =
+        Step { gate: at_gate(""), ..fan_out("each", Children::ItemsFrom("list".parse().unwrap())) };
     each.gate.as_mut().unwrap().key_from_item = true;
     it.submit(job(vec![step("list", &[]), each]));
     let push = it.dispatch().remove(0);
     let items = ["a", "a", "b\n"].map(|key| Item { key: key.into(), ..Item::default() }).to_vec();
     it.run(Command::Emit(Emit { execution: push.execution, first: 0, items, steps: None }));
     it.complete(&push, Action::ExecuteSuccess);
-    let key = |push: &crate::state_machine::schema::reply::Push| push.spec.extension.gate.as_ref().unwrap().key.to_string();
+    let key = |push: &crate::state_machine::schema::reply::Push| {
+        push.spec.extension.gate.as_ref().unwrap().key.to_string()
+    };
     assert_eq!(it.dispatch().iter().map(key).collect::<Vec<_>>(), ["a", "b "]);
 }
 

@@ -159,7 +159,12 @@ impl Fixture {
         self.run(Command::Complete(Complete { results: vec![completion(push, action)] }));
     }
 
-    pub(super) fn emit(&mut self, push: &Push, numbers: std::ops::Range<u32>, steps: Option<Arc<Workflow>>) -> Reply {
+    pub(super) fn emit(
+        &mut self,
+        push: &Push,
+        numbers: std::ops::Range<u32>,
+        steps: Option<Arc<Workflow>>,
+    ) -> Reply {
         let first = numbers.start;
         let item = |number| Item { payload: format!("{}-{number}", push.attempt).into(), key: String::new() };
         let items = numbers.map(item).collect();
