@@ -8,6 +8,7 @@ mod alarm;
 mod audit;
 #[cfg(feature = "server")]
 mod auth;
+mod calendar;
 mod cluster;
 pub(crate) mod common;
 #[cfg(feature = "server")]
@@ -27,6 +28,7 @@ mod feedback;
 #[cfg(any(test, feature = "fuzzing"))]
 #[cfg(feature = "server")]
 pub(crate) mod fuzz;
+mod gate;
 mod group;
 #[cfg(feature = "server")]
 mod health_check;
@@ -128,12 +130,17 @@ enum Command {
     Apply(job_files::Apply),
     Diff(job_files::Diff),
     Cron(self::cron::CronCommand),
+    #[command(visible_alias = "calendars")]
+    Calendar(calendar::CalendarArgs),
+    #[command(visible_alias = "gates")]
+    Gate(gate::GateCommand),
     #[command(visible_alias = "nodes")]
     Node(node::NodeCommand),
     Feedback(feedback::FeedbackCommand),
     #[command(visible_alias = "stats")]
     Monitor(monitor::MonitorCommand),
-    #[command(visible_alias = "groups")]
+    // Scripts may rely on the abbreviation `g`, which `gate` would make ambiguous.
+    #[command(visible_alias = "groups", alias = "g")]
     Group(group::GroupCommand),
     Cluster(cluster::ClusterCommand),
     #[cfg(feature = "server")]
@@ -260,7 +267,9 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Apply(apply) => interruptible(apply.run(&global)).await,
         // Its exit code is its result.
         Command::Diff(diff) => return interruptible(diff.run(&global)).await,
-        Command::Cron(cron) => cron.run(&global),
+        Command::Cron(cron) => interruptible(cron.run(&global)).await,
+        Command::Calendar(calendar) => interruptible(calendar.run(&global)).await,
+        Command::Gate(gate) => interruptible(gate.run(&global)).await,
         Command::Node(node) => interruptible(node.run(&global)).await,
         // `listen` handles signals itself.
         Command::Feedback(feedback) => feedback.run(&global).await,
@@ -333,6 +342,8 @@ mod tests {
             "raftsman feedback drop shop --dead",
             "raftsman node history -g trade --disconnected --since 1h",
             "raftsman groups ls",
+            "raftsman g ls",
+            "raftsman gates ls",
             "raftsman job list --queue executing --tasktracker w1 --all",
             "raftsman job logs --type fixed-dead --failed --since 15m --newest",
             "raftsman job logs 42.0 -f",

@@ -12,6 +12,7 @@ use crate::connection::{self, Access, ConnectConfig, GrpcChannel};
 use crate::domain::{FieldError, Millis};
 use crate::net::tls::{Connector, Dialer, Mode};
 use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
+use crate::protocol::pb::gate_service_client::GateServiceClient;
 use crate::protocol::pb::job_client_service_client::JobClientServiceClient;
 use crate::protocol::pb::job_service_client::JobServiceClient;
 use crate::protocol::pb::monitor_service_client::MonitorServiceClient;
@@ -216,6 +217,10 @@ pub(crate) fn schedules(via: CallChannel) -> ScheduleServiceClient<CallChannel> 
 
 pub(crate) fn workflows(via: CallChannel) -> WorkflowServiceClient<CallChannel> {
     WorkflowServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
+}
+
+pub(crate) fn gates(via: CallChannel) -> GateServiceClient<CallChannel> {
+    GateServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn clients(via: CallChannel) -> JobClientServiceClient<CallChannel> {

@@ -47,6 +47,9 @@ fn tip(unexpected: &str, command: &Command, typed: &[String]) -> Option<String> 
             format!("to pass a value that looks like a flag, use an equals sign: {before}={}", quoted(word))
         });
     }
+    if has("gate") && ["set", "show", "release"].into_iter().any(has) {
+        return Some(format!("to name a key, use --key {0}; to name a node group, use -g {0}", quoted(word)));
+    }
     if has("--cron") || has("preview") {
         return Some("quote the cron expression so that it is one argument: '0 0 2 * * ?'".into());
     }

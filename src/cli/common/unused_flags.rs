@@ -39,6 +39,7 @@ pub(crate) fn flags(line: &Invocation<'_>) -> Vec<String> {
 fn connects(line: &Invocation<'_>) -> bool {
     let is_local =
         LOCAL.iter().any(|local| line.path == *local || line.path.starts_with(&format!("{local} ")));
+    let is_local = is_local && !(line.path == "cron preview" && line.has("calendar"));
     !(is_local || line.path == "jobtracker" || line.path == "doctor" && line.has("data_dir"))
 }
 
@@ -101,7 +102,8 @@ impl Warnings<'_> {
             }
             self.ignored(&["dst"], "without --cron");
         } else if is_interval(&line.value("cron")) {
-            self.ignored(&["tz", "dst"], "on @every, which is a fixed interval");
+            let flags: &[&str] = if self.has_time_without_offset() { &["dst"] } else { &["tz", "dst"] };
+            self.ignored(flags, "on @every, which is a fixed interval");
         }
         if !line.has("every") {
             self.ignored(&["count", "first"], "without --every");
@@ -132,7 +134,7 @@ impl Warnings<'_> {
 
     fn has_time_without_offset(&self) -> bool {
         let is_civil = |id| matches!(self.line.matches.get_one(id), Some(TypedTime::Civil(_)));
-        is_civil("at") || is_civil("first")
+        ["at", "first", "start", "end"].into_iter().any(is_civil)
     }
 }
 

@@ -21,7 +21,7 @@ const LIST_STORES_SCRIPT: &str = r#"for store in berlin lisbon osaka seoul toron
 done > "$RAFTSMAN_ITEMS""#;
 const TOTAL_SCRIPT: &str = r#"echo "$(grep -c settled "$RAFTSMAN_INPUTS") stores are settled""#;
 
-/// Submits a recurring job, a workflow and one example of each job state.
+/// Submits a recurring job, a workflow, a gated job and one example of each job state.
 pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> CommandResult {
     let heartbeat = client.submit_raw("sh", "date").task_id("demo-every-10s").cron("*/10 * * * * ?", "UTC");
     let heartbeat = heartbeat.await?;
@@ -34,10 +34,12 @@ pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> CommandRe
                 .reason("waiting for the new disk"),
         )
         .await?;
-    match client.submit_job(settlement()).await {
-        // A persistent data directory may come from a release that does not support workflows.
-        Err(error) if error.reason() != Some(Reason::NodeBehind) => return Err(error.into()),
-        Ok(_) | Err(_) => {}
+    for job in [settlement(), gated_export()] {
+        match client.submit_job(job).await {
+            // A persistent data directory may come from a release that does not support workflows or gates.
+            Err(error) if error.reason() != Some(Reason::NodeBehind) => return Err(error.into()),
+            Ok(_) | Err(_) => {}
+        }
     }
     create_token(client).await;
     tracker.begin_series().await;
@@ -93,6 +95,19 @@ fn settlement() -> pb::Job {
         node_group: NODE_GROUP_DEFAULT.into(),
         kind: WORKFLOW_KIND.into(),
         steps: vec![step("list-stores", LIST_STORES_SCRIPT), settle, total, page],
+        ..Default::default()
+    }
+}
+
+/// Returns a job that declares a gate with two permits for each customer.
+fn gated_export() -> pb::Job {
+    let limits = Some(pb::GateLimits { concurrency: Some(2), ..Default::default() });
+    pb::Job {
+        task_id: "demo-export".into(),
+        node_group: NODE_GROUP_DEFAULT.into(),
+        kind: "sh".into(),
+        payload: "sleep 5; echo exported".into(),
+        gate: Some(pb::JobGate { name: "demo-exports".into(), key: "acme".into(), limits, key_from_item: false }),
         ..Default::default()
     }
 }

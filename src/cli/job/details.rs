@@ -5,6 +5,7 @@ use super::super::common::json;
 use super::super::common::output::labels_text;
 use super::super::common::pagination::page_size;
 use super::workflow_flags::TOLERATE_ALL;
+use crate::cli::gate::text::limits_text;
 use crate::cli::job_files::in_largest_unit;
 use crate::client::JobClient;
 use crate::protocol::{display_message, pb};
@@ -77,7 +78,14 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Labels:", labels_text(&spec.labels)),
         ("Sticky key:", spec.sticky_key.clone()),
         ("May spawn:", spec.may_spawn.iter().map(spawn_target_text).collect::<Vec<_>>().join(", ")),
+        ("Gate:", spec.gate.as_ref().map(gate_text).unwrap_or_default()),
+        ("Key:", spec.gate.as_ref().map(|gate| gate.key.clone()).unwrap_or_default()),
+        ("Waiting:", gate_wait_text(job)),
+        ("Debounce:", spec.debounce.map(debounce_text).unwrap_or_default()),
         ("Schedule:", schedule_text(&spec)),
+        ("Calendar:", calendar_text(&spec)),
+        ("Window:", window_text(&spec)),
+        ("Spread:", spread_text(&spec)),
         ("Next run:", json::time(job.next_time)),
         ("Notifies:", spec.notify.map(notify_text).unwrap_or_default()),
         ("Last success:", json::time(summary.last_success_time)),
@@ -149,6 +157,42 @@ pub(super) fn schedule_text(spec: &pb::Job) -> String {
         Some(TriggerTime(at)) => format!("once at {}", json::time(Some(*at))),
         Some(RealTime(_) | TriggerDelay(_)) | None => String::new(),
     }
+}
+
+fn gate_text(gate: &pb::JobGate) -> String {
+    let declared = gate.limits.as_ref().map(|limits| format!(" (declares {})", limits_text(limits)));
+    format!("{}{}", gate.name, declared.unwrap_or_default())
+}
+
+/// Returns the wait reason of a job that a gate holds back, which would otherwise look like any ready job.
+fn gate_wait_text(job: &pb::StoredJob) -> String {
+    let is_held = job.waiting.as_ref().is_some_and(|waiting| waiting.gate.is_some());
+    if is_held { display_message(&job.why_waiting) } else { String::new() }
+}
+
+fn debounce_text(debounce: pb::Debounce) -> String {
+    let max_wait = debounce.max_wait.map(|wait| format!(", at most {} after the first", duration_text(wait)));
+    let delay = duration_text(debounce.delay.unwrap_or_default());
+    format!("{delay} after the latest submit{}", max_wait.unwrap_or_default())
+}
+
+/// Names the calendar of a cron job, with its shift.
+pub(super) fn calendar_text(spec: &pb::Job) -> String {
+    let Some(pb::job::Schedule::Cron(cron)) = &spec.schedule else { return String::new() };
+    match cron.shift.unwrap_or_default() {
+        0 => cron.calendar.clone(),
+        shift => format!("{}, shift {shift:+}", cron.calendar),
+    }
+}
+
+pub(super) fn window_text(spec: &pb::Job) -> String {
+    let bound = |word: &str, time: Option<_>| time.map(|at| format!("{word} {}", json::time(Some(at))));
+    let bounds = [bound("from", spec.start_time), bound("until", spec.end_time)];
+    bounds.into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+pub(super) fn spread_text(spec: &pb::Job) -> String {
+    spec.spread.map(duration_text).unwrap_or_default()
 }
 
 fn duration_text(duration: prost_types::Duration) -> String {

@@ -7,7 +7,7 @@ use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Row, Shape, column, wide};
 use super::super::common::pagination::{Limit, page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
-use super::details::schedule_text;
+use super::details::{calendar_text, schedule_text, spread_text, window_text};
 use super::metadata_flags::MetadataFilter;
 use super::shortened;
 use crate::protocol::{display_message, pb};
@@ -36,7 +36,7 @@ pub(super) struct Schedules {
     limit: Limit,
 }
 
-const COLUMNS: [Column; 12] = [
+const COLUMNS: [Column; 17] = [
     column("JOB"),
     column("TASK_ID"),
     column("NODE_GROUP"),
@@ -48,6 +48,11 @@ const COLUMNS: [Column; 12] = [
     wide("SCHEDULE"),
     wide("OWNER"),
     wide("TAGS"),
+    wide("CALENDAR"),
+    wide("WINDOW"),
+    wide("SPREAD"),
+    wide("GATE"),
+    wide("KEY"),
     column("LAST_ERROR"),
 ];
 
@@ -85,6 +90,8 @@ fn schedule_row(status: &pb::ScheduleStatus) -> Row<JsonObject> {
     let (spec, summary) = (job.spec.unwrap_or_default(), job.summary.unwrap_or_default());
     let last = summary.recent_runs.first().cloned().unwrap_or_default();
     let schedule = schedule_text(&spec);
+    let (calendar, window, spread) = (calendar_text(&spec), window_text(&spec), spread_text(&spec));
+    let gate = spec.gate.unwrap_or_default();
     Row {
         id: job.job_id.clone(),
         cells: vec![
@@ -99,6 +106,11 @@ fn schedule_row(status: &pb::ScheduleStatus) -> Row<JsonObject> {
             schedule,
             spec.owner,
             spec.tags.join(","),
+            calendar,
+            window,
+            spread,
+            gate.name,
+            gate.key,
             shortened(display_message(&summary.last_error).as_bytes()),
         ],
         json: json::to_json(status),

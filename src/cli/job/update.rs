@@ -11,14 +11,20 @@ use super::super::common::output::{Row, Shape, column};
 use super::super::common::time_args::TypedTime;
 use super::super::cron::{Dst, explain};
 use super::super::job_files::parse_steps;
+use super::super::gate::{GATES_LEVEL, JOB_FIELDS};
+use super::gate_flags::GateFlags;
 use super::metadata_flags::MetadataFlags;
 use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_param};
 use super::target::Target;
+use super::timing_flags::TimingFlags;
 use super::workflow_flags::{WorkflowFlags, require_support};
 use crate::client::JobRef;
 use crate::domain::{DstRule, Millis};
 use crate::protocol::{duration, pb, timestamp};
 use bytes::Bytes;
+
+/// The update mask paths that need [`GATES_LEVEL`], even if they only clear their fields.
+const GATES_LEVEL_PATHS: [&str; 6] = ["gate", "cron.calendar", "cron.shift", "start_time", "end_time", "spread"];
 
 /// Update an active job, creating a new revision
 ///
@@ -81,7 +87,8 @@ pub(super) struct Update {
     /// Cron jobs: the cron expression
     #[arg(long, value_name = "EXPR", conflicts_with_all = ["every", "count", "first", "at", "delay"])]
     cron: Option<String>,
-    /// Time zone of a cron job, or for --at and --first: an IANA name, or an offset such as GMT+8
+    /// Time zone of a cron job, or for --at, --first, --start and --end: an IANA name, or an offset such as GMT+8.
+    /// If it is used for one of those times, it changes the job's zone only together with --cron
     #[arg(long, value_name = "ZONE", conflicts_with = "delay")]
     tz: Option<String>,
     /// Cron jobs: how to handle daylight saving changes
@@ -151,6 +158,26 @@ pub(super) struct Update {
     /// Forbid executions to return steps
     #[arg(long, conflicts_with = "may_spawn")]
     clear_may_spawn: bool,
+
+    #[command(flatten)]
+    gating: GateFlags,
+    /// Remove the gate and the key
+    #[arg(long, conflicts_with = "GateFlags")]
+    no_gate: bool,
+    #[command(flatten)]
+    timing: TimingFlags,
+    /// Cron jobs: remove the calendar and the shift
+    #[arg(long, conflicts_with_all = ["calendar", "shift", "every", "count", "first", "at", "delay"])]
+    no_calendar: bool,
+    /// Remove the start time
+    #[arg(long, conflicts_with = "start")]
+    no_start: bool,
+    /// Remove the end time
+    #[arg(long, conflicts_with = "end")]
+    no_end: bool,
+    /// Remove the spread
+    #[arg(long, conflicts_with = "spread")]
+    no_spread: bool,
 }
 
 /// A duration, or `none` to remove one.
@@ -219,13 +246,25 @@ impl Update {
                 pb::update_request::Target::Task(pb::TaskKey { node_group, task_id })
             }
         };
-        let (expected_revision, reason) = (self.revision, self.reason.clone());
+        let (mut expected_revision, reason) = (self.revision, self.reason.clone());
         let changes_cron = self.cron.is_some();
-        let changes = self.changes()?;
+        let (job_ref, gating) = (self.target.job_ref(), self.gating.clone());
+        let mut changes = self.changes()?;
         if changes.paths.is_empty() {
             return Err(Failure::usage("--priority", "or another field to change is required; see --help"));
         }
         let client = global.connect.client().await?;
+        if changes.paths.iter().any(|path| GATES_LEVEL_PATHS.contains(&path.as_str())) {
+            client.require_feature_level(GATES_LEVEL, JOB_FIELDS).await?;
+        }
+        if !gating.is_empty() {
+            // The API replaces the whole gate, so the update must fail if the job changes after this read.
+            let current = client.get(job_ref).await?;
+            if expected_revision == 0 {
+                expected_revision = current.revision;
+            }
+            changes.job.gate = gating.merged_into(current.spec.and_then(|spec| spec.gate))?;
+        }
         require_support(&client, &changes.job).await?;
         let request = pb::UpdateRequest {
             target: Some(target),
@@ -251,13 +290,18 @@ impl Update {
         let resolve = |time: Option<TypedTime>, flag| time.map(|time| time.resolve(flag, self.tz.as_deref()));
         let (first, at) =
             (resolve(self.first, "--first").transpose()?, resolve(self.at, "--at").transpose()?);
-        let cron_zone = self.tz.filter(|_| first.is_none() && at.is_none());
+        let job = self.timing.applied_to(pb::Job::default(), self.tz.as_deref())?;
+        let is_for_window = self.timing.has_time_without_offset() && self.cron.is_none();
+        let cron_zone = self.tz.filter(|_| first.is_none() && at.is_none() && !is_for_window);
+        if (self.timing.calendar.is_some() || self.timing.shift.is_some()) && (self.count.is_some() || first.is_some()) {
+            return Err(Failure::usage("--calendar", "applies only to cron jobs; remove --count and --first"));
+        }
         if cron_zone.is_some() && (self.every.is_some() || self.count.is_some()) {
             return Err(Failure::usage("--tz", "needs --first on a repeat job: an interval has no zone"));
         }
         let mut changes = Changes {
-            job: self.workflow.applied_to(self.metadata.applied_to(pb::Job::default())),
-            paths: [self.metadata.paths(), self.workflow.paths()].concat(),
+            job: self.workflow.applied_to(self.metadata.applied_to(job)),
+            paths: [self.metadata.paths(), self.workflow.paths(), self.timing.paths()].concat(),
         };
         if let Some(path) = &self.steps_file {
             let (steps, on_failure) = read_steps(path)?;
@@ -273,6 +317,11 @@ impl Update {
             ("tolerate", self.no_sharding),
             ("labels", self.clear_labels),
             ("may_spawn", self.clear_may_spawn),
+            // `run` fills in the gate, because its flags are merged into the stored one.
+            ("gate", self.no_gate || !self.gating.is_empty()),
+            ("start_time", self.no_start),
+            ("end_time", self.no_end),
+            ("spread", self.no_spread),
         ];
         let cleared = cleared.into_iter().filter(|(_, is_cleared)| *is_cleared);
         changes.paths.extend(cleared.map(|(path, _)| path.to_owned()));
@@ -293,6 +342,10 @@ impl Update {
         changes.cron("cron.dst", self.dst, |cron, dst| {
             cron.dst = pb::DstRule::from(DstRule::from(dst)).into();
         });
+        let calendar = self.timing.calendar.or(self.no_calendar.then(String::new));
+        changes.cron("cron.calendar", calendar, |cron, calendar| cron.calendar = calendar);
+        let shift = self.timing.shift.or(self.no_calendar.then_some(0));
+        changes.cron("cron.shift", shift, |cron, shift| cron.shift = Some(shift));
         changes.repeat("repeat.interval", self.every, |it, every| it.interval = Some(duration(every)));
         changes.repeat("repeat.count", self.count, |it, count| it.count = Some(count));
         changes.repeat("repeat.first_time", first, |it, at| it.first_time = Some(timestamp(at)));
@@ -417,6 +470,15 @@ mod tests {
         assert_eq!(parsed.paths, ["need_feedback", "submit_node_group"]);
         assert_eq!((parsed.job.need_feedback, parsed.job.submit_node_group.as_str()), (true, "shop"));
         assert_eq!(changes("42.0 --no-feedback").paths, ["need_feedback"]);
+    }
+
+    #[test]
+    fn zone_of_a_start_time_becomes_the_zone_of_the_job_only_with_cron() {
+        let parsed = changes("42.0 --start 1970-01-01T09:00 --tz GMT+8 --no-end --shift -1");
+        assert_eq!(parsed.paths, ["start_time", "end_time", "cron.shift"]);
+        assert_eq!(parsed.job.start_time.map(|time| time.seconds), Some(3600));
+        let parsed = changes("42.0 --start 2031-01-01T09:00 --tz GMT+8 --cron @daily");
+        assert_eq!(parsed.paths, ["start_time", "cron.expression", "cron.time_zone"]);
     }
 
     #[test]

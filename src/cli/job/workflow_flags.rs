@@ -75,8 +75,9 @@ pub(super) async fn require_workflows(client: &JobClient, feature: &str) -> Comm
     Ok(client.require_feature_level(WORKFLOWS_LEVEL, feature).await?)
 }
 
-/// Fails if the cluster would drop the steps, sharding or route of `job`.
+/// Fails if the cluster would drop the steps, sharding, route, gate or timing of `job`.
 pub(super) async fn require_support(client: &JobClient, job: &pb::Job) -> CommandResult {
+    crate::cli::gate::require_job_support(client, job).await?;
     if uses_workflow_fields(job) { require_workflows(client, JOB_FIELDS).await } else { Ok(()) }
 }
 

@@ -171,13 +171,17 @@ impl Findings {
     }
 }
 
-/// Expands `shards: auto`, `tolerate: all`, and `after` with one name instead of a list.
+/// Expands `shards: auto`, `tolerate: all`, `shift: +4`, and `after` with one name instead of a list.
 fn short_form(field: &FieldDescriptor, node: &Node) -> Option<(FieldDescriptor, Value)> {
     match (field.name(), node.text().filter(|_| !node.is_null())?) {
         ("shards", AUTO) => {
             Some((field.parent_message().get_field_by_name("auto_shards")?, Value::Bool(true)))
         }
         ("tolerate", ALL) => Some((field.clone(), Value::I32(TOLERATE_ALL))),
+        ("shift", text) => {
+            let digits = text.strip_prefix('+').filter(|rest| !rest.starts_with('-') && is_json_number(rest))?;
+            Some((field.clone(), Value::I32(digits.parse().ok()?)))
+        }
         ("after", name) => Some((field.clone(), Value::List(vec![Value::String(name.to_owned())]))),
         _ => None,
     }

@@ -33,6 +33,9 @@ pub(super) async fn require_feature_level(client: &JobClient, files: &JobFiles) 
             .require_feature_level(WORKFLOWS_LEVEL, "steps, shards, labels, a sticky key or may_spawn")
             .await?;
     }
+    for definition in &files.definitions {
+        crate::cli::gate::require_job_support(client, &definition.job).await?;
+    }
     Ok(())
 }
 

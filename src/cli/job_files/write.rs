@@ -57,6 +57,7 @@ fn without_defaults(mut job: pb::Job) -> pb::Job {
         clear(&mut cron.dst, i32::from(pb::DstRule::Auto));
     }
     clear_retry_defaults(&mut job.retry, &mut job.steps);
+    clear_gate_defaults(&mut job.gate, &mut job.steps);
     if !job.steps.is_empty() {
         clear(&mut job.kind, WORKFLOW_KIND.to_owned());
     }
@@ -81,6 +82,17 @@ fn clear_retry_defaults(retry: &mut Option<pb::RetryPolicy>, steps: &mut [pb::St
     clear(retry, Some(pb::RetryPolicy::default()));
     for step in steps {
         clear_retry_defaults(&mut step.retry, &mut step.steps);
+    }
+}
+
+/// Omits the hold mode that a declared gate implies, in a job or step and in its steps.
+fn clear_gate_defaults(gate: &mut Option<pb::JobGate>, steps: &mut [pb::Step]) {
+    if let Some(limits) = gate.as_mut().and_then(|gate| gate.limits.as_mut()) {
+        let implied = if limits.ordered { pb::GateHold::Run } else { pb::GateHold::Execution };
+        clear(&mut limits.hold, i32::from(implied));
+    }
+    for step in steps {
+        clear_gate_defaults(&mut step.gate, &mut step.steps);
     }
 }
 

@@ -7,12 +7,15 @@ use clap::ValueEnum;
 use crate::cli::common::time_args::TypedTime;
 use crate::cli::cron::Dst;
 use crate::cli::job::NODE_GROUP_DEFAULT;
+use crate::cli::job::gate_flags::{GateFlags, debounce};
 use crate::cli::job::metadata_flags::MetadataFlags;
+use crate::cli::job::timing_flags::TimingFlags;
 use crate::cli::job::workflow_flags::WorkflowFlags;
 use crate::domain::Millis;
+use crate::protocol::pb;
 
 /// The arguments and groups of arguments that cannot be combined with `--file`.
-const SET_BY_FILE: [&str; 19] = [
+const SET_BY_FILE: [&str; 22] = [
     "kind",
     "node_group",
     "priority",
@@ -32,6 +35,9 @@ const SET_BY_FILE: [&str; 19] = [
     "feedback",
     "MetadataFlags",
     "WorkflowFlags",
+    "GateFlags",
+    "TimingFlags",
+    "debounce",
 ];
 
 /// Submit a job
@@ -49,6 +55,8 @@ const SET_BY_FILE: [&str; 19] = [
 ///   raftsman job submit report --cron '0 0 2 * * ?' --tz Asia/Shanghai --misfire skip
 ///   raftsman job submit -f close.yaml --param month=2031-04 --wait
 ///   raftsman job submit reindex --shards 16 --parallel 4 --label disk=ssd
+///   raftsman job submit export --gate exports --key acme --gate-concurrency 4
+///   raftsman job submit reindex --task-id product-17 --debounce 5s..1m
 ///   raftsman job submit ping --every 30s --count 10
 ///   raftsman job submit cleanup --in 5m --timeout 90s
 ///   raftsman job submit order.ship --feedback shop
@@ -94,8 +102,8 @@ pub(in crate::cli::job) struct Submit {
     /// Run on this cron schedule; see `raftsman cron preview`
     #[arg(long, value_name = "EXPR", group = "schedule")]
     pub(super) cron: Option<String>,
-    /// Time zone for --cron (default: UTC), or for --at and --first (default: local): an IANA name, or an
-    /// offset such as GMT+8
+    /// Time zone for --cron (default: UTC), and for --at, --first, --start and --end (default: local): an IANA
+    /// name, or an offset such as GMT+8
     #[arg(long, value_name = "ZONE", requires = "schedule")]
     pub(super) tz: Option<String>,
     /// How --cron handles daylight saving changes
@@ -156,6 +164,14 @@ pub(in crate::cli::job) struct Submit {
     pub(super) metadata: MetadataFlags,
     #[command(flatten)]
     pub(super) workflow: WorkflowFlags,
+    #[command(flatten)]
+    pub(super) gating: GateFlags,
+    /// Merge submits with the same --task-id into one run, which starts after a pause of the first duration and
+    /// at the latest after the second (default: ten times the first)
+    #[arg(long, value_name = "DURATION[..DURATION]", value_parser = debounce, conflicts_with = "schedule")]
+    pub(super) debounce: Option<pb::Debounce>,
+    #[command(flatten)]
+    pub(super) timing: TimingFlags,
 
     /// Idempotency key: for 24 hours, a request with the same key returns the original response
     #[arg(long, value_name = "NAME")]

@@ -28,6 +28,10 @@ impl Submit {
         if let Some(task_id) = self.task_id {
             job.task_id = task_id;
         } else if job.task_id.is_empty() {
+            if job.debounce.is_some() {
+                let problem = "is required with debounce, because only submits with the same task id merge";
+                return Err(Failure::usage("--task-id", problem));
+            }
             // A retry with the same request id must be identical, so the task id defaults to the request id
             // instead of a random value.
             job.task_id = self.request_id.unwrap_or_else(random_request_id);
@@ -45,8 +49,11 @@ impl Submit {
         }
         job.params.extend(self.params);
         job.secret_params.extend(self.secret_params);
-        if self.on_conflict != OnConflict::default() || job.on_conflict() == pb::OnConflict::Unspecified {
+        if self.on_conflict != OnConflict::default() {
             job.on_conflict = pb::OnConflict::from(self.on_conflict).into();
+        } else if job.on_conflict() == pb::OnConflict::Unspecified {
+            let implied = if job.debounce.is_some() { OnConflict::Replace } else { OnConflict::default() };
+            job.on_conflict = pb::OnConflict::from(implied).into();
         }
         if let Some(traceparent) = self.traceparent {
             job.trace = Some(pb::TraceContext { traceparent, tracestate: String::new() });
@@ -67,8 +74,11 @@ impl Submit {
             misfire_after: Some(duration(self.misfire_after)),
             need_feedback: self.feedback.is_some(),
             submit_node_group: self.feedback.clone().unwrap_or_default(),
+            gate: self.gating.merged_into(None)?,
+            debounce: self.debounce,
             ..pb::Job::default()
         };
+        let job = self.timing.applied_to(job, self.tz.as_deref())?;
         Ok(self.workflow.applied_to(self.metadata.applied_to(job)))
     }
 
@@ -79,7 +89,12 @@ impl Submit {
         if let Some(expression) = self.cron.clone() {
             let dst = pb::DstRule::from(DstRule::from(self.dst)).into();
             let time_zone = self.tz.clone().unwrap_or_else(|| ZONE_DEFAULT.into());
-            return Ok(Some(pb::job::Schedule::Cron(pb::CronSchedule { expression, time_zone, dst })));
+            let (calendar, shift) = (self.timing.calendar.clone().unwrap_or_default(), self.timing.shift);
+            let cron = pb::CronSchedule { expression, time_zone, dst, calendar, shift };
+            return Ok(Some(pb::job::Schedule::Cron(cron)));
+        }
+        if self.timing.calendar.is_some() || self.timing.shift.is_some() {
+            return Err(Failure::usage("--cron", "is required with --calendar and --shift"));
         }
         if let Some(every) = self.every {
             let (interval, first_time) = (Some(duration(every)), resolve(self.first, "--first")?);

@@ -1,0 +1,166 @@
+//! `raftsman gate`: manages the gates that limit the concurrency, order and rate of runs by key.
+
+mod set;
+mod show;
+pub(super) mod text;
+
+use clap::Subcommand;
+
+pub(super) use set::rate;
+
+use super::GlobalOptions;
+use super::common::connect::{gates, new_idempotency};
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::{JsonObject, to_json};
+use super::common::output::{Row, Shape, column, print_stderr};
+use super::job::NODE_GROUP_DEFAULT;
+use crate::client::{ClientError, JobClient};
+use crate::protocol::pb;
+
+/// The feature level of gates, debounce, calendars, start times, end times and spread.
+pub(super) const GATES_LEVEL: u32 = 10;
+/// How errors name the job fields of [`GATES_LEVEL`].
+pub(super) const JOB_FIELDS: &str = "a job's gate, debounce, calendar, start time, end time and spread";
+
+/// Limit the concurrency, order and rate of jobs by key
+#[derive(Debug, clap::Args)]
+pub(super) struct GateCommand {
+    #[command(subcommand)]
+    subcommand: Subcommands,
+}
+
+#[derive(Debug, Subcommand)]
+enum Subcommands {
+    Set(set::Set),
+    #[command(visible_alias = "ls")]
+    List(show::List),
+    #[command(visible_alias = "get")]
+    Show(show::Show),
+    /// Reopen a key that a failed run has halted
+    ///
+    /// The failed run stays failed, and the next run of the key starts. To run the failed one again
+    /// first, use `raftsman job retry` instead.
+    ///
+    /// Example:
+    ///   raftsman gate release orders -g trade --key order-17
+    #[command(verbatim_doc_comment)]
+    Release {
+        #[command(flatten)]
+        gate: GateRef,
+        /// Key to reopen
+        #[arg(long, value_name = "KEY", allow_negative_numbers = true)]
+        key: String,
+    },
+    /// Delete a gate that has no active runs and no halted keys
+    ///
+    /// Example:
+    ///   raftsman gate delete old-exports -g trade
+    #[command(visible_alias = "rm", verbatim_doc_comment)]
+    Delete {
+        #[command(flatten)]
+        gate: GateRef,
+    },
+}
+
+/// The gate that a command acts on.
+#[derive(Debug, clap::Args)]
+struct GateRef {
+    /// Name of the gate
+    #[arg(value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    name: String,
+    /// Node group of the gate
+    #[arg(short = 'g', long, value_name = "GROUP", default_value = NODE_GROUP_DEFAULT)]
+    node_group: String,
+}
+
+/// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`].
+pub(super) async fn require_job_support(client: &JobClient, job: &pb::Job) -> CommandResult {
+    if !uses_level_10_fields(job) {
+        return Ok(());
+    }
+    Ok(client.require_feature_level(GATES_LEVEL, JOB_FIELDS).await?)
+}
+
+fn uses_level_10_fields(job: &pb::Job) -> bool {
+    fn has_gate(step: &pb::Step) -> bool {
+        step.gate.is_some() || step.steps.iter().any(has_gate)
+    }
+    let has_calendar = |cron: &pb::CronSchedule| !cron.calendar.is_empty() || cron.shift.is_some_and(|it| it != 0);
+    job.gate.is_some()
+        || job.debounce.is_some()
+        || job.start_time.is_some()
+        || job.end_time.is_some()
+        || job.spread.is_some()
+        || matches!(&job.schedule, Some(pb::job::Schedule::Cron(cron)) if has_calendar(cron))
+        || job.steps.iter().any(has_gate)
+}
+
+impl GateCommand {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Set(set) => set.run(global).await,
+            Subcommands::List(list) => list.run(global).await,
+            Subcommands::Show(show) => show.run(global).await,
+            Subcommands::Release { gate, key } => release(global, &gate, &key).await,
+            Subcommands::Delete { gate } => delete(global, &gate).await,
+        }
+    }
+}
+
+async fn release(global: &GlobalOptions, gate: &GateRef, key: &str) -> CommandResult {
+    let client = connect(global).await?;
+    let request = pb::ReleaseGateKeyRequest {
+        node_group: gate.node_group.clone(),
+        name: gate.name.clone(),
+        key: key.into(),
+        idempotency: new_idempotency(),
+    };
+    let response = client.call(request, async |via, request| gates(via).release_gate_key(request).await).await?;
+    if !response.changed {
+        print_stderr(format_args!("key {key:?} of gate {} is not halted; nothing changed", gate.name));
+    }
+    let outcome = if response.changed { "RELEASED" } else { "UNCHANGED" };
+    gate.print_outcome(global, outcome, to_json(&response).with("key", key))
+}
+
+async fn delete(global: &GlobalOptions, gate: &GateRef) -> CommandResult {
+    let client = connect(global).await?;
+    let request = pb::DeleteGateRequest {
+        node_group: gate.node_group.clone(),
+        name: gate.name.clone(),
+        idempotency: new_idempotency(),
+    };
+    let response = client.call(request, async |via, request| gates(via).delete_gate(request).await).await?;
+    gate.print_outcome(global, "DELETED", to_json(&response))
+}
+
+/// Connects to a cluster that has gates. An older JobTracker would only answer that it does not know the call.
+async fn connect(global: &GlobalOptions) -> Result<JobClient, Failure> {
+    let client = global.connect.client().await?;
+    client.require_feature_level(GATES_LEVEL, "gates").await?;
+    Ok(client)
+}
+
+impl GateRef {
+    async fn get(
+        &self,
+        client: &JobClient,
+        key: Option<String>,
+        keys_max: i32,
+    ) -> Result<pb::GetGateResponse, ClientError> {
+        let (node_group, name) = (self.node_group.clone(), self.name.clone());
+        let request = pb::GetGateRequest { node_group, name, key, keys_max, consistency: 0 };
+        client.read(request, async |via, request| gates(via).get_gate(request).await).await
+    }
+
+    fn print_outcome(&self, global: &GlobalOptions, outcome: &str, response: JsonObject) -> CommandResult {
+        let (name, node_group) = (self.name.as_str(), self.node_group.as_str());
+        let row = Row {
+            id: name.into(),
+            cells: vec![name.into(), node_group.into(), outcome.into()],
+            json: response.with("name", name).with("node_group", node_group).with("outcome", outcome),
+        };
+        let columns = [column("GATE"), column("NODE_GROUP"), column("OUTCOME")];
+        Ok(global.output().print(Shape::One, &columns, &[row])?)
+    }
+}

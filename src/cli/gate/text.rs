@@ -1,0 +1,38 @@
+//! Describes the limits of gates and keys in words.
+
+use crate::protocol::pb;
+
+/// Describes the limits of a gate, such as `4 per key, 100/s in total`.
+pub(in crate::cli) fn limits_text(limits: &pb::GateLimits) -> String {
+    let total = |count| if count == 0 { "paused".to_owned() } else { format!("{count} in total") };
+    let parts = [
+        limits.ordered.then(|| "ordered".to_owned()),
+        limits.halt_on_failure.then(|| "halts on failure".to_owned()),
+        limits.concurrency.filter(|_| !limits.ordered).map(|count| format!("{count} per key")),
+        limits.total_concurrency.map(total),
+        rate_text(&limits.rate, limits.burst).map(|rate| format!("{rate} per key")),
+        rate_text(&limits.total_rate, limits.total_burst).map(|rate| format!("{rate} in total")),
+        (limits.hold() == pb::GateHold::Run && !limits.ordered).then(|| "held per run".to_owned()),
+    ];
+    joined(parts).unwrap_or_else(|| "no limits".into())
+}
+
+/// Describes the override of a key. It is empty if the key follows its gate.
+pub(super) fn override_text(limits: &pb::KeyLimits) -> String {
+    let concurrency = |count| if count == 0 { "paused".to_owned() } else { format!("concurrency {count}") };
+    let parts = [
+        limits.concurrency.map(concurrency),
+        rate_text(&limits.rate, limits.burst).map(|rate| format!("rate {rate}")),
+        limits.weight.map(|weight| format!("weight {weight}")),
+    ];
+    joined(parts).unwrap_or_default()
+}
+
+fn rate_text(rate: &str, burst: Option<i32>) -> Option<String> {
+    let burst = burst.map(|burst| format!(" (burst {burst})")).unwrap_or_default();
+    (!rate.is_empty()).then(|| format!("{rate}{burst}"))
+}
+
+fn joined(parts: impl IntoIterator<Item = Option<String>>) -> Option<String> {
+    parts.into_iter().flatten().reduce(|text, part| format!("{text}, {part}"))
+}
