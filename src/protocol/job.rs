@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::convert::{octet_stream, read_enum};
 use super::workflow::{extension_to_pb, take_extension, uses_workflow_fields};
-use super::{duration, pb, read_duration, read_timestamp, timestamp};
+use super::{duration, gate, pb, read_duration, read_timestamp, timestamp};
 use crate::domain::extension::{JobExtension, Sparse};
 use crate::domain::workflow::WORKFLOW_KIND;
 use crate::domain::{
@@ -33,6 +33,9 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
     let mut extension = Sparse::<JobExtension>::default();
     if uses_workflow_fields(&job) {
         extension = take_extension(&mut job, &mut violations).into();
+    }
+    if gate::has_own_gate_fields(&job) {
+        gate::read_fields(&mut job, &mut extension, &mut violations);
     }
     let has_level_8_fields = uses_level_8_fields(&job);
     let content_type =
@@ -285,7 +288,7 @@ fn notify_policy(notify: pb::NotifyPolicy, violations: &mut Violations) -> Notif
 impl From<JobSpec> for pb::Job {
     fn from(spec: JobSpec) -> pb::Job {
         let workflow_fields = extension_to_pb(&spec.extension);
-        pb::Job {
+        let mut job = pb::Job {
             task_id: spec.task_id.as_str().into(),
             node_group: spec.node_group.as_str().into(),
             kind: spec.kind.as_str().into(),
@@ -310,7 +313,11 @@ impl From<JobSpec> for pb::Job {
             tags: spec.extension.tags.iter().map(ToString::to_string).collect(),
             notify: (spec.extension.notify != NotifyPolicy::default()).then(|| spec.extension.notify.into()),
             ..workflow_fields
+        };
+        if let Some(extension) = spec.extension.allocated() {
+            gate::write_fields(extension, &mut job);
         }
+        job
     }
 }
 
@@ -345,6 +352,7 @@ impl From<Schedule> for pb::job::Schedule {
                 expression: cron.expression,
                 time_zone: cron.time_zone,
                 dst: pb::DstRule::from(cron.dst).into(),
+                ..pb::CronSchedule::default()
             }),
             Schedule::Repeat(repeat) => pb::job::Schedule::Repeat(pb::RepeatSchedule {
                 interval: Some(duration(repeat.interval)),

@@ -10,6 +10,7 @@ mod convert;
 mod display_texts;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
+pub mod gate;
 mod job;
 mod job_metadata;
 #[cfg(feature = "cli")]

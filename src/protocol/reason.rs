@@ -218,6 +218,23 @@ reasons! {
     Internal "INTERNAL" Internal 500 Never exit 1:
         "An unexpected error occurred inside Raftsman."
         fix "Report it as a bug, and include the JobTrackers' logs."
+    GateNotFound "GATE_NOT_FOUND" NotFound 404 Never exit 3:
+        "The node group has no gate with this name, and the job does not declare the gate's limits."
+        fix "Check the name with `raftsman gate list`. Create the gate with `raftsman gate set`, or \
+         declare its limits in the job."
+    GateConflict "GATE_CONFLICT" FailedPrecondition 409 Never exit 6:
+        "The operation contradicts a gate's limits, revision or current use. For example, it deletes \
+         a gate that has active runs, or declares a different hold mode."
+        fix "Follow the advice in the error message. `raftsman gate show` shows the gate's limits and use."
+    CalendarNotFound "CALENDAR_NOT_FOUND" NotFound 404 Never exit 3:
+        "The cluster has no calendar with this name."
+        fix "Check the name with `raftsman calendar list`, or create the calendar with `raftsman \
+         calendar set`."
+    CalendarConflict "CALENDAR_CONFLICT" FailedPrecondition 409 Never exit 6:
+        "The calendar has a different revision, is still used by active jobs, or would exceed the \
+         maximum number of calendars."
+        fix "Follow the advice in the error message. `raftsman calendar list` shows the calendars and \
+         how many jobs use them."
 }
 
 impl Reason {

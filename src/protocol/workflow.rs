@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::convert::read_enum;
+use super::gate::job_gate;
 use super::job::{Violations, retry_policy};
 use super::{duration, pb, timestamp};
 use crate::domain::extension::JobExtension;
@@ -198,6 +199,7 @@ fn step(wire: pb::Step, violations: &mut Violations) -> Step {
         may_spawn: spawn_targets(&wire.may_spawn, violations),
         need_feedback: wire.need_feedback,
         workflow: workflow(wire.steps, wire.on_failure, violations).map(Arc::new),
+        gate: wire.gate.and_then(|gate| job_gate(&gate, violations)),
     }
 }
 
@@ -319,6 +321,7 @@ impl From<&Step> for pb::Step {
             need_feedback: step.need_feedback,
             steps,
             on_failure,
+            gate: step.gate.as_deref().map(pb::JobGate::from),
         }
     }
 }

@@ -95,6 +95,17 @@ pub(crate) fn rejection_error(rejection: &Rejection) -> RpcError {
         Rejection::LimitsChanged => Reason::Busy,
         Rejection::UnknownGroup(_) => Reason::GroupNotFound,
         Rejection::GroupInUse { .. } => Reason::GroupInUse,
+        Rejection::GateConflict(_) => Reason::GateConflict,
+        Rejection::CalendarConflict(_) => Reason::CalendarConflict,
+        Rejection::UnknownGate(..) => {
+            let text =
+                format!("{rejection}; create it with `raftsman gate set`, or declare its limits in a job");
+            return RpcError::not_applied(Reason::GateNotFound, text);
+        }
+        Rejection::UnknownCalendar(_) => {
+            let text = format!("{rejection}; check the name, or create it with `raftsman calendar set`");
+            return RpcError::not_applied(Reason::CalendarNotFound, text);
+        }
     };
     RpcError::not_applied(reason, rejection.to_string())
 }

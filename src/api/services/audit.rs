@@ -5,13 +5,17 @@ use tonic::{Request, Response, Status};
 use super::job::listing::FilterErrors;
 use crate::api::common::handler_support::{read_rows, require_level};
 use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::domain::{Millis, NodeGroup, Principal, Role, RunId, Scope, StepName, TaskId, Timestamp};
+use crate::domain::{
+    GateHold, GateLimits, KeyLimits, Millis, NodeGroup, Principal, Rate, Role, RunId, Scope, StepName,
+    TaskId, Timestamp,
+};
 use crate::jobtracker::JobTracker;
 use crate::protocol::pb::audit_service_server::AuditService;
 use crate::protocol::{pb, timestamp};
 use crate::state_machine::schema::audit::{
     AuditEvent, AuditedLimitChange, GroupAuditEvent, JobAuditEvent, TaskTrackerAuditEvent, TokenAuditEvent,
 };
+use crate::state_machine::schema::gate::GateChange;
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::limits::{FIELDS, LimitUnit};
 use crate::state_machine::schema::workflow::StepChoices;
@@ -129,7 +133,46 @@ fn outcome(event: &AuditEvent) -> String {
         AuditEvent::JobsPruned { tasks, .. } => describe_pruned_jobs(tasks),
         AuditEvent::StepsRetried { run, steps, .. } => describe_retried_steps(*run, steps),
         AuditEvent::TargetSet { .. } | AuditEvent::TargetDeleted { .. } => String::new(),
+        AuditEvent::Gate(_, _, change) => match change {
+            GateChange::Set { limits, .. } => describe_gate_limits(limits),
+            GateChange::SetKey { key, limits } => format!("key {key:?}: {}", describe_key_limits(limits)),
+            GateChange::Release { key } => format!("key {key:?}"),
+            GateChange::Delete => String::new(),
+        },
+        AuditEvent::Calendar(_, Some(revision)) => format!("has revision {revision}"),
+        AuditEvent::Calendar(_, None) => String::new(),
     }
+}
+
+fn describe_gate_limits(limits: &GateLimits) -> String {
+    let parts = [
+        limits.concurrency.map(|limit| format!("concurrency {limit}")),
+        limits.total_concurrency.map(|limit| format!("total concurrency {limit}")),
+        limits.rate.map(|rate| format!("rate {}", describe_rate(rate))),
+        limits.total_rate.map(|rate| format!("total rate {}", describe_rate(rate))),
+        (limits.hold == GateHold::Run && !limits.ordered).then(|| "held per run".to_owned()),
+        limits.ordered.then(|| "ordered".to_owned()),
+        limits.halt_on_failure.then(|| "halts on failure".to_owned()),
+    ];
+    join_or(parts, "no limits")
+}
+
+fn describe_key_limits(limits: &KeyLimits) -> String {
+    let parts = [
+        limits.concurrency.map(|limit| format!("concurrency {limit}")),
+        limits.rate.map(|rate| format!("rate {}", describe_rate(rate))),
+        limits.weight.map(|weight| format!("weight {weight}")),
+    ];
+    join_or(parts, "override removed")
+}
+
+fn describe_rate(rate: Rate) -> String {
+    rate.burst.map_or_else(|| rate.to_string(), |burst| format!("{rate} with burst {burst}"))
+}
+
+fn join_or(parts: impl IntoIterator<Item = Option<String>>, if_empty: &str) -> String {
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    if parts.is_empty() { if_empty.to_owned() } else { parts.join(", ") }
 }
 
 fn describe_retried_steps(run: RunId, steps: &StepChoices) -> String {

@@ -7,7 +7,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{log_job_set_json, log_workflow_json};
+use super::{log_gate_json, log_job_set_json, log_workflow_json};
 use crate::domain::{
     Action, Actor, ExecutionId, JobPatch, JobSpec, JobType, Kind, Millis, MisfirePolicy, Principal, RunId,
     Schedule, SchedulePatch,
@@ -74,6 +74,8 @@ fn command(command: &Command) -> Value {
         Command::Retry(args) => json!({"retry": retry(args)}),
         Command::RetrySteps(args) => log_workflow_json::retry_steps(args),
         Command::Emit(emit) => log_workflow_json::emit(emit),
+        Command::ChangeGate(change) => log_gate_json::change_gate(change),
+        Command::SetCalendar(set) => log_gate_json::set_calendar(set),
         Command::Dismiss(args) => {
             let (run, job) = match &args.run {
                 RunRef::Id(run) => (json!(text(run)), Value::Null),
@@ -366,6 +368,7 @@ pub(super) fn job(spec: &JobSpec) -> Value {
     let add = |fields: &mut Map<String, Value>| {
         fields.extend(schedule.into_iter().chain(log_job_set_json::job_details(spec)));
         fields.extend(log_workflow_json::job_fields(spec));
+        fields.extend(log_gate_json::job_fields(spec));
     };
     fields.as_object_mut().map(add);
     fields
@@ -443,6 +446,7 @@ fn submit_result(result: &SubmitReply) -> Value {
             json!({"replaced": {"job": text(job), "revision": revision, "unchanged": true}})
         }
         SubmitReply::Conflict(job) => json!({"conflict": text(job)}),
+        SubmitReply::Refused(rejected) => json!({"rejected": rejection(rejected)}),
         SubmitReply::Rejected => json!("refused"),
     }
 }
@@ -473,6 +477,7 @@ fn update_result(result: &UpdateReply) -> Value {
         UpdateReply::KeyTaken(job) => json!({"key_taken": text(job)}),
         UpdateReply::TypeDiffers(job) => json!({"type_differs": text(job)}),
         UpdateReply::Invalid(problem) => json!({"wrong": problem}),
+        UpdateReply::Refused(rejected) => json!({"rejected": rejection(rejected)}),
         UpdateReply::Rejected => json!("refused"),
     }
 }
@@ -507,6 +512,7 @@ fn patch(patch: &JobPatch) -> Value {
     add("tags", details.tags.as_ref().map(|tags| json!(tags)));
     add("notify", details.notify.map(log_job_set_json::notify_policy));
     fields.extend(log_workflow_json::patch_fields(patch));
+    fields.extend(log_gate_json::patch_fields(patch));
     Value::Object(fields)
 }
 
@@ -578,6 +584,12 @@ fn rejection(rejected: &Rejection) -> Value {
         Rejection::UnknownExecution(id) => {
             json!({"reason": "unknown_execution", "execution": execution(*id)})
         }
+        Rejection::UnknownGate(group, gate) => {
+            json!({"reason": "unknown_gate", "node_group": text(group), "gate": text(gate)})
+        }
+        Rejection::GateConflict(problem) => json!({"reason": "gate_conflict", "problem": problem}),
+        Rejection::UnknownCalendar(name) => json!({"reason": "unknown_calendar", "calendar": text(name)}),
+        Rejection::CalendarConflict(problem) => json!({"reason": "calendar_conflict", "problem": problem}),
         Rejection::LimitsChanged => json!({"reason": "limits_changed"}),
         Rejection::UnknownGroup(group) => json!({"reason": "unknown_group", "node_group": text(group)}),
         Rejection::GroupInUse { node_group, active, retained, online } => json!({

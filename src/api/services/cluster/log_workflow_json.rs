@@ -5,6 +5,7 @@
 use serde_json::{Map, Value, json};
 
 use super::log_entry_json::{backoff, execution, retry, text, tracker_online};
+use super::log_gate_json::job_gate;
 use crate::domain::{
     Children, FanOut, Item, JobPatch, JobSpec, Millis, OnFailure, Parent, Route, SpawnTarget, Step, When,
     Workflow,
@@ -35,7 +36,7 @@ pub(super) fn patch_fields(patch: &JobPatch) -> Map<String, Value> {
     ])
 }
 
-fn present(fields: impl IntoIterator<Item = (&'static str, Option<Value>)>) -> Map<String, Value> {
+pub(super) fn present(fields: impl IntoIterator<Item = (&'static str, Option<Value>)>) -> Map<String, Value> {
     fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }
 
@@ -81,7 +82,7 @@ fn step(step: &Step) -> Value {
         When::Always => "always",
     };
     let payload = step.payload.as_ref().map(|payload| json!({"bytes": payload.len()}));
-    json!({
+    let mut fields = json!({
         "name": step.name, "kind": step.kind, "node_group": step.node_group,
         "content_type": step.content_type, "payload": payload, "payload_from": step.payload_from,
         "params": step.params, "priority": step.priority,
@@ -92,7 +93,11 @@ fn step(step: &Step) -> Value {
         "fan_out": fan_out(&step.fan_out), "labels": step.labels, "sticky": step.sticky,
         "may_spawn": spawn_targets(&step.may_spawn), "need_feedback": step.need_feedback,
         "workflow": step.workflow.as_deref().map(workflow),
-    })
+    });
+    if let Some(gate) = &step.gate {
+        fields["gate"] = job_gate(gate);
+    }
+    fields
 }
 
 fn fan_out(fan_out: &FanOut) -> Value {

@@ -6,6 +6,7 @@ pub(crate) mod init;
 pub(crate) mod limits;
 pub(crate) mod log_entry_json;
 pub(crate) mod log_export;
+pub(crate) mod log_gate_json;
 pub(crate) mod log_job_set_json;
 pub(crate) mod log_stats_json;
 pub(crate) mod log_workflow_json;

@@ -62,7 +62,8 @@ async fn one_page(
             let total = noted.total;
             let mut found = rows.list(&list, noted)?;
             found.rows.retain(|entry| scope.has_job(&entry.view.row.spec));
-            let reasons = WaitExplainer::new(rows, &busy);
+            let gates = super::wait_reasons::gate_lookup(tracker);
+            let reasons = WaitExplainer::new(rows, &busy).with_gates(&gates);
             let jobs: Result<Vec<_>, _> = found.rows.iter().map(|entry| job(&reasons, entry)).collect();
             Ok((jobs?, found.next, total))
         })

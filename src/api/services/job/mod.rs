@@ -7,6 +7,7 @@ pub(crate) mod logs_newest_first;
 pub(crate) mod not_found;
 pub(crate) mod operations;
 pub(crate) mod run_progress;
+pub(crate) mod schedule_check;
 pub(crate) mod selection_service;
 pub(crate) mod service;
 pub(crate) mod trace_context;

@@ -301,11 +301,13 @@ fn next_due(machine: &StateMachine, id: JobId) -> Result<NextDue, BaseError> {
     let (Some(row), Schedule::Cron(cron)) = (unplanned, &view.row.spec.schedule) else {
         return Ok(NextDue::Unknown);
     };
-    let Ok(calendar) = PreparedCron::new(cron) else { return Ok(NextDue::Unknown) };
+    let days = super::schedule_check::calendar_of(machine.tables(), &view.row.spec)?;
+    let Ok(calendar) = PreparedCron::of_job(cron, &view.row.spec, days) else { return Ok(NextDue::Unknown) };
+    let calendar = calendar.anchored_at(view.row.updated);
     let after = row.resumed.unwrap_or(row.settled);
-    Ok(match calendar.anchored_at(view.row.updated).next_after(after, 1).first() {
+    Ok(match calendar.next_after(after, 1).first() {
         Some(at) => NextDue::At(*at),
-        None if row.active_runs == 0 => NextDue::Never,
+        None if row.active_runs == 0 && !calendar.waits_for_working_day(after) => NextDue::Never,
         None => NextDue::Unknown,
     })
 }

@@ -8,11 +8,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::views;
-use super::wait_reasons::WaitExplainer;
-use super::{listing, logs, not_found, operations, run_progress, trace_context, update};
+use super::wait_reasons::{GateLookup, WaitExplainer, gate_lookup};
+use super::{listing, logs, not_found, operations, run_progress, schedule_check, trace_context, update};
 use crate::api::common::handler_support::{
     commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command, read,
-    read_rows, rejection_status, request_key, require_level,
+    read_rows, rejection_error, rejection_status, request_key, require_level,
 };
 use crate::api::common::pagination;
 use crate::calendar::{PreparedCron, normalize_expression, normalize_zone};
@@ -22,6 +22,7 @@ use crate::domain::{
 };
 use crate::fault_injection::planted::{self, Bug};
 use crate::jobtracker::{CallerContext, Committed, JobTracker};
+use crate::protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use crate::protocol::pb::job_service_server::JobService;
 use crate::protocol::workflow::{step_payload_bytes, uses_workflow_fields};
 use crate::protocol::{Reason, RpcError, parse_id, parse_job, pb, read_duration, uses_level_8_fields};
@@ -105,13 +106,17 @@ impl JobService for JobHandler {
                 "a job's steps, shards, labels, sticky key or may_spawn",
             )?;
         }
+        if request.jobs.iter().any(uses_gate_fields) {
+            require_level(&self.0, level::GATES, GATE_FIELDS)?;
+        }
         let (now, by) = (self.0.now(), submitter(&self.0));
-        let parsed: Vec<_> = request
+        let parsed: Vec<Result<Arc<JobSpec>, Vec<FieldError>>> = request
             .jobs
             .into_iter()
             .map(|job| {
-                let spec = parse(self.existing_cron(&job).as_ref(), job, now);
-                spec.map(|spec| Arc::new(with_actor(&self.0, JobSpec { submitted_by: by.clone(), ..spec })))
+                let spec = parse(self.existing_cron(&job).as_ref(), job, now)?;
+                schedule_check::check(&self.0, &spec, now)?;
+                Ok(Arc::new(with_actor(&self.0, JobSpec { submitted_by: by.clone(), ..spec })))
             })
             .collect();
         let jobs: Vec<Arc<JobSpec>> =
@@ -338,7 +343,9 @@ impl JobHandler {
             Some(view) => {
                 let is_ready = view.state == JobState::Ready;
                 let busy = if is_ready { machine.tables().load_snapshot() } else { Default::default() };
-                stored_job(machine.tables(), &busy, &view).map(|job| Some(Some(job)))
+                let gates = machine.tables().indexes().gates();
+                stored_job(machine.tables(), &busy, &|run, active| gates.wait_of(run, active), &view)
+                    .map(|job| Some(Some(job)))
             }
             None => Ok(Some(None)),
         };
@@ -346,7 +353,7 @@ impl JobHandler {
             (Some(found), mark) => (found, mark),
             (None, _) => {
                 let all = |rows: &Rows<'_>, busy| match view(rows, &job, &scope)? {
-                    Some(view) => stored_job(rows, &busy, &view).map(Some),
+                    Some(view) => stored_job(rows, &busy, &gate_lookup(&self.0), &view).map(Some),
                     None => Ok(None),
                 };
                 read_rows(&self.0, request.consistency, |machine| machine.tables().load_snapshot(), all)
@@ -530,23 +537,23 @@ fn submitted(reply: &SubmitReply) -> pb::SubmitResult {
             let rejection = Some(rpc_error.into_refusal());
             pb::SubmitResult { refusal: rejection, ..result(pb::SubmitOutcome::Refused, job, 0) }
         }
+        SubmitReply::Refused(rejection) => refused_job(rejection_error(rejection)),
         SubmitReply::Rejected => {
             let text = "the job was rejected in the first attempt of this request; submit it again in a \
              new request";
-            let rejection = Some(RpcError::not_applied(Reason::InvalidArgument, text).into_refusal());
-            pb::SubmitResult {
-                outcome: pb::SubmitOutcome::Refused.into(),
-                refusal: rejection,
-                ..pb::SubmitResult::default()
-            }
+            refused_job(RpcError::not_applied(Reason::InvalidArgument, text))
         }
     }
 }
 
 fn rejected_job(violations: Vec<FieldError>) -> pb::SubmitResult {
+    refused_job(RpcError::invalid_fields(violations))
+}
+
+fn refused_job(error: RpcError) -> pb::SubmitResult {
     pb::SubmitResult {
         outcome: pb::SubmitOutcome::Refused.into(),
-        refusal: Some(RpcError::invalid_fields(violations).into_refusal()),
+        refusal: Some(error.into_refusal()),
         ..pb::SubmitResult::default()
     }
 }
@@ -583,9 +590,15 @@ fn view(rows: &Rows<'_>, job: &JobRef, scope: &Scope) -> Result<Option<JobView>,
 }
 
 /// Converts a job to its wire form, with the counts of its runs' final states.
-fn stored_job(rows: &Rows<'_>, busy: &LoadSnapshot, view: &JobView) -> Result<pb::StoredJob, BaseError> {
+fn stored_job(
+    rows: &Rows<'_>,
+    busy: &LoadSnapshot,
+    gates: GateLookup<'_>,
+    view: &JobView,
+) -> Result<pb::StoredJob, BaseError> {
     let counts = Some(views::counts(&rows.final_state_counts(view.id)?));
-    Ok(pb::StoredJob { counts, ..views::job_with_details(rows, &WaitExplainer::new(rows, busy), view)? })
+    let reasons = WaitExplainer::new(rows, busy).with_gates(gates);
+    Ok(pb::StoredJob { counts, ..views::job_with_details(rows, &reasons, view)? })
 }
 
 pub(crate) fn resolve(rows: &Rows<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {

@@ -9,16 +9,17 @@ use std::collections::BTreeSet;
 use tonic::Status;
 
 use super::service::{check_cron, normalize_cron, parse_reason, reply_error, resolve};
-use super::views;
+use super::{schedule_check, views};
 use crate::api::common::handler_support::{
-    commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command, request_key,
-    require_level, storage_error,
+    commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command,
+    rejection_status, request_key, require_level, storage_error,
 };
 use crate::domain::extension::PatchExtension;
 use crate::domain::{
     FieldError, JobId, JobPatch, JobSpec, JobType, PatchError, Schedule, SchedulePatch, Timestamp,
 };
 use crate::jobtracker::{CallerContext, Committed, JobTracker};
+use crate::protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{parse_job, pb};
 use crate::state_machine::schema::command::{RequestKey, Update};
@@ -81,9 +82,32 @@ const WORKFLOW_PATHS: &[&str] = &[
     "may_spawn",
 ];
 
+/// The paths that need feature level 10. The path `cron` also covers the calendar and the shift.
+const GATE_PATHS: &[&str] = &[
+    "gate",
+    "gate.name",
+    "gate.key",
+    "gate.limits",
+    "gate.key_from_item",
+    "cron.calendar",
+    "cron.shift",
+    "start_time",
+    "end_time",
+    "spread",
+];
+
 /// Paths that cannot change. A mask may name them with their current value, so that a job can be read and sent back.
-const FIXED_PATHS: &[&str] =
-    &["task_id", "on_conflict", "real_time", "trace", "trace.traceparent", "trace.tracestate"];
+const FIXED_PATHS: &[&str] = &[
+    "task_id",
+    "on_conflict",
+    "real_time",
+    "trace",
+    "trace.traceparent",
+    "trace.tracestate",
+    "debounce",
+    "debounce.delay",
+    "debounce.max_wait",
+];
 
 pub(crate) async fn update(
     tracker: &JobTracker,
@@ -133,6 +157,11 @@ pub(crate) async fn update(
         // As above, no job has these fields yet.
         paths.retain(|path| !WORKFLOW_PATHS.contains(&path.as_str()));
     }
+    let level_error = require_level(tracker, level::GATES, GATE_FIELDS).err();
+    let has_gate_level = level_error.is_none();
+    if let Some(too_low) = level_error.filter(|_| uses_gate_fields(&values)) {
+        return Err(too_low);
+    }
     let found = tracker.with_state(|machine| match resolve(machine.tables(), &job)? {
         Some(id) => machine.tables().job_row(id),
         None => Ok(None),
@@ -140,9 +169,11 @@ pub(crate) async fn update(
     // Validation errors would describe a job that the caller may not read.
     let current =
         found.map_err(|error| storage_error(&error))?.filter(|row| CallerContext::scope().has_job(&row.spec));
-    let patch = current.map(|row| patch(&row.spec, values, &paths, tracker.now())).transpose();
+    let patch = current.map(|row| checked_patch(tracker, &row.spec, values, &paths)).transpose();
     let (patch, violations) = match patch {
-        Ok(patch) => (patch, None),
+        Ok(patch) if has_gate_level => (patch, None),
+        // No job has the fields of level 10 yet, but the path `cron` of any client would clear the calendar.
+        Ok(patch) => (patch.map(JobPatch::without_gate_fields), None),
         Err(violations) if key == RequestKey::None => return Err(invalid_argument(violations)),
         Err(violations) => (None, Some(violations)),
     };
@@ -192,6 +223,7 @@ pub(crate) fn to_response(
         UpdateReply::Invalid(problem) => {
             return Err(invalid_argument(vec![FieldError::new("job", problem.clone())]));
         }
+        UpdateReply::Refused(rejection) => return Err(rejection_status(done, rejection)),
         UpdateReply::Rejected => match violations {
             Some(violations) => return Err(invalid_argument(violations)),
             // Either the job was created between the read and the commit, or the first attempt of this
@@ -209,13 +241,13 @@ pub(crate) fn to_response(
 const TYPE_ADVICE: &str = "to change a job's type, submit it again with on_conflict REPLACE";
 
 fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
-    let updatable = || [PATHS, WORKFLOW_PATHS].concat().join(", ");
+    let updatable = || [PATHS, WORKFLOW_PATHS, GATE_PATHS].concat().join(", ");
     let unknown = |path: &String| {
         let problem = format!("is not an updatable field; the updatable fields are {}", updatable());
         FieldError::new(format!("update_mask.{path:.64}"), problem)
     };
     let is_unknown = |path: &&String| {
-        [PATHS, WORKFLOW_PATHS, FIXED_PATHS].iter().all(|known| !known.contains(&path.as_str()))
+        [PATHS, WORKFLOW_PATHS, GATE_PATHS, FIXED_PATHS].iter().all(|known| !known.contains(&path.as_str()))
     };
     // Each violation lists all paths, so their number is bounded.
     let wrong_paths: Vec<FieldError> =
@@ -228,6 +260,23 @@ fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
         return Err(invalid_argument(vec![FieldError::new("update_mask", problem)]));
     }
     Ok(named.into_iter().collect())
+}
+
+/// Like [`patch`], but also checks a new schedule against the job's calendar, start, end and spread.
+fn checked_patch(
+    tracker: &JobTracker,
+    current: &JobSpec,
+    values: pb::Job,
+    paths: &BTreeSet<String>,
+) -> Result<JobPatch, Vec<FieldError>> {
+    let now = tracker.now();
+    let patch = patch(current, values, paths, now)?;
+    if let Ok(updated) = patch.applied_to(current)
+        && schedule_check::changes_timing(current, &updated)
+    {
+        schedule_check::check(tracker, &updated, now)?;
+    }
+    Ok(patch)
 }
 
 /// Validates the updated job and returns the patch for the named fields.
@@ -293,6 +342,7 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -
         return Err(FieldError::new(format!("update_mask.{path}"), problem));
     }
     let notify = values.notify.unwrap_or_default();
+    let gate = values.gate.clone().unwrap_or_default();
     match path {
         "node_group" => job.node_group.clone_from(&values.node_group),
         "kind" => job.kind.clone_from(&values.kind),
@@ -337,6 +387,14 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -
         "labels" => job.labels.clone_from(&values.labels),
         "sticky_key" => job.sticky_key.clone_from(&values.sticky_key),
         "may_spawn" => job.may_spawn.clone_from(&values.may_spawn),
+        "gate" => job.gate.clone_from(&values.gate),
+        "gate.name" => job.gate.get_or_insert_default().name = gate.name,
+        "gate.key" => job.gate.get_or_insert_default().key = gate.key,
+        "gate.limits" => job.gate.get_or_insert_default().limits = gate.limits,
+        "gate.key_from_item" => job.gate.get_or_insert_default().key_from_item = gate.key_from_item,
+        "start_time" => job.start_time = values.start_time,
+        "end_time" => job.end_time = values.end_time,
+        "spread" => job.spread = values.spread,
         _ => return overlay_schedule(job, values, path).ok_or_else(missing),
     }
     Ok(())
@@ -352,6 +410,10 @@ fn check_unchanged(job: &pb::Job, values: &pb::Job, path: &str) -> Result<(), Fi
         ),
         "real_time" => (is_real_time, format!("would change the type of the job; {TYPE_ADVICE}")),
         "on_conflict" => (values.on_conflict == job.on_conflict, submit_only.into()),
+        "debounce" | "debounce.delay" | "debounce.max_wait" => (
+            values.debounce == job.debounce,
+            "cannot be updated; submit the job again with the new value".into(),
+        ),
         _ => (values.trace == job.trace, submit_only.into()),
     };
     if is_unchanged { Ok(()) } else { Err(FieldError::new(format!("update_mask.{path}"), problem)) }
@@ -369,6 +431,8 @@ fn overlay_schedule(job: &mut pb::Job, values: &pb::Job, path: &str) -> Option<(
         ("cron.expression", S::Cron(new), S::Cron(old)) => old.expression.clone_from(&new.expression),
         ("cron.time_zone", S::Cron(new), S::Cron(old)) => old.time_zone.clone_from(&new.time_zone),
         ("cron.dst", S::Cron(new), S::Cron(old)) => old.dst = new.dst,
+        ("cron.calendar", S::Cron(new), S::Cron(old)) => old.calendar.clone_from(&new.calendar),
+        ("cron.shift", S::Cron(new), S::Cron(old)) => old.shift = new.shift,
         ("repeat.interval", S::Repeat(new), S::Repeat(old)) => old.interval = new.interval,
         ("repeat.count", S::Repeat(new), S::Repeat(old)) => old.count = new.count,
         ("repeat.first_time", S::Repeat(new), S::Repeat(old)) => old.first_time = new.first_time,
@@ -430,6 +494,12 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
             labels: has("labels").then_some(route.labels),
             sticky_key: has("sticky_key").then_some(route.sticky_key),
             may_spawn: has("may_spawn").then(|| spec.extension.may_spawn.clone()),
+            gate: touches("gate").then(|| spec.extension.gate.clone()),
+            calendar: part("cron", "calendar").then(|| spec.extension.calendar.clone()),
+            shift: part("cron", "shift").then_some(spec.extension.shift),
+            start: has("start_time").then_some(spec.extension.start),
+            end: has("end_time").then_some(spec.extension.end),
+            spread: has("spread").then_some(spec.extension.spread),
         },
     }
 }
@@ -561,8 +631,8 @@ mod tests {
             paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
         });
         expect_test::expect![[r#"
-            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn
-            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn"#]].assert_eq(&messages.join("\n"));
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
     }
 
     #[test]

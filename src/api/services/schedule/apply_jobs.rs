@@ -14,6 +14,7 @@ use crate::api::common::handler_support::{
 use crate::api::services::job::service::{parse_reason, reply_error, submitter};
 use crate::domain::{JobId, Right};
 use crate::jobtracker::{CallerContext, Committed, JobTracker};
+use crate::protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{Reason, RpcError, pb};
 use crate::state_machine::schema::command::RequestKey;
@@ -32,6 +33,9 @@ pub(super) async fn apply_jobs(
         require_level(tracker, level::JOB_SETS, "applying a job set")?;
         if request.jobs.iter().filter_map(|definition| definition.job.as_ref()).any(uses_workflow_fields) {
             require_level(tracker, level::WORKFLOWS, "steps, shards, labels, a sticky key or may_spawn")?;
+        }
+        if request.jobs.iter().filter_map(|definition| definition.job.as_ref()).any(uses_gate_fields) {
+            require_level(tracker, level::GATES, GATE_FIELDS)?;
         }
     }
     let (set, reason) = (parse_set(&request.job_set)?, parse_reason(&request.reason)?);

@@ -6,14 +6,19 @@ use std::sync::Arc;
 
 use super::field_changes::{changed_secrets, field_changes};
 use super::{apply_results, list_revisions, task_key};
+use crate::api::common::handler_support::rejection_error;
+use crate::api::services::job::schedule_check::calendar_of;
 use crate::api::services::job::service::{normalize_cron, parse, stored_cron};
+use crate::calendar::check_schedule;
 use crate::domain::limits::PARAMS_MAX;
 use crate::domain::{FieldError, JobId, JobSet, JobSpec, NodeGroup, SecretParams, TaskId, Timestamp};
 use crate::protocol::{RpcError, parse_job, pb};
-use crate::state_machine::query::job_set::{JobPlan, plan_job};
+use crate::state_machine::query::job_set::{JobPlan, plan_job_among};
+use crate::state_machine::query::references;
 use crate::state_machine::schema::command::{RequestKey, Submit};
 use crate::state_machine::schema::guard::Guard;
 use crate::state_machine::schema::job_set::{ApplyOutcome, ApplyRefusal, JobDefinition};
+use crate::state_machine::schema::level;
 use crate::state_machine::{BaseError, Command, Rows};
 
 /// A request and the facts about its caller.
@@ -43,6 +48,14 @@ pub(super) struct Planned {
     pub(super) member_job: Option<JobId>,
 }
 
+/// One definition of the request after validation.
+struct Parsed {
+    task: Option<pb::TaskKey>,
+    /// `None` if the violations prevent planning.
+    definition: Option<JobDefinition>,
+    violations: Vec<FieldError>,
+}
+
 impl Planned {
     pub(super) fn is_refused(&self) -> bool {
         self.result.outcome() == pb::ApplyOutcome::Refused
@@ -51,31 +64,24 @@ impl Planned {
 
 impl Planner<'_> {
     pub(super) fn plan(&self, rows: &Rows<'_>) -> Result<Plan, BaseError> {
-        let (mut jobs, mut keys) = (Vec::new(), BTreeSet::new());
-        for wanted in &self.request.jobs {
-            // An apply has its own rule for conflicts, and a definition belongs to no trace.
-            let job = pb::Job { on_conflict: 0, trace: None, ..wanted.job.clone().unwrap_or_default() };
-            let key = NodeGroup::new(&job.node_group).ok().zip(TaskId::new(&job.task_id).ok());
-            let task = key.as_ref().map(|(group, task)| task_key(group, task));
-            let mut violations = definition_violations(&job, &wanted.stored_secret_params);
-            if key.is_some_and(|key| !keys.insert(key)) {
-                let problem = "is defined more than once for this node group; remove one definition";
-                violations.push(FieldError::new("task_id", problem));
-            }
-            let (spec, parse_violations) = self.parse(rows, job);
-            let is_well_formed = violations.is_empty();
-            violations.extend(parse_violations);
+        let (parsed, mut jobs) = (self.parse_all(rows)?, Vec::new());
+        // A job may use a gate that any other job of the request declares.
+        let definitions = parsed.iter().filter_map(|job| job.definition.as_ref());
+        let declaring: Vec<JobDefinition> =
+            definitions.filter(|definition| definition.spec.level() >= level::GATES).cloned().collect();
+        for Parsed { task, definition, violations } in parsed {
             let mut planned = None;
-            if let Some(spec) = spec.filter(|_| is_well_formed) {
-                let stored_secrets = wanted.stored_secret_params.clone();
-                let definition = JobDefinition { spec: Arc::new(spec), stored_secrets };
-                let plan = self.plan_definition(rows, &definition)?;
+            if let Some(definition) = definition {
+                let plan = self.plan_definition(rows, &definition, &declaring)?;
                 if let Some(text) = self.denial(&definition, &plan) {
                     return Ok(Plan::Denied(text));
                 }
                 let is_kept = matches!(plan.result.outcome, ApplyOutcome::Unchanged | ApplyOutcome::Ended);
                 if violations.is_empty() || is_kept {
-                    planned = Some(self.describe(rows, definition, &plan)?);
+                    let error = reference_error(rows, &definition, &declaring, &plan)?;
+                    let mut described = self.describe(rows, definition, &plan)?;
+                    described.result.refusal = error.map(RpcError::into_refusal).or(described.result.refusal);
+                    planned = Some(described);
                 }
             }
             let mut planned = planned.unwrap_or_else(|| Planned {
@@ -87,6 +93,32 @@ impl Planner<'_> {
             jobs.push(planned);
         }
         Ok(Plan::Jobs(jobs))
+    }
+
+    fn parse_all(&self, rows: &Rows<'_>) -> Result<Vec<Parsed>, BaseError> {
+        let (mut parsed, mut keys) = (Vec::new(), BTreeSet::new());
+        for wanted in &self.request.jobs {
+            // An apply has its own rule for conflicts, and a definition belongs to no trace.
+            let job = pb::Job { on_conflict: 0, trace: None, ..wanted.job.clone().unwrap_or_default() };
+            let key = NodeGroup::new(&job.node_group).ok().zip(TaskId::new(&job.task_id).ok());
+            let task = key.as_ref().map(|(group, task)| task_key(group, task));
+            let mut violations = definition_violations(&job, &wanted.stored_secret_params);
+            if key.is_some_and(|key| !keys.insert(key)) {
+                let problem = "is defined more than once for this node group; remove one definition";
+                violations.push(FieldError::new("task_id", problem));
+            }
+            let (spec, parse_violations) = self.parse(rows, job);
+            let spec = spec.filter(|_| violations.is_empty());
+            violations.extend(parse_violations);
+            if let Some(spec) = spec.as_ref().filter(|_| violations.is_empty()) {
+                // Like an expression without occurrences, a window that has passed is acceptable if nothing changes.
+                violations.extend(check_schedule(spec, calendar_of(rows, spec)?.as_deref(), self.now).err());
+            }
+            let stored_secrets = wanted.stored_secret_params.clone();
+            let definition = spec.map(|spec| JobDefinition { spec: Arc::new(spec), stored_secrets });
+            parsed.push(Parsed { task, definition, violations });
+        }
+        Ok(parsed)
     }
 
     /// Validates a job as a submit does. A cron schedule that has no occurrence left yields both a violation
@@ -108,8 +140,16 @@ impl Planner<'_> {
 
     /// Plans one definition. For a caller who may only read, the plan does not depend on the stored secret
     /// values, so a dry run can neither confirm a guess nor measure a value.
-    fn plan_definition(&self, rows: &Rows<'_>, definition: &JobDefinition) -> Result<JobPlan, BaseError> {
-        let plan = plan_job(rows, self.set, definition, self.request.take_over)?;
+    fn plan_definition(
+        &self,
+        rows: &Rows<'_>,
+        definition: &JobDefinition,
+        declaring: &[JobDefinition],
+    ) -> Result<JobPlan, BaseError> {
+        let plan_job = |definition: &JobDefinition| {
+            plan_job_among(rows, self.set, definition, declaring, self.request.take_over)
+        };
+        let plan = plan_job(definition)?;
         let Some(stored) = plan.stored.clone().filter(|_| !self.may_apply) else { return Ok(plan) };
         let given = definition.spec.secret_params.reveal().clone().into_iter();
         let (guessed, new): (BTreeMap<String, String>, BTreeMap<String, String>) =
@@ -117,14 +157,14 @@ impl Planner<'_> {
         let spec = JobSpec { secret_params: SecretParams::new(new), ..JobSpec::clone(&definition.spec) };
         let stored_secrets = definition.stored_secrets.iter().cloned().chain(guessed.into_keys()).collect();
         let masked = JobDefinition { spec: Arc::new(spec), stored_secrets };
-        let mut plan = plan_job(rows, self.set, &masked, self.request.take_over)?;
+        let mut plan = plan_job(&masked)?;
         if matches!(plan.result.outcome, ApplyOutcome::Refused(ApplyRefusal::Invalid(_))) {
             // The size limit counts the stored values, so plan as if they were empty.
             let empty = masked.stored_secrets.iter().map(|name| (name.clone(), String::new()));
             let secrets = empty.chain(masked.spec.secret_params.reveal().clone()).collect();
             let spec = JobSpec { secret_params: SecretParams::new(secrets), ..JobSpec::clone(&masked.spec) };
             let emptied = JobDefinition { spec: Arc::new(spec), stored_secrets: Vec::new() };
-            plan = plan_job(rows, self.set, &emptied, self.request.take_over)?;
+            plan = plan_job(&emptied)?;
         }
         Ok(plan)
     }
@@ -179,6 +219,21 @@ impl Planner<'_> {
         let revisions = rows.revisions_since(member.job, &job, member.revision.saturating_add(1))?;
         Ok(revisions.iter().map(|view| list_revisions::revision(&job, view)).collect())
     }
+}
+
+/// Returns the error that a submit would give if the plan refuses the job because of a gate or calendar. The plan
+/// itself reports it only as invalid.
+fn reference_error(
+    rows: &Rows<'_>,
+    definition: &JobDefinition,
+    declaring: &[JobDefinition],
+    plan: &JobPlan,
+) -> Result<Option<RpcError>, BaseError> {
+    if !matches!(plan.result.outcome, ApplyOutcome::Refused(ApplyRefusal::Invalid(_))) {
+        return Ok(None);
+    }
+    let checked = references::check(&definition.spec, declaring, &|key| rows.get(key))?;
+    Ok(checked.err().as_ref().map(rejection_error))
 }
 
 /// Checks the rules that apply to a definition but not to a submitted job.

@@ -6,7 +6,7 @@ use crate::api::auth::middleware;
 use crate::api::common::handler_support::read_rows;
 use crate::api::common::pagination::{self, FilterFingerprint};
 use crate::api::services::job::listing::FilterErrors;
-use crate::api::services::job::wait_reasons::WaitExplainer;
+use crate::api::services::job::wait_reasons::{WaitExplainer, gate_lookup};
 use crate::api::services::job::{run_progress, views};
 use crate::domain::{NodeGroup, Owner};
 use crate::jobtracker::{CallerContext, JobTracker};
@@ -61,7 +61,8 @@ async fn one_page(
     };
     let note = |machine: &StateMachine| machine.tables().load_snapshot();
     let read = |rows: &Rows<'_>, busy: LoadSnapshot| {
-        let (page, reasons) = (rows.schedules(&list)?, WaitExplainer::new(rows, &busy));
+        let gates = gate_lookup(tracker);
+        let (page, reasons) = (rows.schedules(&list)?, WaitExplainer::new(rows, &busy).with_gates(&gates));
         let mut schedules = Vec::new();
         for entry in &page.rows {
             let Some(view) = rows.job_view(entry.job)? else { continue };

@@ -7,8 +7,8 @@ use crate::api::common::handler_support::{
     invalid_argument, parse_job_ref, propose_command, read_rows, request_key, require_level,
 };
 use crate::api::services::job::service::{check_cron, parse_reason, reply_error};
-use crate::api::services::job::update;
-use crate::domain::{FieldError, JobPatch, Timestamp};
+use crate::api::services::job::{schedule_check, update};
+use crate::domain::{FieldError, JobPatch};
 use crate::jobtracker::{CallerContext, JobTracker};
 use crate::protocol::pb;
 use crate::state_machine::schema::command::{JobRef, Update};
@@ -45,7 +45,7 @@ pub(super) async fn rollback_job(
     // Without a patch, the command only returns the stored reply or reports that the job does not exist.
     let mut command = Update { request: key, job, expected_revision, patch: None, reason };
     if let Some(history) = history.filter(|_| !is_retry) {
-        let patch = patch(&history, request.revision, tracker.now()).map_err(invalid_argument)?;
+        let patch = patch(tracker, &history, request.revision).map_err(invalid_argument)?;
         command.patch = Some(Box::new(patch));
         // The patch is valid only for the job and the revision that were read.
         command.job = JobRef::Id(history.id);
@@ -69,7 +69,7 @@ fn reason(request: &pb::RollbackJobRequest) -> Result<String, Status> {
     Ok(format!("rollback to revision {}{separator}{given}", request.revision))
 }
 
-fn patch(history: &History, number: u64, now: Timestamp) -> Result<JobPatch, Vec<FieldError>> {
+fn patch(tracker: &JobTracker, history: &History, number: u64) -> Result<JobPatch, Vec<FieldError>> {
     let (current, restored) = (&history.job.spec, &history.find(number).map_err(|error| vec![error])?.spec);
     if restored.job_type() != current.job_type() {
         let problem = format!(
@@ -81,14 +81,20 @@ fn patch(history: &History, number: u64, now: Timestamp) -> Result<JobPatch, Vec
         );
         return Err(vec![FieldError::new("revision", problem)]);
     }
-    let schedule = restored.schedule.clone();
+    let (schedule, now) = (restored.schedule.clone(), tracker.now());
     if schedule != current.schedule
         && let pb::job::Schedule::Cron(cron) = pb::job::Schedule::from(schedule)
     {
         check_cron(cron, now)?;
     }
+    if schedule_check::changes_timing(current, restored) {
+        schedule_check::check(tracker, restored, now)?;
+    }
     let patch = JobPatch::restoring(restored);
-    // Even clearing the fields of workflows needs feature level 9, which the cluster may not have.
+    // Even clearing a field needs its feature level, which the cluster may not have.
+    if current.level().max(restored.level()) >= level::GATES {
+        return Ok(patch);
+    }
     let needs_workflow_fields = current.uses_workflow_fields() || restored.uses_workflow_fields();
-    Ok(if needs_workflow_fields { patch } else { patch.without_workflow_fields() })
+    Ok(if needs_workflow_fields { patch.without_gate_fields() } else { patch.without_workflow_fields() })
 }

@@ -1,0 +1,144 @@
+//! Converts the commands and fields of feature level 10 to the JSON of the log export.
+
+use serde_json::{Map, Value, json};
+
+use super::log_entry_json::text;
+use super::log_workflow_json::present;
+use crate::domain::{Debounce, GateHold, GateLimits, JobGate, JobPatch, JobSpec, Millis, Rate, WorkCalendar};
+use crate::state_machine::schema::calendar::SetCalendar;
+use crate::state_machine::schema::gate::{ChangeGate, GateChange};
+
+/// Returns those of the job's gate, debounce, calendar, shift, start, end and spread that are set.
+pub(super) fn job_fields(spec: &JobSpec) -> Map<String, Value> {
+    let fields = &spec.extension;
+    present([
+        ("gate", fields.gate.as_deref().map(job_gate)),
+        ("debounce", fields.debounce.map(debounce)),
+        ("calendar", fields.calendar.as_ref().map(|name| json!(name))),
+        ("shift", (fields.shift != 0).then(|| json!(fields.shift))),
+        ("start", fields.start.map(|at| json!(text(at)))),
+        ("end", fields.end.map(|at| json!(text(at)))),
+        ("spread_ms", fields.spread.map(|spread| json!(spread.get()))),
+    ])
+}
+
+/// Returns the fields of feature level 10 that the patch changes. A removed field is null.
+pub(super) fn patch_fields(patch: &JobPatch) -> Map<String, Value> {
+    let fields = &patch.extension;
+    present([
+        ("gate", fields.gate.as_ref().map(|gate| gate.as_deref().map_or(Value::Null, job_gate))),
+        ("calendar", fields.calendar.as_ref().map(|name| json!(name))),
+        ("shift", fields.shift.map(Value::from)),
+        ("start", fields.start.map(|at| json!(at.map(text)))),
+        ("end", fields.end.map(|at| json!(at.map(text)))),
+        ("spread_ms", fields.spread.map(|spread| json!(spread.map(Millis::get)))),
+    ])
+}
+
+pub(super) fn job_gate(gate: &JobGate) -> Value {
+    json!({
+        "name": gate.name, "key": gate.key, "limits": gate.limits.as_ref().map(gate_limits),
+        "key_from_item": gate.key_from_item,
+    })
+}
+
+pub(super) fn change_gate(command: &ChangeGate) -> Value {
+    let (name, mut fields) = match &command.change {
+        GateChange::Set { limits, expected_revision } => {
+            ("set_gate", json!({"limits": gate_limits(limits), "expected_revision": expected_revision}))
+        }
+        GateChange::SetKey { key, limits } => {
+            let limits = json!({
+                "concurrency": limits.concurrency, "rate": limits.rate.map(rate), "weight": limits.weight,
+            });
+            ("set_gate_key", json!({"key": key, "limits": limits}))
+        }
+        GateChange::Release { key } => ("release_gate_key", json!({"key": key})),
+        GateChange::Delete => ("delete_gate", json!({})),
+    };
+    fields["node_group"] = json!(command.node_group);
+    fields["name"] = json!(command.name);
+    json!({name: fields})
+}
+
+pub(super) fn set_calendar(command: &SetCalendar) -> Value {
+    json!({"set_calendar": {
+        "name": command.name, "calendar": command.calendar.as_deref().map(calendar),
+        "expected_revision": command.expected_revision,
+    }})
+}
+
+fn debounce(debounce: Debounce) -> Value {
+    json!({"delay_ms": debounce.delay.get(), "max_wait_ms": debounce.max_wait.get()})
+}
+
+fn gate_limits(limits: &GateLimits) -> Value {
+    let hold = match limits.hold {
+        GateHold::Execution => "execution",
+        GateHold::Run => "run",
+    };
+    json!({
+        "concurrency": limits.concurrency, "total_concurrency": limits.total_concurrency,
+        "rate": limits.rate.map(rate), "total_rate": limits.total_rate.map(rate), "hold": hold,
+        "ordered": limits.ordered, "halt_on_failure": limits.halt_on_failure,
+    })
+}
+
+fn rate(rate: Rate) -> Value {
+    json!({"count": rate.count, "period_ms": rate.period.get(), "burst": rate.burst()})
+}
+
+fn calendar(calendar: &WorkCalendar) -> Value {
+    let weekend: Vec<u8> = (1..=7).filter(|day| calendar.weekend & (1 << (day - 1)) != 0).collect();
+    let days = calendar.days.iter();
+    let days: Vec<Value> = days
+        .map(|(date, day)| json!({"date": text(date), "working": day.working, "name": day.name}))
+        .collect();
+    json!({"weekend": weekend, "days": days, "covered_until": calendar.covered_until.map(text)})
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::super::log_entry_json::job;
+    use super::*;
+    use crate::domain::CalendarDay;
+
+    #[test]
+    fn job_is_exported_with_its_gate_and_the_effective_burst() {
+        let mut spec =
+            JobSpec::new("reports".parse().unwrap(), "export".parse().unwrap(), "shell".parse().unwrap());
+        assert_eq!(job_fields(&spec), Map::new());
+        let limits = Some(GateLimits { rate: Some("500/s".parse().unwrap()), ..GateLimits::default() });
+        let gate = JobGate::new("exports".parse().unwrap(), "acme".parse().unwrap());
+        spec.extension.gate = Some(Box::new(JobGate { limits, ..gate }));
+        let gate = &job(&spec)["gate"];
+        assert_eq!((&gate["name"], &gate["key"]), (&json!("exports"), &json!("acme")));
+        assert_eq!(gate["limits"]["rate"], json!({"count": 500, "period_ms": 1000, "burst": 50}));
+    }
+
+    #[test]
+    fn each_change_of_a_gate_is_a_command_of_its_own() {
+        let (node_group, name) = ("reports".parse().unwrap(), "exports".parse().unwrap());
+        let change = GateChange::Release { key: "acme".parse().unwrap() };
+        assert_eq!(
+            change_gate(&ChangeGate { node_group, name, change }),
+            json!({"release_gate_key": {"node_group": "reports", "name": "exports", "key": "acme"}})
+        );
+    }
+
+    #[test]
+    fn calendar_is_exported_with_iso_weekdays_and_dates() {
+        let holiday = CalendarDay { working: false, name: "National Day".into() };
+        let days = [("2026-10-01".parse().unwrap(), holiday)].into();
+        let calendar = Some(Arc::new(WorkCalendar { days, ..WorkCalendar::default() }));
+        let exported =
+            set_calendar(&SetCalendar { name: "cn".parse().unwrap(), calendar, expected_revision: None });
+        let days = json!([{"date": "2026-10-01", "working": false, "name": "National Day"}]);
+        assert_eq!(
+            exported["set_calendar"]["calendar"],
+            json!({"weekend": [6, 7], "days": days, "covered_until": null})
+        );
+    }
+}

@@ -1,0 +1,32 @@
+//! Checks that a job's calendar, start, end and spread fit its schedule. The state machine cannot, because it does not
+//! evaluate cron expressions.
+
+use std::sync::Arc;
+
+use crate::calendar::check_schedule;
+use crate::domain::{FieldError, JobSpec, Timestamp, WorkCalendar};
+use crate::jobtracker::JobTracker;
+use crate::state_machine::{BaseError, Rows};
+
+/// Returns the calendar that the job names, if it exists.
+pub(crate) fn calendar_of(rows: &Rows<'_>, spec: &JobSpec) -> Result<Option<Arc<WorkCalendar>>, BaseError> {
+    let Some(name) = &spec.extension.calendar else { return Ok(None) };
+    Ok(rows.calendar(name)?.map(|row| Arc::clone(&row.calendar)))
+}
+
+/// Checks the job against this node's copy of its calendar. A calendar that is missing or cannot be read is left to the
+/// state machine, which reads it again.
+pub(crate) fn check(tracker: &JobTracker, spec: &JobSpec, now: Timestamp) -> Result<(), Vec<FieldError>> {
+    let Some(fields) = spec.extension.allocated() else { return Ok(()) };
+    let read = |_| tracker.with_state(|machine| calendar_of(machine.tables(), spec)).ok().flatten();
+    let calendar = fields.calendar.as_ref().and_then(read);
+    check_schedule(spec, calendar.as_deref(), now).map_err(|violation| vec![violation])
+}
+
+/// Whether a change needs the check. A job whose last occurrence has passed can still change in other respects.
+pub(crate) fn changes_timing(before: &JobSpec, after: &JobSpec) -> bool {
+    let (old, new) = (&before.extension, &after.extension);
+    before.schedule != after.schedule
+        || (&old.calendar, old.shift, old.start, old.end, old.spread)
+            != (&new.calendar, new.shift, new.start, new.end, new.spread)
+}

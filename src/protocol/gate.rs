@@ -1,0 +1,254 @@
+//! Converts gates, debouncing and the calendar, start, end and spread of a job between their wire and domain forms.
+//!
+//! Fields at their defaults stay unset on the wire, so that an exported job shows only what its author chose, and
+//! parsing the result gives the same value again.
+
+use super::convert::read_enum;
+use super::job::Violations;
+use super::{duration, pb, timestamp};
+use crate::domain::extension::JobExtension;
+use crate::domain::gate::limits::{COUNT_MAX, WEIGHT_MAX};
+use crate::domain::{
+    CalendarName, Debounce, FieldError, GateHold, GateKey, GateLimits, GateName, JobGate, KeyLimits, Rate,
+};
+
+/// How errors name the fields that need feature level 10.
+pub(crate) const GATE_FIELDS: &str = "gates, debounce, calendars, start and end times, and spread";
+
+/// Returns whether the job or one of its steps sets a field that needs feature level 10.
+pub fn uses_gate_fields(job: &pb::Job) -> bool {
+    has_own_gate_fields(job) || steps_use_gates(&job.steps)
+}
+
+/// Returns whether any step, including a nested one, names a gate.
+pub fn steps_use_gates(steps: &[pb::Step]) -> bool {
+    steps.iter().any(|step| step.gate.is_some() || steps_use_gates(&step.steps))
+}
+
+/// Validates and converts the limits of a gate.
+///
+/// # Errors
+/// One violation for each limit that is out of range or contradicts another, with a path such as `total_rate`.
+pub fn gate_limits_from_pb(wire: &pb::GateLimits) -> Result<GateLimits, Vec<FieldError>> {
+    let mut violations = Violations(Vec::new());
+    let limits = gate_limits(wire, &mut violations);
+    violations.0.extend(limits.check().err().unwrap_or_default());
+    if violations.0.is_empty() { Ok(limits) } else { Err(violations.0) }
+}
+
+/// Converts the limits of a gate to their wire form. `hold` is set only if it differs from its default.
+pub fn gate_limits_to_pb(limits: &GateLimits) -> pb::GateLimits {
+    let hold = match limits.hold {
+        GateHold::Run if !limits.ordered => pb::GateHold::Run,
+        GateHold::Run | GateHold::Execution => pb::GateHold::Unspecified,
+    };
+    let ((rate, burst), (total_rate, total_burst)) = (rate_to_pb(limits.rate), rate_to_pb(limits.total_rate));
+    pb::GateLimits {
+        concurrency: limits.concurrency.map(signed),
+        total_concurrency: limits.total_concurrency.map(signed),
+        rate,
+        burst,
+        total_rate,
+        total_burst,
+        hold: hold.into(),
+        ordered: limits.ordered,
+        halt_on_failure: limits.halt_on_failure,
+    }
+}
+
+/// Validates and converts the override of a key.
+///
+/// # Errors
+/// One violation for each limit that is out of range.
+pub fn key_limits_from_pb(wire: &pb::KeyLimits) -> Result<KeyLimits, Vec<FieldError>> {
+    let mut violations = Violations(Vec::new());
+    let limits = KeyLimits {
+        concurrency: count("concurrency", wire.concurrency, (0, COUNT_MAX), &mut violations),
+        rate: rate(("rate", &wire.rate), ("burst", wire.burst), &mut violations),
+        weight: count("weight", wire.weight, (1, WEIGHT_MAX), &mut violations),
+    };
+    violations.0.extend(limits.check().err().unwrap_or_default());
+    if violations.0.is_empty() { Ok(limits) } else { Err(violations.0) }
+}
+
+/// Converts the override of a key to its wire form.
+pub fn key_limits_to_pb(limits: &KeyLimits) -> pb::KeyLimits {
+    let (rate, burst) = rate_to_pb(limits.rate);
+    pb::KeyLimits {
+        concurrency: limits.concurrency.map(signed),
+        rate,
+        burst,
+        weight: limits.weight.map(signed),
+    }
+}
+
+/// Like [`uses_gate_fields`], but ignores the steps.
+pub(super) fn has_own_gate_fields(job: &pb::Job) -> bool {
+    job.gate.is_some()
+        || job.debounce.is_some()
+        || job.start_time.is_some()
+        || job.end_time.is_some()
+        || job.spread.is_some()
+        || cron_of(job).is_some_and(|cron| !cron.calendar.is_empty() || cron.shift.unwrap_or(0) != 0)
+}
+
+/// Reads the fields of feature level 10 from a submitted job, and sets the conflict policy that debouncing implies.
+/// `JobSpec::check` checks how the fields fit together.
+pub(super) fn read_fields(job: &mut pb::Job, extension: &mut JobExtension, violations: &mut Violations) {
+    extension.gate = job.gate.as_ref().and_then(|gate| job_gate(gate, violations));
+    if let Some(wire) = job.debounce {
+        extension.debounce = debounce(wire, violations);
+        imply_replace(job, violations);
+    }
+    if let Some(cron) = cron_of(job) {
+        extension.shift = cron.shift.unwrap_or(0);
+        match Some(&cron.calendar).filter(|name| !name.is_empty()).map(CalendarName::new).transpose() {
+            Ok(calendar) => extension.calendar = calendar,
+            Err(violation) => {
+                violations.add("cron.calendar", violation.problem);
+                // Otherwise the shift would also be reported, for lacking a calendar.
+                extension.shift = 0;
+            }
+        }
+    }
+    let mut time = |field: &'static str, at: Option<prost_types::Timestamp>| {
+        super::read_timestamp(at?).map_err(|problem| violations.add(field, problem)).ok()
+    };
+    (extension.start, extension.end) = (time("start_time", job.start_time), time("end_time", job.end_time));
+    extension.spread = violations.parse_duration("spread", job.spread);
+}
+
+/// Writes the fields of feature level 10 into a job that already has its schedule.
+pub(super) fn write_fields(extension: &JobExtension, job: &mut pb::Job) {
+    job.gate = extension.gate.as_deref().map(pb::JobGate::from);
+    if let Some(debounce) = extension.debounce {
+        job.debounce = Some(debounce.into());
+        // A job that was applied is stored with the default policy, which would contradict its debounce.
+        job.set_on_conflict(pb::OnConflict::Replace);
+    }
+    if let (Some(pb::job::Schedule::Cron(cron)), Some(calendar)) = (&mut job.schedule, &extension.calendar) {
+        cron.calendar = calendar.to_string();
+        cron.shift = Some(extension.shift).filter(|shift| *shift != 0);
+    }
+    job.start_time = extension.start.map(timestamp);
+    job.end_time = extension.end.map(timestamp);
+    job.spread = extension.spread.map(duration);
+}
+
+/// Converts the gate of a job or step. The paths of its violations start at `gate`.
+pub(super) fn job_gate(wire: &pb::JobGate, violations: &mut Violations) -> Option<Box<JobGate>> {
+    let mut own = Violations(Vec::new());
+    let name = GateName::new(&wire.name).map_err(|violation| own.0.push(violation)).ok();
+    let key = own.unwrap_or_record(GateKey::new(&wire.key), GateKey::default);
+    let limits = wire.limits.as_ref().map(gate_limits_from_pb).transpose().unwrap_or_else(|found| {
+        own.0.extend(found.into_iter().map(|violation| violation.under("limits")));
+        None
+    });
+    violations.0.extend(own.0.into_iter().map(|violation| violation.under("gate")));
+    Some(Box::new(JobGate { name: name?, key, limits, key_from_item: wire.key_from_item }))
+}
+
+fn cron_of(job: &pb::Job) -> Option<&pb::CronSchedule> {
+    if let Some(pb::job::Schedule::Cron(cron)) = &job.schedule { Some(cron) } else { None }
+}
+
+fn debounce(wire: pb::Debounce, violations: &mut Violations) -> Option<Debounce> {
+    let mut span = |field: &'static str, value: Option<prost_types::Duration>| {
+        super::read_duration(value?).map_err(|problem| violations.add(field, problem)).ok()
+    };
+    let (delay, max_wait) = (span("debounce.delay", wire.delay), span("debounce.max_wait", wire.max_wait));
+    if wire.delay.is_none() {
+        violations.add("debounce.delay", "is required and must be at least 1ms");
+    }
+    Some(Debounce::new(delay?, max_wait))
+}
+
+fn imply_replace(job: &mut pb::Job, violations: &mut Violations) {
+    let contradiction = match pb::OnConflict::try_from(job.on_conflict) {
+        Ok(pb::OnConflict::Unspecified | pb::OnConflict::Replace) => None,
+        Ok(pb::OnConflict::Ignore) => Some("IGNORE"),
+        Ok(pb::OnConflict::Reject) => Some("REJECT"),
+        // The caller reports an unknown number.
+        Err(_) => return,
+    };
+    if let Some(policy) = contradiction {
+        let problem = format!("is {policy}, but debounce replaces the waiting job; remove it");
+        violations.add("on_conflict", problem);
+    }
+    job.set_on_conflict(pb::OnConflict::Replace);
+}
+
+fn gate_limits(wire: &pb::GateLimits, violations: &mut Violations) -> GateLimits {
+    let hold = read_enum::<pb::GateHold>("hold", wire.hold);
+    let hold = match violations.unwrap_or_record(hold, || pb::GateHold::Unspecified) {
+        pb::GateHold::Unspecified if wire.ordered => GateHold::Run,
+        pb::GateHold::Unspecified | pb::GateHold::Execution => GateHold::Execution,
+        pb::GateHold::Run => GateHold::Run,
+    };
+    GateLimits {
+        concurrency: count("concurrency", wire.concurrency, (1, COUNT_MAX), violations),
+        total_concurrency: count("total_concurrency", wire.total_concurrency, (0, COUNT_MAX), violations),
+        rate: rate(("rate", &wire.rate), ("burst", wire.burst), violations),
+        total_rate: rate(("total_rate", &wire.total_rate), ("total_burst", wire.total_burst), violations),
+        hold,
+        ordered: wire.ordered,
+        halt_on_failure: wire.halt_on_failure,
+    }
+}
+
+/// Rejects a negative count. The range is only for the message, because the domain checks the other values.
+fn count(
+    field: &'static str,
+    value: Option<i32>,
+    (min, max): (u32, u32),
+    violations: &mut Violations,
+) -> Option<u32> {
+    let value = value?;
+    let report = |_| violations.add(field, format!("is {value}; must be between {min} and {max}"));
+    u32::try_from(value).map_err(report).ok()
+}
+
+/// Converts a rate and its burst, each of which is given with the name of its field.
+fn rate(
+    (field, text): (&'static str, &str),
+    (burst_field, burst): (&'static str, Option<i32>),
+    violations: &mut Violations,
+) -> Option<Rate> {
+    if text.is_empty() {
+        if burst.is_some() {
+            violations.add(burst_field, format!("applies only with {field}; set {field} too, or remove it"));
+        }
+        return None;
+    }
+    let rate = text.parse::<Rate>().map_err(|violation| violations.add(field, violation.problem)).ok()?;
+    Some(Rate { burst: count(burst_field, burst, (1, COUNT_MAX), violations), ..rate })
+}
+
+fn rate_to_pb(rate: Option<Rate>) -> (String, Option<i32>) {
+    rate.map(|rate| (rate.to_string(), rate.burst.map(signed))).unwrap_or_default()
+}
+
+fn signed(count: u32) -> i32 {
+    i32::try_from(count).unwrap_or(i32::MAX)
+}
+
+impl From<&JobGate> for pb::JobGate {
+    fn from(gate: &JobGate) -> pb::JobGate {
+        pb::JobGate {
+            name: gate.name.to_string(),
+            key: gate.key.to_string(),
+            limits: gate.limits.as_ref().map(gate_limits_to_pb),
+            key_from_item: gate.key_from_item,
+        }
+    }
+}
+
+impl From<Debounce> for pb::Debounce {
+    fn from(debounce: Debounce) -> pb::Debounce {
+        let is_default = debounce == Debounce::new(debounce.delay, None);
+        pb::Debounce {
+            delay: Some(duration(debounce.delay)),
+            max_wait: (!is_default).then(|| duration(debounce.max_wait)),
+        }
+    }
+}
