@@ -94,6 +94,11 @@ pub(crate) enum Command {
     },
     FeedbackRetry(Value),
     FeedbackDrop(Value),
+    SetGate(Value),
+    SetGateKey(Value),
+    ReleaseGateKey(Value),
+    DeleteGate(Value),
+    SetCalendar(Value),
 }
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -337,5 +342,22 @@ pub(crate) enum Backoff {
 impl Default for Backoff {
     fn default() -> Backoff {
         Backoff::Fixed { fixed_ms: DurationMs(30_000) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::checker::reply::Reply;
+
+    #[test]
+    fn commands_and_replies_of_gates_and_calendars_are_read() {
+        for name in ["set_gate", "set_gate_key", "release_gate_key", "delete_gate", "set_calendar"] {
+            let once = json!({"once": {"request": {"id": "r1"}, "act": {name: {"name": "exports"}}}});
+            assert_eq!(Command::deserialize(once).unwrap().request().unwrap().name(), "r1");
+        }
+        Reply::deserialize_from(&json!({"submitted": [{"rejected": {"reason": "unknown_gate"}}]})).unwrap();
     }
 }

@@ -73,7 +73,8 @@ pub(crate) enum SubmitResult {
         revision: u64,
     },
     Conflict(Id),
-    /// Only to a client, at the door; it is not in the log.
+    /// The log has it only for a job that cannot use its gate or calendar.
+    #[serde(alias = "rejected")]
     Refused(Rejection),
 }
 

@@ -177,11 +177,7 @@ impl LeaderTerm {
         }
         let tables = machine.tables();
         let unplanned: Vec<UnplannedJob> = (tables.indexes().needs_plan().take(PLAN_JOBS_MAX))
-            .filter_map(|id| {
-                let (job, row) =
-                    (tables.job_row(id).expect("memory")?, tables.periodic_row(id).expect("memory")?);
-                Some(UnplannedJob { id, job, row })
-            })
+            .filter_map(|id| UnplannedJob::read(tables, id).expect("memory"))
             .collect();
         self.planning = !unplanned.is_empty();
         unplanned

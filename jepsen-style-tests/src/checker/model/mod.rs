@@ -338,6 +338,12 @@ impl Model {
                 self.is_level_8 |= level >= 8;
                 recorded.cloned().unwrap_or(Reply::Switched(true))
             }
+            // No job of these workloads has a gate or a calendar. `jst workflows` checks them.
+            Command::SetGate(_)
+            | Command::SetGateKey(_)
+            | Command::ReleaseGateKey(_)
+            | Command::DeleteGate(_)
+            | Command::SetCalendar(_) => recorded.cloned().unwrap_or(Reply::Switched(true)),
             Command::Once { act, .. } => self.perform(act, recorded)?,
             // Nothing of a test is old enough to be forgotten under the default limits.
             Command::Expire {} | Command::Stats {} => Reply::Done {},
