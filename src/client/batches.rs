@@ -10,10 +10,9 @@ use prost::Message as _;
 use super::ClientError;
 use super::counters::AtomicCounters;
 use super::fail_store::{FailStoreHandle, PendingResult};
-use super::feature_level::WORKFLOWS;
+use super::feature_level::level_of_jobs;
 use super::retry::RetryingCaller;
 use super::session::{Sequences, is_busy, mutate, mutate_unless_busy};
-use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{Reason, RpcError, pb};
 use pb::job_service_client::JobServiceClient;
 
@@ -103,7 +102,7 @@ impl BatchSender {
         fail_store: &FailStoreHandle,
     ) -> Result<Vec<BatchItem>, ClientError> {
         // The replay checks the feature level of jobs that were admitted while the cluster could not be asked.
-        let is_unchecked = !self.sequences.has_seen_level(WORKFLOWS) && jobs.iter().any(uses_workflow_fields);
+        let is_unchecked = level_of_jobs(&jobs).is_some_and(|needed| !self.sequences.has_seen_level(needed));
         if is_unchecked || !fail_store.may_send(&jobs).await {
             return fail_store.save(jobs, None, None).await;
         }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use tokio::time::Instant;
 
 use super::{ClientError, JobClient};
+use crate::protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
 use crate::protocol::pb::schedule_service_client::ScheduleServiceClient;
 use crate::protocol::workflow::uses_workflow_fields;
@@ -15,6 +16,8 @@ use crate::protocol::{Reason, RpcError, pb};
 const JOB_SETS: u32 = 8;
 /// The feature level of steps, shards, labels and sticky keys.
 pub(super) const WORKFLOWS: u32 = 9;
+/// The feature level of gates, debouncing, calendars, start and end times, and spread.
+pub(super) const GATES: u32 = 10;
 
 /// What a client has learned about its cluster's feature level.
 #[derive(Debug, Default)]
@@ -25,9 +28,19 @@ pub(super) struct KnownLevel {
     is_hidden: AtomicBool,
 }
 
-/// Returns the error for a request that needs the level [`WORKFLOWS`].
-pub(super) fn workflows_unsupported() -> RpcError {
-    level_too_low("workflows, shards, labels and sticky keys")
+/// Returns the level that the job needs, if it is [`WORKFLOWS`] or a later one. A client session reports those levels.
+pub(super) fn level_of_job(job: &pb::Job) -> Option<u32> {
+    if uses_gate_fields(job) { Some(GATES) } else { uses_workflow_fields(job).then_some(WORKFLOWS) }
+}
+
+/// Returns the highest result of [`level_of_job`].
+pub(super) fn level_of_jobs(jobs: &[pb::Job]) -> Option<u32> {
+    jobs.iter().filter_map(level_of_job).max()
+}
+
+/// Returns the error for a request that needs a level that [`level_of_job`] returned.
+pub(super) fn unsupported(needed: u32) -> RpcError {
+    level_too_low(if needed >= GATES { GATE_FIELDS } else { "workflows, shards, labels and sticky keys" })
 }
 
 fn level_too_low(feature: &str) -> RpcError {
@@ -42,27 +55,39 @@ impl JobClient {
     /// Checks that the cluster would not drop a field of these jobs.
     ///
     /// A client with a FailStore must accept jobs while the cluster cannot be asked. It saves those that need the level
-    /// [`WORKFLOWS`], and checks again before it sends them.
+    /// [`WORKFLOWS`] or a later one, and checks again before it sends them.
     pub(super) async fn require_job_support(&self, jobs: &[pb::Job]) -> Result<(), ClientError> {
-        let needs_workflows = jobs.iter().any(uses_workflow_fields);
-        match &self.0.batches.fail_store {
-            None if needs_workflows => self.require_workflow_support(self.0.caller.deadline()).await,
-            None => self.require_metadata_support(jobs).await,
-            Some(fail_store) if needs_workflows && fail_store.stats().waiting_jobs == 0 => {
-                match self.require_workflow_support(Instant::now() + fail_store.save_after()).await {
+        match (&self.0.batches.fail_store, level_of_jobs(jobs)) {
+            (None, Some(needed)) => self.require_session_level(needed, self.0.caller.deadline()).await,
+            (None, None) => self.require_metadata_support(jobs).await,
+            (Some(fail_store), Some(needed)) if fail_store.stats().waiting_jobs == 0 => {
+                match self.require_session_level(needed, Instant::now() + fail_store.save_after()).await {
                     Err(ClientError::NotDone(_)) => Ok(()),
                     checked => checked,
                 }
             }
-            Some(_) => Ok(()),
+            (Some(_), _) => Ok(()),
         }
     }
 
-    /// Fails with NODE_BEHIND if the cluster has not reached the level [`WORKFLOWS`].
-    pub(super) async fn require_workflow_support(&self, deadline: Instant) -> Result<(), ClientError> {
-        match self.0.batches.sequences.has_level(&self.0.caller, deadline, WORKFLOWS).await? {
+    /// An older JobTracker rejects the paths that it does not know, but it would drop a calendar under the path `cron`
+    /// and a gate under the path `steps`.
+    pub(super) async fn require_update_support(&self, values: &pb::Job) -> Result<(), ClientError> {
+        if !uses_gate_fields(values) {
+            return Ok(());
+        }
+        self.require_feature_level(GATES, GATE_FIELDS).await
+    }
+
+    /// Fails with NODE_BEHIND if the cluster has not reached a level, which must be [`WORKFLOWS`] or a later one.
+    pub(super) async fn require_session_level(
+        &self,
+        needed: u32,
+        deadline: Instant,
+    ) -> Result<(), ClientError> {
+        match self.0.batches.sequences.has_level(&self.0.caller, deadline, needed).await? {
             true => Ok(()),
-            false => Err(ClientError::Refused(workflows_unsupported())),
+            false => Err(ClientError::Refused(unsupported(needed))),
         }
     }
 

@@ -17,10 +17,12 @@
 mod actions;
 mod batches;
 mod builder;
+mod calendars;
 mod counters;
 mod error;
 mod fail_store;
 mod feature_level;
+mod gates;
 mod handle;
 mod limiter;
 mod listen;
@@ -49,6 +51,7 @@ pub use builder::JobClientBuilder;
 pub use counters::ClientCounters;
 pub use error::ClientError;
 pub use fail_store::{DeadLetter, FailStoreContents, FailStoreOptions, FailStoreStats, SavedJob};
+pub use gates::{GateLimits, KeyLimits};
 pub use handle::{CancelResult, JobHandle, JobRef, SubmitOutcome};
 pub use listen::{Feedback, Listen};
 pub use log_tail::LogTail;
@@ -256,6 +259,7 @@ impl JobClient {
         job: impl Into<JobRef>,
         update: JobUpdate,
     ) -> Result<UpdateResult, ClientError> {
+        self.require_update_support(update.values()).await?;
         let target = match job.into() {
             JobRef::Id(id) => pb::update_request::Target::JobId(id),
             JobRef::Task { node_group, task_id } => {

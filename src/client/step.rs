@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Serialize;
 
+use super::GateLimits;
 use crate::domain::{FieldError, OnFailure, RetryPolicy, When};
 use crate::protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
 use crate::protocol::{JSON, Payload, duration, pb};
@@ -217,6 +218,31 @@ impl Step {
     /// Sets what happens to the other nested steps when one fails. Default: independent steps continue.
     pub fn on_failure(mut self, on_failure: OnFailure) -> Step {
         self.0.on_failure = on_failure_to_pb(on_failure).into();
+        self
+    }
+
+    /// Starts the children only when this gate of their node group allows it. It requires feature level 10. Default: the
+    /// workflow's gate, if that is in the same node group and holds permits per execution.
+    pub fn gate(mut self, name: impl Into<String>) -> Step {
+        self.0.gate.get_or_insert_default().name = name.into();
+        self
+    }
+
+    /// Sets the gate key of all children. Default: the empty key.
+    pub fn gate_key(mut self, key: impl Into<String>) -> Step {
+        self.0.gate.get_or_insert_default().key = key.into();
+        self
+    }
+
+    /// Uses the key of each item as the gate key of its child.
+    pub fn gate_key_from_item(mut self) -> Step {
+        self.0.gate.get_or_insert_default().key_from_item = true;
+        self
+    }
+
+    /// Declares the step's gate, as [`Submit::gate_limits`](super::Submit::gate_limits) does for a job.
+    pub fn gate_limits(mut self, limits: GateLimits) -> Step {
+        self.0.gate.get_or_insert_default().limits = Some(limits.into());
         self
     }
 

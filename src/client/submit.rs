@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::step::wire_count;
-use super::{ClientError, JobClient, JobHandle, Step};
+use super::{ClientError, GateLimits, JobClient, JobHandle, Step};
 use crate::domain::{
     Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
     RepeatSchedule, RetryPolicy, Schedule, Timestamp,
 };
 use crate::protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
-use crate::protocol::{JSON, Payload, duration, pb};
+use crate::protocol::{JSON, Payload, duration, pb, timestamp};
 
 /// Constructors for common retry policies. Pass the result to [`Submit::retry`].
 #[derive(Debug)]
@@ -80,6 +80,10 @@ impl Submit {
             return Err(invalid.into());
         }
         if self.job.task_id.is_empty() {
+            if self.job.debounce.is_some() {
+                let problem = "is required with debounce, because only submits with the same task id merge";
+                return Err(FieldError::new("task_id", problem).into());
+            }
             self.job.task_id = self.client.generate_task_id();
         }
         Ok(self.job)
@@ -135,9 +139,8 @@ impl Submit {
     }
 
     /// Runs the job once, no earlier than `delay` after the cluster receives it.
-    pub fn run_in(mut self, delay: Duration) -> Submit {
-        self.job.schedule = Some(pb::job::Schedule::TriggerDelay(duration(delay.into())));
-        self
+    pub fn run_in(self, delay: Duration) -> Submit {
+        self.wire_schedule(pb::job::Schedule::TriggerDelay(duration(delay.into())))
     }
 
     /// Runs the job at each occurrence of a cron expression in `time_zone`, with the automatic daylight
@@ -153,8 +156,70 @@ impl Submit {
     }
 
     /// Sets the schedule, replacing any earlier one. Default: the job runs once, immediately.
-    pub fn schedule(mut self, schedule: Schedule) -> Submit {
-        self.job.schedule = Some(schedule.into());
+    pub fn schedule(self, schedule: Schedule) -> Submit {
+        self.wire_schedule(schedule.into())
+    }
+
+    /// Leaves out the occurrences of a cron job that fall on the non-working days of a business calendar. Like the
+    /// options from here to [`Submit::debounce_at_most`], it requires feature level 10.
+    pub fn calendar(self, name: impl Into<String>) -> Submit {
+        self.with_cron("cron.calendar", |cron| cron.calendar = name.into())
+    }
+
+    /// With a calendar, moves each occurrence to the Nth working day on or after its date, or on or before it if `days` is
+    /// negative. From -31 to 31. Default: 0, which moves nothing.
+    pub fn shift(self, days: i32) -> Submit {
+        self.with_cron("cron.shift", |cron| cron.shift = Some(days))
+    }
+
+    /// Leaves out the occurrences of a cron or repeat job before `at`.
+    pub fn start_time(mut self, at: Timestamp) -> Submit {
+        self.job.start_time = Some(timestamp(at));
+        self
+    }
+
+    /// Leaves out the occurrences of a cron or repeat job at or after `at`. The job ends after its last run.
+    pub fn end_time(mut self, at: Timestamp) -> Submit {
+        self.job.end_time = Some(timestamp(at));
+        self
+    }
+
+    /// Delays every occurrence of a cron or repeat job by a fixed offset below `spread`, which is derived from the job id.
+    pub fn spread(mut self, spread: Duration) -> Submit {
+        self.job.spread = Some(duration(spread.into()));
+        self
+    }
+
+    /// Starts the job's runs only when this gate of its node group allows it. The gate must exist, unless
+    /// [`Submit::gate_limits`] declares it.
+    pub fn gate(mut self, name: impl Into<String>) -> Submit {
+        self.job.gate.get_or_insert_default().name = name.into();
+        self
+    }
+
+    /// Sets the value to which the gate's limits per key apply, such as a customer id. Default: the empty key.
+    pub fn gate_key(mut self, key: impl Into<String>) -> Submit {
+        self.job.gate.get_or_insert_default().key = key.into();
+        self
+    }
+
+    /// Declares the gate. It is created if it does not exist, and otherwise takes these limits unless an operator has set
+    /// its limits.
+    pub fn gate_limits(mut self, limits: GateLimits) -> Submit {
+        self.job.gate.get_or_insert_default().limits = Some(limits.into());
+        self
+    }
+
+    /// Merges submits with the same task id, which must be set, into one run that has the newest payload. The run is due
+    /// `delay` after the latest submit, and at most ten times `delay` after the first.
+    pub fn debounce(mut self, delay: Duration) -> Submit {
+        self.job.debounce.get_or_insert_default().delay = Some(duration(delay.into()));
+        self
+    }
+
+    /// With [`Submit::debounce`], makes the run due at most `max_wait` after the first submit.
+    pub fn debounce_at_most(mut self, max_wait: Duration) -> Submit {
+        self.job.debounce.get_or_insert_default().max_wait = Some(duration(max_wait.into()));
         self
     }
 
@@ -300,6 +365,25 @@ impl Submit {
     pub fn trace(mut self, traceparent: impl Into<String>, tracestate: impl Into<String>) -> Submit {
         self.job.trace =
             Some(pb::TraceContext { traceparent: traceparent.into(), tracestate: tracestate.into() });
+        self
+    }
+
+    /// Keeps an earlier calendar and shift, so that the order of the calls does not matter.
+    fn wire_schedule(mut self, schedule: pb::job::Schedule) -> Submit {
+        match self.job.schedule.replace(schedule) {
+            Some(pb::job::Schedule::Cron(old)) if !old.calendar.is_empty() || old.shift.is_some() => self
+                .with_cron("cron.calendar", |cron| (cron.calendar, cron.shift) = (old.calendar, old.shift)),
+            Some(_) | None => self,
+        }
+    }
+
+    fn with_cron(mut self, field: &'static str, change: impl FnOnce(&mut pb::CronSchedule)) -> Submit {
+        let unfinished = || pb::job::Schedule::Cron(pb::CronSchedule::default());
+        if let pb::job::Schedule::Cron(cron) = self.job.schedule.get_or_insert_with(unfinished) {
+            change(cron);
+        } else {
+            self.invalid = Some(FieldError::new(field, "applies only to cron jobs; remove it from this job"));
+        }
         self
     }
 }

@@ -569,3 +569,28 @@ async fn workflow_fields_are_sent_only_after_the_feature_level_has_risen() {
     let map = &cluster.jobs[0].steps[1];
     assert_eq!((&map.fan_out, map.tolerate), (&Some(pb::step::FanOut::ItemsFrom("list".into())), -1));
 }
+
+#[tokio::test]
+async fn gate_fields_are_sent_only_after_the_feature_level_has_risen() {
+    let (_node, jobs, client) = one_leader(&[]).await;
+    jobs.0.lock().feature_level = 9;
+    let raw = || client.submit_raw("k", "").task_id("t");
+    let daily = || raw().calendar("cn").shift(-1).cron("@daily", "UTC");
+    let second = Duration::from_secs(1);
+    for submit in
+        [raw().gate("g"), raw().debounce(second), raw().step(Step::new("a", "k").gate("g")), daily()]
+    {
+        assert_eq!(submit.await.unwrap_err().reason(), Some(Reason::NodeBehind));
+    }
+    jobs.0.lock().feature_level = 10;
+    for submit in [client.submit_raw("k", "").debounce(second), raw().calendar("cn").run_in(second)] {
+        assert!(matches!(submit.await, Err(ClientError::Wrong(_))));
+    }
+    assert_eq!(jobs.0.lock().submits, 0);
+
+    daily().await.unwrap();
+    let Some(pb::job::Schedule::Cron(cron)) = jobs.0.lock().jobs[0].schedule.clone() else {
+        panic!("expected a cron schedule")
+    };
+    assert_eq!((cron.expression.as_str(), cron.calendar.as_str(), cron.shift), ("@daily", "cn", Some(-1)));
+}

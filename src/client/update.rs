@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::GateLimits;
 use crate::domain::{Millis, NotifyPolicy, Timestamp};
 use crate::protocol::{duration, pb, timestamp};
 
@@ -102,14 +103,69 @@ impl JobUpdate {
     /// Sets the expression of a cron job. Its time zone and daylight saving rule do not change.
     #[must_use]
     pub fn cron(self, expression: impl Into<String>) -> JobUpdate {
-        let expression = expression.into();
-        self.field("cron.expression", |job| {
-            // Keep the schedule fields that earlier calls to `field` have set.
-            let given =
-                if let Some(pb::job::Schedule::Cron(cron)) = job.schedule.take() { Some(cron) } else { None };
-            let cron = pb::CronSchedule { expression, ..given.unwrap_or_default() };
-            job.schedule = Some(pb::job::Schedule::Cron(cron));
-        })
+        self.cron_field("cron.expression", |cron| cron.expression = expression.into())
+    }
+
+    /// Sets the business calendar of a cron job. Its shift does not change.
+    #[must_use]
+    pub fn calendar(self, name: impl Into<String>) -> JobUpdate {
+        self.cron_field("cron.calendar", |cron| cron.calendar = name.into())
+    }
+
+    /// Sets the shift of a cron job in working days. 0 removes it.
+    #[must_use]
+    pub fn shift(self, days: i32) -> JobUpdate {
+        self.cron_field("cron.shift", |cron| cron.shift = Some(days))
+    }
+
+    /// Removes the calendar and the shift of a cron job.
+    #[must_use]
+    pub fn no_calendar(self) -> JobUpdate {
+        self.calendar("").shift(0)
+    }
+
+    /// Sets the time before which a cron or repeat job has no occurrence. `None` removes it.
+    #[must_use]
+    pub fn start_time(self, at: impl Into<Option<Timestamp>>) -> JobUpdate {
+        self.field("start_time", |job| job.start_time = at.into().map(timestamp))
+    }
+
+    /// Sets the time from which a cron or repeat job has no occurrence. `None` removes it.
+    #[must_use]
+    pub fn end_time(self, at: impl Into<Option<Timestamp>>) -> JobUpdate {
+        self.field("end_time", |job| job.end_time = at.into().map(timestamp))
+    }
+
+    /// Sets the spread of a cron or repeat job. `None` removes it.
+    #[must_use]
+    pub fn spread(self, spread: impl Into<Option<Duration>>) -> JobUpdate {
+        self.field("spread", |job| job.spread = spread.into().map(|spread| duration(spread.into())))
+    }
+
+    /// Replaces the gate of the runs that have not begun. The key and the declared limits are removed, unless this update
+    /// sets them too.
+    #[must_use]
+    pub fn gate(self, name: impl Into<String>) -> JobUpdate {
+        self.field("gate", |job| job.gate.get_or_insert_default().name = name.into())
+    }
+
+    /// Sets the gate key of the runs that have not begun.
+    #[must_use]
+    pub fn gate_key(self, key: impl Into<String>) -> JobUpdate {
+        self.field("gate.key", |job| job.gate.get_or_insert_default().key = key.into())
+    }
+
+    /// Sets the limits with which the job declares its gate.
+    #[must_use]
+    pub fn gate_limits(self, limits: GateLimits) -> JobUpdate {
+        self.field("gate.limits", |job| job.gate.get_or_insert_default().limits = Some(limits.into()))
+    }
+
+    /// Removes the job's gate. The gate itself is kept.
+    #[must_use]
+    pub fn no_gate(mut self) -> JobUpdate {
+        self.paths.retain(|path| !path.starts_with("gate."));
+        self.field("gate", |job| job.gate = None)
     }
 
     /// Sets the interval of a repeat job. Its total number of runs does not change.
@@ -171,6 +227,22 @@ impl JobUpdate {
     #[must_use]
     pub fn notify(self, policy: NotifyPolicy) -> JobUpdate {
         self.field("notify", |job| job.notify = Some(policy.into()))
+    }
+
+    /// Keeps the schedule fields that earlier calls have set.
+    fn cron_field(self, path: &str, set: impl FnOnce(&mut pb::CronSchedule)) -> JobUpdate {
+        self.field(path, |job| {
+            let mut cron = match job.schedule.take() {
+                Some(pb::job::Schedule::Cron(cron)) => cron,
+                Some(_) | None => pb::CronSchedule::default(),
+            };
+            set(&mut cron);
+            job.schedule = Some(pb::job::Schedule::Cron(cron));
+        })
+    }
+
+    pub(super) fn values(&self) -> &pb::Job {
+        &self.job
     }
 
     pub(super) fn request(&self) -> pb::UpdateRequest {

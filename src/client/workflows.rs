@@ -1,5 +1,6 @@
 //! The calls that submit, inspect and retry workflows, explain runs and start backfills.
 
+use super::feature_level::WORKFLOWS;
 use super::retry::Route;
 use super::{CallChannel, ClientError, JobClient, JobRef, Step, Submit};
 use crate::connection::MESSAGE_BYTES_MAX;
@@ -124,7 +125,7 @@ impl JobClient {
         steps: RetrySteps,
     ) -> Result<pb::RetryResponse, ClientError> {
         if steps != RetrySteps::default() {
-            self.require_workflow_support(self.0.caller.deadline()).await?;
+            self.require_session_level(WORKFLOWS, self.0.caller.deadline()).await?;
         }
         let RetrySteps { rerun: rerun_steps, skip: skip_steps } = steps;
         self.retry_with(pb::RetryRequest {

@@ -252,3 +252,150 @@ impl From<Debounce> for pb::Debounce {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::{JobSpec, Millis, OnConflict, Timestamp};
+    use crate::protocol::parse_job;
+
+    const NOW: Timestamp = Timestamp::from_millis(1_000_000);
+
+    fn plain() -> pb::Job {
+        pb::Job { task_id: "t".into(), node_group: "g".into(), kind: "k".into(), ..pb::Job::default() }
+    }
+
+    fn gate(limits: pb::GateLimits) -> Option<pb::JobGate> {
+        Some(pb::JobGate {
+            name: "exports".into(),
+            key: "acme".into(),
+            limits: Some(limits),
+            key_from_item: false,
+        })
+    }
+
+    fn cron(calendar: &str, shift: i32) -> Option<pb::job::Schedule> {
+        let (expression, calendar) = ("@daily".into(), calendar.into());
+        let cron = pb::CronSchedule { expression, calendar, shift: Some(shift), ..Default::default() };
+        Some(pb::job::Schedule::Cron(cron))
+    }
+
+    fn debounced(on_conflict: pb::OnConflict) -> pb::Job {
+        let debounce = Some(pb::Debounce { delay: Some(duration(Millis::from_secs(5))), max_wait: None });
+        pb::Job { debounce, on_conflict: on_conflict.into(), ..plain() }
+    }
+
+    fn invalid_fields(job: pb::Job) -> Vec<String> {
+        parse_job(job, NOW).unwrap_err().into_iter().map(|error| error.field.into_owned()).collect()
+    }
+
+    #[test]
+    fn plain_job_allocates_no_extension() {
+        for job in [plain(), pb::Job { schedule: cron("", 0), ..plain() }] {
+            assert!(!uses_gate_fields(&job));
+            assert!(parse_job(job, NOW).unwrap().extension.allocated().is_none());
+        }
+    }
+
+    #[test]
+    fn all_fields_round_trip() {
+        let limits = pb::GateLimits {
+            concurrency: Some(4),
+            total_concurrency: Some(0),
+            rate: "10/15s".into(),
+            burst: Some(3),
+            total_rate: "1/d".into(),
+            hold: pb::GateHold::Run.into(),
+            ..Default::default()
+        };
+        let ordered = pb::GateLimits { ordered: true, halt_on_failure: true, ..Default::default() };
+        let step = pb::Step { name: "a".into(), gate: gate(ordered), ..Default::default() };
+        let job = pb::Job {
+            gate: gate(limits),
+            steps: vec![step],
+            schedule: cron("cn", -1),
+            start_time: Some(timestamp(NOW)),
+            end_time: Some(timestamp(NOW + Millis::from_secs(60))),
+            spread: Some(duration(Millis::from_secs(30))),
+            ..plain()
+        };
+        let spec = parse_job(job.clone(), NOW).unwrap();
+        let shown = pb::Job::from(spec.clone());
+        assert_eq!((&shown.gate, &shown.steps), (&job.gate, &job.steps));
+        assert_eq!(
+            (shown.start_time, shown.end_time, shown.spread),
+            (job.start_time, job.end_time, job.spread)
+        );
+        assert_eq!(cron_of(&shown).map(|cron| (cron.calendar.as_str(), cron.shift)), Some(("cn", Some(-1))));
+        assert_eq!(parse_job(shown, NOW), Ok(spec));
+    }
+
+    #[test]
+    fn zero_shift_is_returned_as_unset() {
+        let spec = parse_job(pb::Job { schedule: cron("cn", 0), ..plain() }, NOW).unwrap();
+        assert_eq!(cron_of(&spec.into()).unwrap().shift, None);
+    }
+
+    #[test]
+    fn gate_of_a_nested_step_needs_the_feature_level() {
+        let inner = pb::Step { gate: gate(pb::GateLimits::default()), ..Default::default() };
+        let outer = pb::Step { steps: vec![inner], ..Default::default() };
+        assert!(uses_gate_fields(&pb::Job { steps: vec![outer], ..plain() }));
+    }
+
+    #[test]
+    fn debounce_implies_replace_and_waits_ten_delays_at_most() {
+        let spec = parse_job(debounced(pb::OnConflict::Unspecified), NOW).unwrap();
+        assert_eq!(spec.on_conflict, OnConflict::Replace);
+        assert_eq!(spec.extension.debounce.unwrap().max_wait, Millis::from_secs(50));
+        let applied = JobSpec { on_conflict: OnConflict::Ignore, ..spec.clone() };
+        assert_eq!(parse_job(applied.into(), NOW), Ok(spec));
+        for policy in [pb::OnConflict::Ignore, pb::OnConflict::Reject] {
+            assert_eq!(invalid_fields(debounced(policy)), ["on_conflict"]);
+        }
+        let without_delay = pb::Job { debounce: Some(pb::Debounce::default()), ..plain() };
+        assert_eq!(invalid_fields(without_delay), ["debounce.delay"]);
+    }
+
+    #[test]
+    fn ordered_implies_hold_run_and_one_permit() {
+        let ordered = pb::GateLimits { ordered: true, ..Default::default() };
+        let limits = gate_limits_from_pb(&ordered).unwrap();
+        assert_eq!((limits.hold, limits.concurrency_of(&KeyLimits::default())), (GateHold::Run, Some(1)));
+        let hold = pb::GateHold::Execution.into();
+        let job = pb::Job { gate: gate(pb::GateLimits { concurrency: Some(2), hold, ..ordered }), ..plain() };
+        assert_eq!(invalid_fields(job), ["gate.limits.concurrency", "gate.limits.hold"]);
+    }
+
+    #[test]
+    fn each_invalid_field_is_reported_once_by_its_path() {
+        let limits = pb::GateLimits {
+            concurrency: Some(-1),
+            burst: Some(1),
+            total_rate: "fast".into(),
+            ..Default::default()
+        };
+        let gate = Some(pb::JobGate { key: "a\nb".into(), limits: Some(limits), ..Default::default() });
+        let steps = vec![pb::Step { name: "a".into(), gate, ..Default::default() }];
+        assert_eq!(
+            invalid_fields(pb::Job { steps, schedule: cron("a\tb", 1), ..plain() }),
+            [
+                "steps[0].gate.name",
+                "steps[0].gate.key",
+                "steps[0].gate.limits.concurrency",
+                "steps[0].gate.limits.burst",
+                "steps[0].gate.limits.total_rate",
+                "cron.calendar"
+            ]
+        );
+    }
+
+    #[test]
+    fn key_limits_round_trip_and_are_checked() {
+        let wire =
+            pb::KeyLimits { concurrency: Some(0), rate: "5/m".into(), burst: Some(2), weight: Some(3) };
+        assert_eq!(key_limits_to_pb(&key_limits_from_pb(&wire).unwrap()), wire);
+        let errors = key_limits_from_pb(&pb::KeyLimits { weight: Some(0), ..wire }).unwrap_err();
+        assert_eq!(errors[0].field, "weight");
+    }
+}

@@ -12,14 +12,13 @@ use super::{DeadLetter, FailStoreHandle};
 use crate::client::ClientError;
 use crate::client::batches::{CommitResult, split_response};
 use crate::client::counters::AtomicCounters;
-use crate::client::feature_level::{WORKFLOWS, workflows_unsupported};
+use crate::client::feature_level::{level_of_jobs, unsupported};
 use crate::client::handle::rejection_error;
 use crate::client::retry::{RetryingCaller, Route};
 use crate::client::session::Sequences;
 use crate::connection::FailStoreError;
 use crate::domain::{Clock, SystemClock};
 use crate::fault_injection::planted::{self, Bug};
-use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{Reason, RpcError, pb};
 use pb::job_service_client::JobServiceClient;
 
@@ -90,12 +89,14 @@ impl FailStoreHandle {
         };
         // A batch that has a key has already passed this check.
         if batch.key.is_none()
-            && batch.jobs.iter().any(uses_workflow_fields)
-            && !sequences.has_level(caller, caller.deadline(), WORKFLOWS).await.map_err(cluster_delay)?
+            && let Some(needed) = level_of_jobs(&batch.jobs)
+            && !sequences.has_level(caller, caller.deadline(), needed).await.map_err(cluster_delay)?
         {
-            batch.separate_workflow_jobs();
-            if batch.jobs.iter().any(uses_workflow_fields) {
-                return self.settle_all(batch, workflows_unsupported(), false).await;
+            batch.keep_one_level();
+            if let Some(needed) =
+                level_of_jobs(&batch.jobs).filter(|needed| !sequences.has_seen_level(*needed))
+            {
+                return self.settle_all(batch, unsupported(needed), false).await;
             }
         }
         let fresh = planted::is(Bug::ReplayUnderANewKey);

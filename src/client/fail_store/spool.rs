@@ -13,10 +13,10 @@ use prost::Message;
 use super::record::{BatchMark, DeadJob, DeadSubmission, RecordKey, SavedSubmission};
 use super::{DeadLetter, FailStoreStats};
 use crate::client::batches::{BATCH_BYTES_MAX, BATCH_JOBS_MAX};
+use crate::client::feature_level::level_of_job;
 use crate::connection::{FailStore, FailStoreError};
 use crate::domain::Timestamp;
 use crate::fault_injection::planted::{self, Bug};
-use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{RpcError, pb, truncate_utf8};
 
 /// The maximum length of a dead letter's error message.
@@ -82,10 +82,10 @@ impl PendingBatch {
         self.submissions.iter().flat_map(|(number, _, jobs)| (0..*jobs).map(|index| (*number, index)))
     }
 
-    /// Shortens a batch without a key, so that either all its jobs use workflow fields or none does.
-    pub(super) fn separate_workflow_jobs(&mut self) {
-        let first = self.jobs.first().map(uses_workflow_fields);
-        let alike = self.jobs.iter().take_while(|job| Some(uses_workflow_fields(job)) == first).count();
+    /// Shortens a batch without a key, so that all its jobs need the same feature level.
+    pub(super) fn keep_one_level(&mut self) {
+        let first = self.jobs.first().map(level_of_job);
+        let alike = self.jobs.iter().take_while(|job| Some(level_of_job(job)) == first).count();
         while self.jobs.len() > alike && self.submissions.len() > 1 {
             let removed = self.submissions.pop().map_or(0, |(_, _, jobs)| jobs);
             self.jobs.truncate(self.jobs.len() - removed);
@@ -162,9 +162,7 @@ impl Spool {
     ) -> Result<Vec<(u64, usize)>, SpoolError> {
         let first = submission_number(self.next, &jobs);
         let parts = jobs.chunk_by(|one, next| {
-            tried.is_some()
-                || (one.node_group == next.node_group
-                    && uses_workflow_fields(one) == uses_workflow_fields(next))
+            tried.is_some() || (one.node_group == next.node_group && level_of_job(one) == level_of_job(next))
         });
         let (mut records, mut positions) = (Vec::<(u64, Bytes)>::new(), Vec::new());
         for (number, part) in (first..).zip(parts) {

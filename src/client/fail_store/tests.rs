@@ -357,3 +357,22 @@ async fn saved_workflow_jobs_become_dead_letters_below_their_feature_level() {
     client.fail_store_drained().await;
     assert_eq!(jobs.0.lock().jobs[3].labels["zone"], "a");
 }
+
+#[tokio::test]
+async fn saved_gated_job_becomes_a_dead_letter_while_workflow_jobs_are_sent() {
+    let directory = tempfile::tempdir().unwrap();
+    let (node, jobs) = leader().await;
+    jobs.0.lock().feature_level = 9;
+    jobs.0.lock().leaderless = true;
+    let client = client_of(&node, FailStoreOptions::at(directory.path()));
+    submit(&client, "first").await;
+    let job = |task_id: &str| client.submit_raw("k", "1").task_id(task_id);
+    let saved =
+        client.submit_all([job("routed").label("zone", "a"), job("gated").gate("g"), job("after")]).await;
+    assert!(saved.iter().all(Result::is_ok));
+    jobs.0.lock().leaderless = false;
+    client.fail_store_drained().await;
+    assert_eq!(task_ids(&jobs), ["first", "routed", "after"]);
+    let letters = client.dead_letters().await.unwrap();
+    assert_eq!((letters.len(), letters[0].reason.as_str()), (1, "NODE_BEHIND"));
+}

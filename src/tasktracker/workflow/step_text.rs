@@ -99,6 +99,37 @@ struct JsonStep {
     tolerate: i32,
     labels: BTreeMap<String, String>,
     sticky: bool,
+    gate: Option<JsonGate>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct JsonGate {
+    name: String,
+    key: String,
+    limits: Option<JsonGateLimits>,
+    key_from_item: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct JsonGateLimits {
+    concurrency: Option<i32>,
+    total_concurrency: Option<i32>,
+    rate: String,
+    burst: Option<i32>,
+    total_rate: String,
+    total_burst: Option<i32>,
+    hold: Option<JsonHold>,
+    ordered: bool,
+    halt_on_failure: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum JsonHold {
+    Execution,
+    Run,
 }
 
 impl JsonStep {
@@ -138,7 +169,44 @@ impl JsonStep {
             tolerate: self.tolerate,
             labels: self.labels,
             sticky: self.sticky,
+            gate: self.gate.map(JsonGate::into_gate),
             ..Default::default()
         })
+    }
+}
+
+impl JsonGate {
+    fn into_gate(self) -> pb::JobGate {
+        let limits = self.limits.map(|limits| pb::GateLimits {
+            concurrency: limits.concurrency,
+            total_concurrency: limits.total_concurrency,
+            rate: limits.rate,
+            burst: limits.burst,
+            total_rate: limits.total_rate,
+            total_burst: limits.total_burst,
+            hold: i32::from(match limits.hold {
+                None => pb::GateHold::Unspecified,
+                Some(JsonHold::Execution) => pb::GateHold::Execution,
+                Some(JsonHold::Run) => pb::GateHold::Run,
+            }),
+            ordered: limits.ordered,
+            halt_on_failure: limits.halt_on_failure,
+        });
+        pb::JobGate { name: self.name, key: self.key, limits, key_from_item: self.key_from_item }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::{GateLimits, Step};
+
+    #[test]
+    fn step_can_name_and_declare_a_gate() {
+        let text = r#"[{"name": "a", "kind": "k", "gate": {"name": "g", "key": "eu", "limits": {"rate": "5/s", "hold": "run"}}}]"#;
+        let limits = GateLimits::new().rate("5/s").hold_per_run();
+        let expected = pb::Step::from(Step::new("a", "k").gate("g").gate_key("eu").gate_limits(limits));
+        assert_eq!(parse_json_steps(text).unwrap().0[0].gate, expected.gate);
+        assert!(parse_json_steps(&text.replace("rate", "speed")).unwrap_err().contains("speed"));
     }
 }

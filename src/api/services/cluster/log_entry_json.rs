@@ -398,12 +398,19 @@ fn completion(result: &Completion) -> Value {
 
 fn job_plan(plan: &JobPlan) -> Value {
     let range = |range: SkippedRange| json!({"first": text(range.first), "last": text(range.last), "count": range.count});
-    json!({
+    let mut fields = json!({
         "job": text(plan.job), "revision": plan.revision, "after": text(plan.after),
         "resumed": plan.resumed.map(text), "suspended": plan.suspended.map(range),
         "skipped": plan.skipped.map(range),
         "instants": plan.scheduled_times.iter().map(text).collect::<Vec<_>>(), "ended": plan.ended,
-    })
+    });
+    if plan.extension.calendar_revision != 0 {
+        fields["calendar_revision"] = json!(plan.extension.calendar_revision);
+    }
+    if let Some(at) = plan.extension.idle_until {
+        fields["idle_until"] = json!(text(at));
+    }
+    fields
 }
 
 fn lines(lines: &ExecutionLines) -> Value {
