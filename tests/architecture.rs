@@ -32,6 +32,7 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
     ("import", &["domain", "calendar", "protocol"]),
     ("import/crontab", &["domain", "calendar", "protocol", "import"]),
     ("import/dkron", &["domain", "calendar", "protocol", "import"]),
+    ("import/holidays", &["domain", "import"]),
     ("import/lts", &["domain", "calendar", "protocol", "import"]),
     ("import/xxl_job", &["domain", "calendar", "protocol", "import"]),
     ("client", &["domain", "protocol", "connection", "fault_injection/planted"]),
@@ -63,10 +64,13 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
     ]),
     ("cli", &[
         "domain", "platform", "calendar", "protocol", "connection", "client", "tasktracker", "jobtracker", "api",
-        "import", "import/crontab", "import/dkron", "import/lts", "import/xxl_job", "net/tls",
+        "import", "import/crontab", "import/dkron", "import/holidays", "import/lts", "import/xxl_job", "net/tls",
         "fault_injection/failpoint", "fault_injection/planted",
     ]),
-    ("fuzz", &["calendar", "protocol", "import/crontab", "state_machine", "storage", "connection", "raft", "jobtracker", "api", "cli"]),
+    ("fuzz", &[
+        "calendar", "protocol", "import/crontab", "import/holidays", "state_machine", "storage", "connection", "raft",
+        "jobtracker", "api", "cli",
+    ]),
     ("bin", &["simulation"]),
 ];
 
@@ -106,6 +110,8 @@ const RESTRICTED_CRATES: &[(&str, &[&str])] = &[
     ("chrono", &["calendar"]),
     ("clap", &["cli"]),
     ("csv", &["import"]),
+    ("icalendar", &["import/holidays"]),
+    ("rrule", &["import/holidays"]),
     ("axum", &[
         "api", "api/common/http_errors", "api/console", "api/rest/transcoding", "jobtracker", "tasktracker",
         "net/http_guard",

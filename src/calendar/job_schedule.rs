@@ -55,13 +55,7 @@ pub fn check_schedule(
         }
         Schedule::Repeat(repeat) => {
             let interval = repeat.interval.get().max(1);
-            let anchor = match repeat.first {
-                Some(first) => first.max(now),
-                None => fields.start.unwrap_or(now),
-            };
-            let steps =
-                fields.start.map_or(now, |start| start.max(now)).since(anchor).get().div_ceil(interval);
-            let first = anchor + Millis::new(steps.saturating_mul(interval));
+            let first = repeat.first_time(fields.start, now);
             let spread_max = Millis::new(interval.saturating_mul(SPREAD_OCCURRENCES_MAX as u64));
             (fields.end.is_none_or(|end| first < end), Some(spread_max))
         }

@@ -112,6 +112,16 @@ impl PreparedCron {
             && self.clone().within(self.start, None).occurrences(after).next().is_none()
     }
 
+    /// Returns the expression's last match after `after` regardless of the calendar, or [`Timestamp::MAX`] if it goes on
+    /// for more than a century.
+    pub fn last_match(&self, after: Timestamp) -> Timestamp {
+        let (plain, horizon) = (self.without_calendar(), after + Millis::from_secs(36_525 * 24 * 3600));
+        if plain.occurrences(horizon).next().is_some() {
+            return Timestamp::MAX;
+        }
+        plain.last_between(after, horizon, 1).first().copied().unwrap_or(after)
+    }
+
     pub(super) fn without_calendar(&self) -> PreparedCron {
         PreparedCron { working_days: None, ..self.clone() }
     }

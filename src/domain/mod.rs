@@ -19,6 +19,7 @@ mod job_patch;
 mod names;
 mod notify_policy;
 mod redact;
+mod repeat_grid;
 mod resubmission;
 mod retry;
 mod route;

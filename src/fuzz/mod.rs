@@ -69,6 +69,7 @@ pub fn targets() -> Vec<Target> {
         add("command_line", reads!(crate::cli::fuzz::command_line));
         add("job_file", reads!(crate::cli::job_files::fuzz::job_file));
         add("crontab", reads!(crate::import::crontab::fuzz::crontab));
+        add("holidays", reads!(crate::import::holidays::fuzz::holidays));
     }
     targets
 }

@@ -1,13 +1,14 @@
 //! Code shared by the importers for other schedulers: file readers, typed cells and the import plan.
 //!
 //! It is pure: its inputs are the file contents and the current time. The `crontab`, `lts`, `xxl_job` and
-//! `dkron` modules interpret the rows, and `cli` submits the jobs.
+//! `dkron` modules interpret the rows, and `cli` submits the jobs. `holidays` reads the files of business calendars.
 
 mod cells;
 pub mod crontab;
 mod details;
 pub mod dkron;
 mod expression;
+pub mod holidays;
 pub mod lts;
 mod plan;
 mod quartz;
@@ -29,6 +30,7 @@ pub use read::{
     BYTES_MAX, Encoding, FileError, QuoteStyle, ReadOptions, Record, TableData, TableSchema, read,
     read_to_string, snake_case,
 };
+pub(crate) use read::{decode_text, delimited_rows};
 pub use reason::{NON_LTS_REASONS, Note, Reason};
 pub use shell::{heredoc_script, quoted};
 pub use workflow::WorkflowPlan;

@@ -41,6 +41,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 pub use index::active::{FeedbackGroup, GroupCounts, Indexes, ReadyGroup, ReadyRank, Waiter};
+pub use index::calendars::CalendarIndex;
 pub use index::gates::view::{GateCause, GateUsage, GateWait, KeyStatus, TopKeys};
 pub use index::gates::{GateIndex, GateState};
 pub use index::workflows::WorkflowIndex;

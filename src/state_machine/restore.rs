@@ -14,7 +14,7 @@ use super::lifecycle::workflow::budget::Budget;
 use super::schema::command::{Command, LogEntry, OfflineReason, TrackerOffline};
 use super::schema::key::Key;
 use super::schema::limits::DUE_PER_ENTRY_MAX;
-use super::schema::row::{ActiveRun, FinalState, PeriodicRow, Recurrence, Row, SkipReason};
+use super::schema::row::{ActiveRun, FinalState, Recurrence, Row, SkipReason};
 use super::tables::base_store::BaseError;
 use super::tables::digest::Digest;
 use super::tables::transaction::{Change, IdGenerator};
@@ -129,6 +129,8 @@ enum Phase {
     Ready,
     /// The stopped workflows remain to be ended.
     Parents,
+    /// The jobs whose calendar has changed remain to be moved to its current revision.
+    Calendars,
     Due,
     /// The cron jobs after this id remain to be processed.
     Planned(JobId),
@@ -187,7 +189,16 @@ impl Restore {
                 {
                     machine.apply_unlogged(at, |change| advance::take_turn(change, run, &mut budget))?;
                 }
-                if budget.turns() == 0 { Phase::Due } else { Phase::Parents }
+                if budget.turns() == 0 { Phase::Calendars } else { Phase::Parents }
+            }
+            Phase::Calendars => {
+                let jobs: Vec<JobId> = machine.tables.indexes().calendars().outdated().take(DUE_PER_ENTRY_MAX).collect();
+                if jobs.is_empty() {
+                    Phase::Due
+                } else {
+                    machine.apply_unlogged(at, |change| jobs.iter().try_for_each(|job| follow_calendar(change, *job)))?;
+                    Phase::Calendars
+                }
             }
             Phase::Due => {
                 let due: Vec<Waiter> = machine.tables.indexes().due(at).take(DUE_PER_ENTRY_MAX).collect();
@@ -270,20 +281,22 @@ fn finish_missed_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseErro
 /// a cron job.
 fn skip_missed_occurrences(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(()) };
-    let now = change.now();
-    if row.suspended || row.next_scheduled_time().is_some_and(|next| next > now) {
+    let (mut row, now) = (occurrences::current_row(change, &row), change.now());
+    if row.suspended || row.next_delayed_time().is_some_and(|next| next > now) {
         return Ok(());
     }
-    let mut row = PeriodicRow::clone(&row);
-    match &mut row.recurrence {
-        Recurrence::Planned { ahead, ended, stalled } => {
-            *ended &= ahead.is_empty();
-            ahead.clear();
-            *stalled = false;
-            row.resumed = Some(now).filter(|_| !*ended);
-        }
-        Recurrence::Grid { .. } => occurrences::skip_suspended(change, id, &job.spec, &mut row)?,
+    let missed_until = now - row.extension.delay;
+    row.discard_look_ahead();
+    match row.recurrence {
+        Recurrence::Planned { ended, .. } => row.resumed = Some(missed_until).filter(|_| !ended),
+        Recurrence::Grid { .. } => occurrences::skip_suspended(change, id, &job.spec, &mut row, missed_until)?,
         Recurrence::Stopped { .. } => {}
     }
     end::store_or_end_recurrence(change, id, row)
+}
+
+/// Stores a job's row at the current revision of its calendar.
+fn follow_calendar(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    let Some(row) = change.periodic(id)? else { return Ok(()) };
+    change.put_periodic(id, occurrences::current_row(change, &row))
 }

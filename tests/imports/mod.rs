@@ -217,3 +217,28 @@ fn a_dump_of_lts_1_6_is_imported_but_a_later_table_that_lost_a_column_is_not() {
     let damaged = import(None, "lts --time-zone UTC", &[("lts.sql", &dump("`repeat_interval`"))]);
     assert!(damaged.stderr.contains("has no column repeat_count"), "{}", damaged.stderr);
 }
+
+#[test]
+fn start_end_and_random_delay_reach_the_cluster() {
+    let dev = DevCluster::start();
+    let mut season = dkron_job("season", "@daily");
+    season["starts_at"] = "2091-01-01T00:00:00Z".into();
+    season["expires_at"] = "2092-01-01T00:00:00Z".into();
+    let mut paused = season.clone();
+    paused["name"] = "paused".into();
+    paused["disabled"] = true.into();
+    let jobs = json!([season, paused]).to_string();
+    let run = || import(Some(&dev), "dkron --one-node --time-zone UTC", &[("jobs.json", &jobs)]);
+    assert_eq!(run().report["totals"], json!({ "IMPORTED": 2 }));
+    assert_eq!(run().report["totals"], json!({ "ALREADY_THERE": 2 }));
+    for (task_id, is_suspended) in [("season", false), ("paused", true)] {
+        let stored = spec(&dev, task_id);
+        assert!(stored.contains("2091-01-01") && stored.contains("2092-01-01"), "{stored}");
+        assert_eq!(stored.contains("SUSPENDED"), is_suspended, "{stored}");
+    }
+
+    let crontab =
+        import(Some(&dev), "crontab --time-zone UTC", &[("tab", "RANDOM_DELAY=30\n@yearly true\n")]);
+    let stored = spec(&dev, crontab.report["rows"][0]["task_id"].as_str().expect("the line was imported"));
+    assert!(stored.contains("spread") && stored.contains("1800"), "{stored}");
+}

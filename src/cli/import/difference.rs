@@ -40,6 +40,10 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         ("sharding", spec.sharding != wanted.sharding),
         ("labels", spec.labels != wanted.labels),
         ("sticky_key", spec.sticky_key != wanted.sticky_key),
+        // A start time that has passed is not imported, so its absence is no difference.
+        ("start_time", wanted.start_time.is_some() && spec.start_time != wanted.start_time),
+        ("end_time", spec.end_time != wanted.end_time),
+        ("spread", spec.spread != wanted.spread),
     ];
     let names: Vec<&str> = fields.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect();
     (!names.is_empty()).then(|| {
@@ -69,7 +73,7 @@ fn is_same_step(stored: &pb::Step, wanted: &pb::Step) -> bool {
 }
 
 fn is_compared(wanted: &pb::Job) -> bool {
-    cron(wanted).is_some() || uses_workflow_fields(wanted)
+    cron(wanted).is_some() || wanted.start_time.or(wanted.end_time).is_some() || uses_workflow_fields(wanted)
 }
 
 fn cron(job: &pb::Job) -> Option<&pb::CronSchedule> {

@@ -66,7 +66,8 @@ pub(super) struct Import {
     /// Execute each run on one TaskTracker, even if the job ran on several nodes at once
     #[arg(long)]
     one_node: bool,
-    /// Import only plain jobs, as for a cluster below feature level 9: no steps, broadcasts, labels or sticky keys
+    /// Import only plain jobs, as for a cluster below feature level 9: no steps, broadcasts, labels, sticky keys,
+    /// or start and end times
     #[arg(long)]
     without_workflows: bool,
     /// Delay before a retry
@@ -98,16 +99,21 @@ impl Import {
             check_single_node: self.one_node,
             zone,
             retry_delay: self.retry_delay,
+            use_start_and_end: !self.without_workflows,
         };
         let now = SystemClock.wall();
-        let plan = plan(&files, &options, now);
-        let workflows = (!self.without_workflows).then(|| plan_workflows(&files, &options, now));
+        let plans = |options: &Options| {
+            let workflows = (!self.without_workflows).then(|| plan_workflows(&files, options, now));
+            (plan(&files, options, now), workflows)
+        };
+        let (plan, workflows) = plans(&options);
+        let (untimed, untimed_workflows) = plans(&Options { use_start_and_end: false, ..options });
         let file = |(name, jobs): &FileJobs| -> Value {
             json!({ "file": name.as_ref(), "table": "jobs", "rows": jobs.len(), "assumed": [] })
         };
         let report = Report::new(DKRON, plan, files.iter().map(file).collect(), self.dry_run);
-        execute(global, report.with_workflows(workflows), &self.files, self.report.as_deref(), &self.job_file)
-            .await
+        let report = report.with_workflows(workflows).with_untimed_plan(untimed, untimed_workflows);
+        execute(global, report, &self.files, self.report.as_deref(), &self.job_file).await
     }
 }
 

@@ -228,7 +228,13 @@ async fn import_suspended(
 ) -> Result<SubmitResult, ClientError> {
     let never =
         pb::job::Schedule::TriggerTime(protocol::timestamp(Timestamp::from_millis(PLACEHOLDER_DUE_MS)));
-    let placeholder = pb::Job { schedule: Some(never), ..attempt.job.clone() };
+    let placeholder = pb::Job {
+        schedule: Some(never),
+        start_time: None,
+        end_time: None,
+        spread: None,
+        ..attempt.job.clone()
+    };
     let job_id = match submit_unless_deleted(client, placeholder, format!("{request_id}-1"), attempt).await? {
         SubmitResult::Accepted { job_id, .. } => job_id,
         other => return Ok(other),

@@ -1,4 +1,4 @@
-//! Adapts an import to a cluster that cannot store workflows yet.
+//! Adapts an import to a cluster whose feature level is too low for some of the planned jobs.
 
 use super::report::Report;
 use crate::client::{ClientError, JobClient};
@@ -6,18 +6,24 @@ use crate::protocol::Reason;
 
 /// The feature level of steps, shards, labels and sticky keys.
 const WORKFLOWS_LEVEL: u32 = 9;
+/// The feature level of start times, end times and spread.
+const TIMING_LEVEL: u32 = 10;
 
-/// Switches to the plan with plain jobs if the cluster is below the level of workflows. An older JobTracker would
-/// silently drop the steps, so this must succeed before anything is submitted.
+/// Switches to a plan that the cluster can store. An older JobTracker would silently drop the newer fields, so this
+/// must succeed before anything is submitted.
 pub(super) async fn fit_to_cluster(client: &JobClient, report: &mut Report) -> Result<(), ClientError> {
-    if !report.needs_workflows() {
-        return Ok(());
+    if report.needs_timing() && !supports(client, TIMING_LEVEL, "start times, end times and spread").await? {
+        report.use_untimed_jobs();
     }
-    match client.require_feature_level(WORKFLOWS_LEVEL, "workflows").await {
-        Err(error) if error.reason() == Some(Reason::NodeBehind) => {
-            report.use_plain_jobs();
-            Ok(())
-        }
-        other => other,
+    if report.needs_workflows() && !supports(client, WORKFLOWS_LEVEL, "workflows").await? {
+        report.use_plain_jobs();
+    }
+    Ok(())
+}
+
+async fn supports(client: &JobClient, level: u32, feature: &str) -> Result<bool, ClientError> {
+    match client.require_feature_level(level, feature).await {
+        Err(error) if error.reason() == Some(Reason::NodeBehind) => Ok(false),
+        other => other.map(|()| true),
     }
 }

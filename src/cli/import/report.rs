@@ -47,6 +47,8 @@ pub(super) struct Report {
     plan: Plan,
     /// The plan for a cluster without workflows, if `plan` may use them.
     plain_plan: Option<Plan>,
+    /// The plans for a cluster without start times, end times and spread, if `plan` may use them.
+    untimed_plans: Option<(Plan, Option<WorkflowPlan>)>,
     /// For each row that runs as a step, the rows of its workflows.
     workflows_by_step: BTreeMap<usize, BTreeSet<usize>>,
     /// The files, and how they were read.
@@ -72,6 +74,9 @@ const MISSING_WARNING: &str = "some jobs of an earlier import no longer exist an
 
 const PLAIN_JOBS_WARNING: &str = "the cluster's feature level is below 9, so child jobs, broadcasts and sticky routing are not \
                                   converted; run `raftsman cluster finish-upgrade` first to keep them";
+
+const UNTIMED_WARNING: &str = "the cluster's feature level is below 10, so start times, end times and random delays are not \
+                               converted; run `raftsman cluster finish-upgrade` first to keep them";
 
 /// The outcome of one row, as the report shows it.
 struct RowOutcome<'a> {
@@ -101,6 +106,7 @@ impl Report {
             origin,
             plan,
             plain_plan: None,
+            untimed_plans: None,
             workflows_by_step: BTreeMap::new(),
             files,
             warnings: Vec::new(),
@@ -116,11 +122,41 @@ impl Report {
 
     /// Prefers `workflows`, a plan for the same rows, to the plan with plain jobs.
     pub(super) fn with_workflows(mut self, workflows: Option<WorkflowPlan>) -> Report {
+        self.prefer(workflows);
+        self
+    }
+
+    fn prefer(&mut self, workflows: Option<WorkflowPlan>) {
         if let Some(WorkflowPlan { plan, workflows_by_step }) = workflows {
             self.plain_plan = Some(std::mem::replace(&mut self.plan, plan));
             self.workflows_by_step = workflows_by_step;
         }
-        self
+    }
+
+    /// Adds the plans for the same rows that use no start time, end time or spread.
+    pub(super) fn with_untimed_plan(self, plan: Plan, workflows: Option<WorkflowPlan>) -> Report {
+        Report { untimed_plans: Some((plan, workflows)), ..self }
+    }
+
+    /// Returns whether any job has a start time, an end time or a spread.
+    pub(super) fn needs_timing(&self) -> bool {
+        self.plan.entries.iter().any(|entry| match &entry.disposition {
+            Disposition::Import(planned) => {
+                planned.job.start_time.is_some()
+                    || planned.job.end_time.is_some()
+                    || planned.job.spread.is_some()
+            }
+            Disposition::Merged | Disposition::Skipped(_) => false,
+        })
+    }
+
+    /// Switches to the plans without start times, end times and spread, and warns about it.
+    pub(super) fn use_untimed_jobs(&mut self) {
+        if let Some((plan, workflows)) = self.untimed_plans.take() {
+            self.plan = plan;
+            self.prefer(workflows);
+            self.warnings.push(UNTIMED_WARNING.into());
+        }
     }
 
     pub(super) fn needs_workflows(&self) -> bool {

@@ -12,6 +12,9 @@ use crate::domain::{DstRule, Millis, MisfirePolicy, Schedule, Timestamp};
 use crate::import::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, cron, description};
 use crate::protocol::{duration, pb};
 
+/// The largest `RANDOM_DELAY` that cronie accepts, which is also the largest spread.
+const RANDOM_DELAY_MINUTES_MAX: u64 = 24 * 60;
+
 /// The import settings that a crontab does not contain.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -25,6 +28,8 @@ pub struct Options {
     pub zone: CronZone,
     /// How long a run waits for a TaskTracker. Without a limit, an outage would end with a burst of overlapping runs.
     pub start_deadline: Millis,
+    /// Whether `RANDOM_DELAY` becomes a spread, which requires feature level 10.
+    pub use_spread: bool,
 }
 
 impl Default for Options {
@@ -35,6 +40,7 @@ impl Default for Options {
             kind: "sh".into(),
             zone: CronZone { name: None, dst: DstRule::Auto },
             start_deadline: Millis::from_secs(600),
+            use_spread: false,
         }
     }
 }
@@ -200,9 +206,17 @@ impl Planner<'_> {
             rely_on_previous_cycle: Some(false),
             misfire: Some(MisfirePolicy::Skip.into()),
             start_deadline: Some(duration(self.options.start_deadline)),
+            spread: self.spread(source).map(duration),
             ..pb::Job::default()
         };
         ImportedJob::validated(job, "crontab", &content, self.now)
+    }
+
+    /// Returns the spread that replaces `RANDOM_DELAY`.
+    fn spread(&self, source: &Source<'_>) -> Option<Millis> {
+        let minutes: u64 = source.variable("RANDOM_DELAY")?.parse().ok()?;
+        let is_carried = self.options.use_spread && (1..=RANDOM_DELAY_MINUTES_MAX).contains(&minutes);
+        is_carried.then(|| Millis::from_secs(minutes * 60))
     }
 
     /// Adds a note for each variable whose effect is lost or is easily misunderstood.
@@ -213,7 +227,9 @@ impl Planner<'_> {
                 format!("MAILTO {address}: output is kept with the run, and failures raise alarms instead");
             note(Reason::NotCarried, message);
         }
-        if let Some(minutes) = source.variable("RANDOM_DELAY").filter(|minutes| *minutes != "0") {
+        if let Some(minutes) = source.variable("RANDOM_DELAY").filter(|minutes| *minutes != "0")
+            && self.spread(source).is_none()
+        {
             note(Reason::NotCarried, format!("RANDOM_DELAY {minutes}: the job starts without a delay"));
         }
         if let Some(other) = source.variable("TZ").filter(|other| *other != zone) {

@@ -10,6 +10,7 @@ mod schedule;
 mod script;
 #[cfg(test)]
 mod tests;
+mod window;
 
 pub use job::{FileJobs, Job, read};
 pub use plan::{Options, needs_zone, plan, plan_workflows};

@@ -9,12 +9,13 @@ use std::sync::Arc;
 use super::job::{FileJobs, Job};
 use super::schedule::{self, DkronSchedule};
 use super::script::{self, Script};
+use super::window::Window;
 use crate::domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Schedule, Timestamp, limits};
 use crate::import::{
     ChildJob, CronZone, Details, Disposition, Entry, Features, ImportedJob, LinkedRow, Note, Plan, Reason,
     RepeatGrid, WorkflowPlan, cron, link,
 };
-use crate::protocol::{JSON, duration, pb};
+use crate::protocol::{JSON, duration, pb, timestamp};
 
 /// The import settings that a Dkron export does not contain.
 #[derive(Clone, Debug)]
@@ -29,6 +30,8 @@ pub struct Options {
     /// The time zone of the Dkron servers, for schedules that specify none, and the DST rule.
     pub zone: CronZone,
     pub retry_delay: Millis,
+    /// Whether jobs may have a start and an end time, which requires feature level 10.
+    pub use_start_and_end: bool,
 }
 
 impl Default for Options {
@@ -40,6 +43,7 @@ impl Default for Options {
             check_single_node: false,
             zone: CronZone { name: None, dst: DstRule::SkipFirst },
             retry_delay: Millis::from_secs(1),
+            use_start_and_end: false,
         }
     }
 }
@@ -131,18 +135,26 @@ fn node_group(job: &Job, options: &Options) -> String {
 
 fn convert(job: &Job, context: Context<'_>, notes: &mut Vec<Note>) -> Result<ImportedJob, Note> {
     check_fields(job)?;
-    let (schedule, grid) = schedule(job, context.options, context.now, notes)?;
+    let (mut schedule, mut grid) = schedule(job, context.options, context.now, notes)?;
+    let window = Window::of(job, context.now)?.fit(&mut schedule, &mut grid, context.now)?;
+    let (carried, dropped) = match context.options.use_start_and_end {
+        true => (window, Window::default()),
+        false => (Window::default(), window),
+    };
     let imported = pb::Job {
         schedule: Some(schedule.into()),
+        start_time: carried.start.map(timestamp),
+        end_time: carried.end.map(timestamp),
         start_deadline: grace_period(job).map(duration),
         rely_on_previous_cycle: Some(job.concurrency == "forbid"),
         ..unscheduled_job(job, context, notes)?
     };
-    let starts_later = note_differences(job, context, notes)?;
+    note_differences(job, dropped, context, notes);
     let content =
         format!("{:?}", (&job.name, &job.schedule, &job.timezone, &job.executor, &job.executor_config));
     let imported = ImportedJob::validated(imported, "dkron", &content, context.now)?;
-    Ok(ImportedJob { suspended: job.disabled || starts_later, grid, details: details(job), ..imported })
+    let suspended = job.disabled || dropped.start.is_some();
+    Ok(ImportedJob { suspended, grid, details: details(job), ..imported })
 }
 
 /// Converts a job for use as a step. Dkron does not start a dependent job that is disabled, and a step cannot be
@@ -151,8 +163,9 @@ fn child(job: &Job, context: Context<'_>) -> Result<ChildJob, Note> {
     check_fields(job)?;
     let mut notes = Vec::new();
     let step = unscheduled_job(job, context, &mut notes)?;
-    let starts_later = note_differences(job, context, &mut notes)?;
-    if job.disabled || starts_later {
+    let window = Window::of(job, context.now)?;
+    note_differences(job, window, context, &mut notes);
+    if job.disabled || window.start.is_some() {
         let state =
             if job.disabled { "disabled".into() } else { format!("inactive until {}", job.starts_at) };
         let message = format!("the job is {state}; add it to its parent's workflow when it should run");
@@ -372,28 +385,14 @@ fn workload(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<Workl
     Ok(Workload { kind: options.kind.clone(), payload: text, content_type: "text/plain", timeout })
 }
 
-/// Adds a note for each setting that is not imported. Returns whether the job's start time is in the future,
-/// in which case it must be suspended.
-fn note_differences(job: &Job, context: Context<'_>, notes: &mut Vec<Note>) -> Result<bool, Note> {
-    let now = context.now;
-    let time = |name: &str, text: &str| match text {
-        "" => Ok(None),
-        text => text
-            .parse::<Timestamp>()
-            .map(Some)
-            .map_err(|error| Note::new(Reason::RowUnreadable, format!("{name}: {error}"))),
-    };
+/// Adds a note for each setting that is not imported, including the times in `dropped`.
+fn note_differences(job: &Job, dropped: Window, context: Context<'_>, notes: &mut Vec<Note>) {
     let mut note = |message: String| notes.push(Note::new(Reason::NotCarried, message));
-    let starts_later = time("starts_at", &job.starts_at)?.is_some_and(|at| at > now);
-    if starts_later {
+    if dropped.start.is_some() {
         note(format!("starts_at {}: the job is suspended; resume it at that time", job.starts_at));
     }
-    match time("expires_at", &job.expires_at)? {
-        Some(at) if at <= now => {
-            return Err(Note::new(Reason::CronNoFuture, format!("the job expired at {at}")));
-        }
-        Some(at) => note(format!("expires_at {at}: cancel the job at that time")),
-        None => {}
+    if let Some(at) = dropped.end {
+        note(format!("expires_at {at}: cancel the job at that time"));
     }
     if job.ephemeral && !["@at", "@after"].iter().any(|once| job.schedule.starts_with(once)) {
         note("ephemeral: the job keeps running after its first success".into());
@@ -419,5 +418,4 @@ fn note_differences(job: &Job, context: Context<'_>, notes: &mut Vec<Note>) -> R
     if !job.unknown_fields.is_empty() {
         note(format!("unknown fields: {}", job.unknown_fields.join(", ")));
     }
-    Ok(starts_later)
 }

@@ -141,3 +141,42 @@ fn tags_that_select_several_nodes_become_labels_of_a_broadcast_or_shards() {
     assert_eq!(converted(r#"{"dc":"eu:1"}"#, &options()), (None, Vec::new()));
     assert_eq!(converted(all, &Options { check_single_node: true, ..options() }), (None, Vec::new()));
 }
+
+#[test]
+fn start_and_expiry_are_carried_unless_the_job_would_never_run() {
+    let entry = |schedule: &str, starts_at: &str, expires_at: &str| {
+        let text = serde_json::json!({
+            "name": "a", "schedule": schedule, "executor": "shell", "executor_config": { "command": "a" },
+            "tags": { "my_role": "c:1" }, "starts_at": starts_at, "expires_at": expires_at,
+        });
+        plan(&files(&text.to_string()), &Options { use_start_and_end: true, ..options() }, NOW)
+            .entries
+            .remove(0)
+    };
+    let (start, end) = ("2031-01-02T00:00:00Z", "2031-02-01T00:00:00Z");
+    let time = |text: &str| Some(crate::protocol::timestamp(text.parse().expect("it is a time")));
+    for (entry, expected) in [
+        (entry("@daily", start, end), (time(start), time(end))),
+        (entry("@every 1h", start, end), (time(start), time(end))),
+        (entry("@daily", "2020-01-01T00:00:00Z", "9999-12-31T23:59:59Z"), (None, None)),
+        (entry("@daily", "0001-01-01T00:00:00Z", "2099-12-31T00:00:00Z"), (None, None)),
+        (entry("@at 2031-01-15T00:00:00Z", start, end), (None, None)),
+    ] {
+        let Disposition::Import(imported) = &entry.disposition else { panic!("{entry:?}") };
+        assert_eq!((imported.job.start_time, imported.job.end_time), expected, "{entry:?}");
+        assert!(!imported.suspended && entry.notes.is_empty(), "{entry:?}");
+    }
+    for entry in [
+        entry("@yearly", start, end),
+        entry("@daily", end, start),
+        entry("@daily", "9999-12-31T00:00:00Z", ""),
+        entry("@at 2031-03-01T00:00:00Z", "", end),
+        entry("@at 2030-03-01T00:00:00Z", start, ""),
+    ] {
+        let reason = crate::import::Reason::CronNoFuture;
+        assert!(
+            matches!(&entry.disposition, Disposition::Skipped(note) if note.reason == reason),
+            "{entry:?}"
+        );
+    }
+}

@@ -84,6 +84,24 @@ pub(super) fn read(
     Err(best_error)
 }
 
+/// Splits text without known columns into rows, each with its line number. The separator is the one that most lines
+/// contain.
+pub(crate) fn delimited_rows(text: &str) -> Result<Vec<(usize, Vec<String>)>, FileError> {
+    let (hint, text) = without_hint(text);
+    let lines_with = |separator: &u8| text.lines().filter(|line| line.as_bytes().contains(separator)).count();
+    // The last maximum wins, so a comma loses a tie: it is the separator most likely to be part of a name.
+    let common = SEPARATORS.into_iter().map(|(separator, _)| separator).max_by_key(lines_with);
+    let separator = hint.or(common).unwrap_or(b',');
+    let format = DelimitedFormat { separator, is_batch: false, dialect: QuoteStyle::Doubled };
+    let numbered = |row: csv::StringRecord| {
+        let (line, byte) = row.position().map_or((0, 0), |at| (at.line() as usize, at.byte() as usize));
+        // A row's position is that of the empty lines before it.
+        let empty_lines = text.bytes().skip(byte).take_while(|byte| *byte == b'\n').count();
+        (line + empty_lines + usize::from(hint.is_some()), row.iter().map(str::to_owned).collect())
+    };
+    Ok(format.rows(text)?.into_iter().map(numbered).collect())
+}
+
 fn find_header_row(
     format: DelimitedFormat,
     text: &str,

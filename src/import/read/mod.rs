@@ -22,6 +22,7 @@ use std::io::Read as _;
 use serde_json::{Map, Value};
 
 pub use self::columns::snake_case;
+pub(crate) use self::delimited::delimited_rows;
 use super::SourceTable;
 
 /// The maximum number of rows in one file, ten times LTS's own page size of 100,000 jobs.
@@ -271,6 +272,13 @@ pub fn read_to_string(bytes: &[u8]) -> Result<String, FileError> {
         Some(form) => Err(FileError::UnsupportedFormat(form)),
         None => Ok(decode(bytes, ReadOptions::default()).text.trim_start_matches('\u{feff}').to_owned()),
     }
+}
+
+/// Decodes text and converts its line endings to LF. Also returns the encoding's description, unless it is UTF-8.
+pub(crate) fn decode_text(bytes: &[u8], encoding: Option<Encoding>) -> (String, Vec<String>) {
+    let decoded = decode(bytes, ReadOptions { encoding, ..ReadOptions::default() });
+    let text = encoding::with_line_feeds(decoded.text.trim_start_matches('\u{feff}')).replace("\r\n", "\n");
+    (text, decoded.assumed)
 }
 
 fn decode(bytes: &[u8], options: ReadOptions) -> encoding::DecodedText<'_> {

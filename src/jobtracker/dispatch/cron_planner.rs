@@ -4,11 +4,15 @@
 use std::sync::Arc;
 
 use crate::calendar::PreparedCron;
+use crate::domain::extension::Sparse;
 use crate::domain::{JobId, Millis, MisfirePolicy, Schedule, Timestamp};
 use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::schema::calendar::CalendarRow;
 use crate::state_machine::schema::command::{JobPlan, SkippedRange};
+use crate::state_machine::schema::extension::PlanExtension;
 use crate::state_machine::schema::limits::PLAN_AHEAD_MIN;
 use crate::state_machine::schema::row::{JobRow, PeriodicRow};
+use crate::state_machine::{BaseError, Tables};
 
 /// How far ahead occurrences are planned.
 const PLAN_HORIZON: Millis = Millis::from_secs(10);
@@ -20,7 +24,24 @@ const OCCURRENCES_MAX: usize = 64;
 pub struct UnplannedJob {
     pub id: JobId,
     pub job: Arc<JobRow>,
+    /// The row at the revision of `calendar`.
     pub row: Arc<PeriodicRow>,
+    pub calendar: Option<Arc<CalendarRow>>,
+}
+
+impl UnplannedJob {
+    /// Reads what the plan of a job depends on. Returns `None` if the job has no recurrence.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn read(tables: &Tables, id: JobId) -> Result<Option<UnplannedJob>, BaseError> {
+        let (Some(job), Some(mut row)) = (tables.job_row(id)?, tables.periodic_row(id)?) else { return Ok(None) };
+        let calendar = tables.indexes().calendars().of(&row).cloned();
+        if let Some(calendar) = &calendar {
+            Arc::make_mut(&mut row).follow(calendar);
+        }
+        Ok(Some(UnplannedJob { id, job, row, calendar }))
+    }
 }
 
 /// Like [`plan`], but a panic in the calendar ends only this job's schedule instead of stopping all planning.
@@ -34,9 +55,10 @@ pub fn plan_catching_panics(unplanned: &UnplannedJob, now: Timestamp) -> Option<
 
 /// Plans the next occurrences of one job. Returns `None` if it is not a cron job.
 pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
-    let UnplannedJob { id, job, row } = unplanned;
+    let UnplannedJob { id, job, row, calendar } = unplanned;
     let Schedule::Cron(cron) = &job.spec.schedule else { return None };
-    let Ok(calendar) = PreparedCron::new(cron) else {
+    let working_days = calendar.as_ref().map(|row| Arc::clone(&row.calendar));
+    let Ok(calendar) = PreparedCron::of_job(cron, &job.spec, working_days) else {
         // The expression was validated on submit. If this release cannot parse it although an older one
         // could, end the schedule instead of retrying forever.
         tracing::error!(job = %id, expression = cron.expression, "this release cannot parse the cron expression; the job will not fire again");
@@ -47,14 +69,14 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
     let after = if from_clock { now } else { row.planned_until() };
     let suspended = row.resumed.and_then(|resumed| all_between(&calendar, after, resumed));
     let after = row.resumed.map_or(after, |resumed| resumed.max(after));
-    let missed_until = now - job.spec.misfire_after - Millis::new(1);
+    let missed_until = now - row.extension.delay - job.spec.misfire_after - Millis::new(1);
     let skipped = skipped(&calendar, after, missed_until, job.spec.misfire);
     let from = skipped.map_or(after, |range| range.last);
     let late = usize::try_from(calendar.count_between(from, now)).unwrap_or(usize::MAX);
     let wanted = |scheduled_times: &[Timestamp]| {
         let ahead = scheduled_times.len().saturating_sub(late);
         let far_enough = scheduled_times.last().is_some_and(|last| *last > now + PLAN_HORIZON);
-        ahead < 2 * PLAN_AHEAD_MIN || !far_enough && ahead < OCCURRENCES_MAX
+        ahead < 2 * PLAN_AHEAD_MIN + row.delayed_max() || !far_enough && ahead < OCCURRENCES_MAX
     };
     let mut scheduled_times = Vec::new();
     let mut ended = true;
@@ -67,7 +89,13 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
         }
         scheduled_times.push(time);
     }
-    Some(JobPlan { suspended, skipped, scheduled_times, ended, ..empty_plan(*id, row) })
+    let mut plan = JobPlan { suspended, skipped, scheduled_times, ended, ..empty_plan(*id, row) };
+    // The job ends only if no change of its calendar could give it another occurrence.
+    let last = plan.scheduled_times.last().map_or(now, |last| now.max(*last));
+    if ended && calendar.waits_for_working_day(last) {
+        (plan.ended, plan.extension.idle_until) = (false, Some(calendar.last_match(last)));
+    }
+    Some(plan)
 }
 
 fn empty_plan(job: JobId, row: &PeriodicRow) -> JobPlan {
@@ -80,6 +108,7 @@ fn empty_plan(job: JobId, row: &PeriodicRow) -> JobPlan {
         skipped: None,
         scheduled_times: Vec::new(),
         ended: false,
+        extension: Sparse::from(PlanExtension { calendar_revision: row.extension.calendar_revision, idle_until: None }),
     }
 }
 
@@ -150,8 +179,9 @@ mod tests {
             last_skip: None,
             suspended: false,
             resumed: None,
+            extension: Sparse::default(),
         };
-        UnplannedJob { id: JobId::default(), job: Arc::new(job), row: Arc::new(row) }
+        UnplannedJob { id: JobId::default(), job: Arc::new(job), row: Arc::new(row), calendar: None }
     }
 
     fn at(secs: u64) -> Timestamp {
@@ -169,6 +199,11 @@ mod tests {
         assert_eq!(seconds(&plan_of("* * * * * ?")), (101..=111).collect::<Vec<_>>());
         assert_eq!(plan_of("0 0 0 1 1 ?").scheduled_times.len(), 8);
         assert!(!plan_of("0 0 0 1 1 ?").ended);
+    }
+
+    #[test]
+    fn look_ahead_holds_the_longest_spread() {
+        assert_eq!(crate::calendar::SPREAD_OCCURRENCES_MAX, crate::state_machine::schema::limits::PLAN_DELAYED_MAX);
     }
 
     #[test]

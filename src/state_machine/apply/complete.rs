@@ -139,7 +139,7 @@ fn next_cycle_comes_first(
     if !live.periodic {
         return Ok(false);
     }
-    let next = change.periodic(run.job)?.and_then(|row| row.next_scheduled_time());
+    let next = change.periodic(run.job)?.and_then(|row| row.next_delayed_time());
     Ok(next.is_some_and(|next| next <= until))
 }
 

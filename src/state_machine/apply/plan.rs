@@ -30,7 +30,9 @@ fn apply_job_plan(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseE
     let (Some(row), Some(job)) = (change.periodic(plan.job)?, change.job(plan.job)?) else {
         return Ok(false);
     };
+    let (mut row, spec) = (occurrences::current_row(change, &row), Arc::clone(&job.spec));
     let current = row.revision == plan.revision
+        && row.extension.calendar_revision == plan.extension.calendar_revision
         && row.planned_until() == plan.after
         && row.resumed == plan.resumed
         && !row.suspended;
@@ -38,8 +40,7 @@ fn apply_job_plan(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseE
     if outdated || !is_plannable(&row) || !is_in_order(plan) {
         return Ok(false);
     }
-    let (mut row, spec) = (PeriodicRow::clone(&row), Arc::clone(&job.spec));
-    let is_misfire = |range: SkippedRange| change.now().since(range.last) > spec.misfire_after;
+    let is_misfire = |range: SkippedRange| change.now().since(range.last + row.extension.delay) > spec.misfire_after;
     if !plan.skipped.is_none_or(is_misfire) {
         return Ok(false);
     }
@@ -58,13 +59,16 @@ fn apply_job_plan(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseE
         let room = PLAN_AHEAD_MAX.saturating_sub(ahead.len());
         ahead.extend(plan.scheduled_times.iter().take(room));
         (*ended, *stalled) = (plan.ended && plan.scheduled_times.len() <= room, false);
+        if let Some(fields) = row.extension.allocated_mut() {
+            fields.idle_until = plan.extension.idle_until.filter(|_| !*ended && plan.scheduled_times.len() <= room);
+        }
     }
     end::store_or_end_recurrence(change, plan.job, row)?;
     Ok(true)
 }
 
 fn is_plannable(row: &PeriodicRow) -> bool {
-    matches!(row.recurrence, Recurrence::Planned { ended: false, .. })
+    matches!(row.recurrence, Recurrence::Planned { ended: false, .. }) && row.extension.idle_until.is_none()
 }
 
 /// Checks that the times increase strictly from `after`: first the occurrences during the suspension, then

@@ -50,7 +50,7 @@ fn resume(
         }
     }
     if let Some(row) = change.periodic(id)? {
-        resume_recurrence(change, id, &job.spec, PeriodicRow::clone(&row))?;
+        resume_recurrence(change, id, &job.spec, occurrences::current_row(change, &row))?;
     }
     let lives = is_active(change, id)?;
     Ok(if lives { OperationReply::Resumed(id) } else { OperationReply::Ended(id) })
@@ -63,12 +63,14 @@ fn resume_recurrence(
     mut row: PeriodicRow,
 ) -> Result<(), BaseError> {
     row.suspended = false;
+    // An occurrence that the spread is still delaying has not been missed.
+    let missed_until = change.now() - row.extension.delay;
     match row.recurrence {
         Recurrence::Planned { ended: false, .. } => {
-            row.resumed = Some(change.now());
+            row.resumed = Some(missed_until);
             change.effect(Effect::NeedsPlan(id));
         }
-        Recurrence::Grid { .. } => occurrences::skip_suspended(change, id, spec, &mut row)?,
+        Recurrence::Grid { .. } => occurrences::skip_suspended(change, id, spec, &mut row, missed_until)?,
         Recurrence::Planned { ended: true, .. } | Recurrence::Stopped { .. } => {}
     }
     end::store_or_end_recurrence(change, id, row)

@@ -133,7 +133,7 @@ fn replace_or_accept(
     job: JobId,
     spec: &Arc<JobSpec>,
 ) -> Result<SubmitReply, BaseError> {
-    occurrences::settle_all_due(change, job)?;
+    occurrences::settle_all_past(change, job)?;
     let holder = active::task_key_holder(change, &spec.node_group, &spec.task_id)?;
     let Some(job) = holder else { return accept(change, spec) };
     let Some(old) = change.job(job)? else { return accept(change, spec) };

@@ -14,7 +14,7 @@ use crate::state_machine::lifecycle::{occurrences, suspension};
 use crate::state_machine::schema::command::JobOperation;
 use crate::state_machine::schema::reply::{OperationReply, Reply};
 use crate::state_machine::schema::row::{
-    ActiveRun, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
+    ActiveRun, JobRow, LoggedOperation, PeriodicRow, Requester, StoredReply,
 };
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
@@ -59,10 +59,6 @@ fn suspend(change: &mut Change<'_>, id: JobId, command: &JobOperation) -> Result
 fn stop_planning(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let Some(row) = change.periodic(id)? else { return Ok(()) };
     let mut row = PeriodicRow { suspended: true, resumed: None, ..PeriodicRow::clone(&row) };
-    if let Recurrence::Planned { ahead, ended, stalled } = &mut row.recurrence {
-        *ended &= ahead.is_empty();
-        ahead.clear();
-        *stalled = false;
-    }
+    row.discard_look_ahead();
     change.put_periodic(id, row)
 }

@@ -5,12 +5,14 @@
 //! and how it is retried. A changed schedule discards the look-ahead and continues from the current time. An
 //! unchanged schedule is left alone, and a plan that is in flight for it stays valid. Occurrences that are
 //! already due are first settled under the old revision. Only a replacement can change the job type.
+//!
+//! The calendar, shift, start, end and spread are part of the schedule.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::domain::{
-    JobId, JobPatch, JobSpec, JobType, PatchError, RepeatSchedule, RunId, Schedule, TaskId, Timestamp,
+    JobId, JobPatch, JobSpec, JobType, Millis, PatchError, RepeatSchedule, RunId, Schedule, TaskId, Timestamp,
 };
 use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::{self, is_active};
@@ -94,18 +96,25 @@ pub(super) fn settle_due_occurrences(
     old: &JobRow,
     new: &JobSpec,
 ) -> Result<(), BaseError> {
-    if old.spec.schedule == new.schedule {
+    if has_same_times(&old.spec, new) {
         return occurrences::settle(change, id, usize::MAX).map(drop);
     }
-    occurrences::settle_all_due(change, id)?;
+    occurrences::settle_all_past(change, id)?;
     match change.periodic(id)? {
         Some(row) if row.suspended => {
             let mut row = PeriodicRow::clone(&row);
-            occurrences::skip_suspended(change, id, &old.spec, &mut row)?;
+            occurrences::skip_suspended(change, id, &old.spec, &mut row, change.now())?;
             end::store_or_end_recurrence(change, id, row)
         }
         Some(_) | None => Ok(()),
     }
+}
+
+/// Whether both revisions have the same occurrences and delay them equally.
+fn has_same_times(old: &JobSpec, new: &JobSpec) -> bool {
+    let (a, b) = (&old.extension, &new.extension);
+    old.schedule == new.schedule
+        && (&a.calendar, a.shift, a.start, a.end, a.spread) == (&b.calendar, b.shift, b.start, b.end, b.spread)
 }
 
 /// Moves the job, its recurrence and its runs that are not executing to the next revision.
@@ -121,7 +130,7 @@ pub(super) fn revise(
     // move also starts a new schedule revision, because further skips count in the new group.
     let is_moved = spec.node_group != old.spec.node_group;
     let is_replanned = is_moved
-        || is_rescheduled
+        || !has_same_times(&old.spec, spec)
         || (spec.misfire, spec.misfire_after) != (old.spec.misfire, old.spec.misfire_after);
     let new = JobRow {
         revision,
@@ -147,8 +156,7 @@ pub(super) fn revise(
     change.put_job(id, new)?;
     match change.periodic(id)? {
         Some(row) => {
-            let row =
-                revised_periodic_row(&row, schedule_revision, (&old.spec.schedule, &spec.schedule), now);
+            let row = revised_periodic_row(change, (id, &row), schedule_revision, (&old.spec, spec));
             let row = PeriodicRow { node_group: spec.node_group.clone(), ..row };
             if row.needs_plan() {
                 change.effect(Effect::NeedsPlan(id));
@@ -210,24 +218,26 @@ fn revise_run(
 
 /// Returns the periodic row for the new schedule.
 fn revised_periodic_row(
-    row: &PeriodicRow,
+    change: &Change<'_>,
+    (id, row): (JobId, &PeriodicRow),
     schedule_revision: u32,
-    (old, new): (&Schedule, &Schedule),
-    now: Timestamp,
+    (old, new): (&JobSpec, &JobSpec),
 ) -> PeriodicRow {
-    let mut row = row.clone();
+    let (mut row, now) = (row.clone(), change.now());
     if row.revision == schedule_revision {
         return row;
     }
     row.revision = schedule_revision;
     // Later skips belong to another schedule revision, so they must not extend the previous skipped range.
     row.last_skip = None;
-    if old == new || matches!(row.recurrence, Recurrence::Stopped { .. }) {
+    if has_same_times(old, new) || matches!(row.recurrence, Recurrence::Stopped { .. }) {
         return row;
     }
-    match (new, old) {
+    row.extension = start::periodic_extension(change, id, new);
+    let starts = (old.extension.start, new.extension.start);
+    match (&new.schedule, &old.schedule) {
         (Schedule::Repeat(new), Schedule::Repeat(old)) => {
-            row.recurrence = revised_interval(&row, old, new, now)
+            row.recurrence = revised_interval(&row, (old, new), starts, now)
         }
         _ => {
             row.recurrence = Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false };
@@ -240,11 +250,11 @@ fn revised_periodic_row(
 /// Returns the recurrence of a repeat job after an update. A new interval counts from the last occurrence,
 /// and a new first time counts from that time. The next occurrence is never in the past. The new count
 /// includes the occurrences that are already settled, unless the old schedule was endless and therefore did
-/// not count them.
+/// not count them. Without a first time, a new start anchors the grid.
 fn revised_interval(
     row: &PeriodicRow,
-    old: &RepeatSchedule,
-    new: &RepeatSchedule,
+    (old, new): (&RepeatSchedule, &RepeatSchedule),
+    (old_start, start): (Option<Timestamp>, Option<Timestamp>),
     now: Timestamp,
 ) -> Recurrence {
     let (next, left) = match row.recurrence {
@@ -252,12 +262,17 @@ fn revised_interval(
         Recurrence::Planned { .. } | Recurrence::Stopped { .. } => (row.settled + old.interval, old.count),
     };
     let is_after_another = next == row.settled + old.interval;
+    let was_held_back = start != old_start && old_start.is_some_and(|start| start > now);
     let next = match new.first {
-        first if first != old.first => first.unwrap_or(now),
+        None if start.is_some() && (start != old_start || old.first.is_some()) => {
+            new.first_time(start, now.max(row.settled + Millis::new(1)))
+        }
+        first if first != old.first || was_held_back => first.unwrap_or(now),
         _ if is_after_another => row.settled + new.interval,
         _ => next,
     };
     let next = if next.max(now) > row.settled { next.max(now) } else { row.settled + new.interval };
+    let next = start.map_or(next, |start| new.advance_to(next, start));
     let remaining = match (new.count, old.count, left) {
         (Some(new), Some(old), Some(left)) => Some(new.saturating_sub(old.saturating_sub(left))),
         (new, ..) => new,

@@ -403,6 +403,7 @@ impl KnownIds {
             skipped,
             scheduled_times: source.up_to(6, later),
             ended: source.flag(),
+            extension: Default::default(),
         }
     }
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use super::calendars::CalendarIndex;
 use super::dead_runs::DeadRuns;
 use super::gates::GateIndex;
 use super::pins::PinIndex;
@@ -20,7 +21,6 @@ use crate::domain::{ExecutionId, Identity, JobId, Millis, NodeGroup, RunId, Sess
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::collections::id_map::IdMap;
 use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::PLAN_AHEAD_MIN;
 use crate::state_machine::schema::row::{
     ActiveRun, ActiveState, FeedbackRow, FeedbackState, PeriodicRow, Recurrence, Row,
 };
@@ -77,6 +77,7 @@ pub struct Indexes {
     pub(super) trackers: TrackerIndex,
     pins: PinIndex,
     gates: GateIndex,
+    calendars: CalendarIndex,
 }
 
 /// The feedback of one group of JobClients.
@@ -157,6 +158,10 @@ impl Indexes {
 
     pub fn gates(&self) -> &GateIndex {
         &self.gates
+    }
+
+    pub fn calendars(&self) -> &CalendarIndex {
+        &self.calendars
     }
 
     pub fn workflows(&self) -> &WorkflowIndex {
@@ -332,8 +337,10 @@ impl Indexes {
         self.tokens.iter()
     }
 
+    /// The jobs whose look-ahead is short, in the order of their ids, and then those whose calendar has changed.
     pub fn needs_plan(&self) -> impl Iterator<Item = JobId> {
-        self.needs_plan.iter().copied()
+        let outdated = self.calendars.outdated().filter(|job| !self.needs_plan.contains(job));
+        self.needs_plan.iter().copied().chain(outdated)
     }
 
     pub fn feedback(&self, group: &NodeGroup) -> Option<&FeedbackGroup> {
@@ -392,6 +399,7 @@ impl Indexes {
             ("trackers", self.trackers == other.trackers),
             ("pins", self.pins == other.pins),
             ("gates", self.gates == other.gates),
+            ("calendars", self.calendars == other.calendars),
         ];
         same.into_iter().filter(|(_, same)| !same).map(|(name, _)| name).collect()
     }
@@ -410,6 +418,7 @@ impl Indexes {
                 | Key::Token(_)
                 | Key::Gate(..)
                 | Key::GateKey(_)
+                | Key::Calendar(_)
         )
     }
 
@@ -485,8 +494,11 @@ impl Indexes {
             Key::GateKey(id) => {
                 self.gates.update_key(id, if let Some(Row::GateKey(row)) = new { Some(row) } else { None });
             }
+            Key::Calendar(name) => {
+                let row = if let Some(Row::Calendar(row)) = new { Some(row) } else { None };
+                self.calendars.update_calendar(name, row);
+            }
             Key::RaftMeta(_)
-            | Key::Calendar(_)
             | Key::Meta
             | Key::Job(_)
             | Key::OldSpec(..)
@@ -646,6 +658,7 @@ impl Indexes {
 
     fn insert_periodic(&mut self, job: JobId, row: &PeriodicRow) {
         self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) += 1);
+        self.calendars.insert_job(job, row);
         if let Some(at) = row.due_at() {
             self.waiting.insert((at, 0, Waiter::Occurrence(job)));
         }
@@ -656,6 +669,7 @@ impl Indexes {
 
     fn remove_periodic(&mut self, job: JobId, row: &PeriodicRow) {
         self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) -= 1);
+        self.calendars.remove_job(job, row);
         if let Some(at) = row.due_at() {
             self.waiting.remove((at, 0, Waiter::Occurrence(job)));
         }
@@ -680,55 +694,5 @@ impl GroupCounters {
 impl ActiveRun {
     pub(super) fn is_suspected_poison(&self) -> bool {
         self.reclaims >= POISON_RECLAIMS
-    }
-}
-
-impl PeriodicRow {
-    /// When the next occurrence becomes due, if one is known and the plan is not stalled.
-    pub fn due_at(&self) -> Option<Timestamp> {
-        match &self.recurrence {
-            Recurrence::Planned { stalled: true, .. } => None,
-            Recurrence::Planned { .. } | Recurrence::Grid { .. } | Recurrence::Stopped { .. } => {
-                self.next_scheduled_time()
-            }
-        }
-    }
-
-    /// The next scheduled time, if one is known and the job is not suspended.
-    pub fn next_scheduled_time(&self) -> Option<Timestamp> {
-        match &self.recurrence {
-            _ if self.suspended => None,
-            Recurrence::Planned { ahead, .. } => ahead.front().copied(),
-            Recurrence::Grid { remaining: Some(0), .. } | Recurrence::Stopped { .. } => None,
-            Recurrence::Grid { next, .. } => Some(*next),
-        }
-    }
-
-    /// Whether the leader should plan more occurrences.
-    pub fn needs_plan(&self) -> bool {
-        match &self.recurrence {
-            _ if self.suspended => false,
-            Recurrence::Planned { ahead, ended, stalled } => {
-                !ended && (*stalled || ahead.len() < PLAN_AHEAD_MIN)
-            }
-            Recurrence::Grid { .. } | Recurrence::Stopped { .. } => false,
-        }
-    }
-
-    /// The scheduled time after which the next plan continues.
-    pub fn planned_until(&self) -> Timestamp {
-        match &self.recurrence {
-            Recurrence::Planned { ahead, .. } => ahead.back().copied().unwrap_or(self.settled),
-            Recurrence::Grid { .. } | Recurrence::Stopped { .. } => self.settled,
-        }
-    }
-
-    /// Whether the job has no occurrences left.
-    pub fn is_exhausted(&self) -> bool {
-        match &self.recurrence {
-            Recurrence::Planned { ahead, ended, .. } => *ended && ahead.is_empty(),
-            Recurrence::Grid { remaining, .. } => *remaining == Some(0),
-            Recurrence::Stopped { .. } => true,
-        }
     }
 }

@@ -29,7 +29,7 @@ pub struct ReadyGroup {
     /// The workflows, which the state machine starts itself.
     workflows: RanksByKind,
     count: usize,
-    /// The scheduled occurrences of periodic jobs that have not started, by due time.
+    /// The scheduled occurrences of periodic jobs that have not started, by due time plus spread.
     occurrences: BTreeSet<(Timestamp, RunId)>,
     /// The suspected poison jobs among `kinds`.
     suspects: RanksByKind,
@@ -148,7 +148,7 @@ impl ReadyGroup {
         };
         self.count += usize::from(is_new);
         if live.is_unstarted_occurrence() {
-            self.occurrences.insert((live.due, run));
+            self.occurrences.insert((live.due + live.extension.delay, run));
         }
     }
 
@@ -171,7 +171,7 @@ impl ReadyGroup {
         };
         self.count -= usize::from(was_there);
         if live.is_unstarted_occurrence() {
-            self.occurrences.remove(&(live.due, run));
+            self.occurrences.remove(&(live.due + live.extension.delay, run));
         }
     }
 }

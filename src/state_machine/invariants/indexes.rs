@@ -36,6 +36,9 @@ pub(super) fn indexes_mirror_rows(tables: &Tables, rows: &AllRows, violations: &
         rebuilt.update(&Key::Paused(group.clone()), None, Some(&Row::Paused(Box::new(hold.clone()))));
     }
     rows.gates.iter().for_each(|(key, row)| rebuilt.update(key, None, Some(row)));
+    for (name, row) in &rows.calendars {
+        rebuilt.update(&Key::Calendar(name.clone()), None, Some(&Row::Calendar(Arc::clone(row))));
+    }
     for (id, row) in &rows.tokens {
         rebuilt.update(&Key::Token(id.clone()), None, Some(&Row::Token(row.clone())));
     }

@@ -133,6 +133,7 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
     ];
     invariants.iter().for_each(|invariant| invariant(&rows, &mut violations));
     indexes::indexes_mirror_rows(tables, &rows, &mut violations);
+    schedules::plans_follow_their_calendars(tables, &rows, &mut violations);
     gates::runs_match_their_gates(tables, &rows, &mut violations);
     gates::key_rows_belong_to_gates(tables, &rows, &mut violations);
     history::histories_add_up(tables, &rows, &mut violations);

@@ -5,13 +5,14 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::{Violation, workflows};
-use crate::domain::{
+use crate::domain::{CalendarName, 
     AlarmRule, AlarmSubject, ClientId, Identity, JobId, JobSpec, Labels, NodeGroup, Position, RequestId,
     RunId, TaskId, Timestamp, TokenId,
 };
 use crate::state_machine::schema::alarm::AlarmRow;
 use crate::state_machine::schema::finished_index;
 use crate::state_machine::schema::job_set::SetMemberRow;
+use crate::state_machine::schema::calendar::CalendarRow;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::revision::RevisionRow;
 use crate::state_machine::schema::row::{
@@ -59,6 +60,7 @@ pub(super) struct AllRows {
     pub(super) summaries: BTreeMap<JobId, Arc<RunSummaryRow>>,
     pub(super) targets: usize,
     pub(super) labels: BTreeMap<(NodeGroup, Identity), Arc<Labels>>,
+    pub(super) calendars: BTreeMap<CalendarName, Arc<CalendarRow>>,
     /// The rows of gates and of their keys.
     pub(super) gates: BTreeMap<Key, Row>,
     pub(super) trees: workflows::TreeRows,
@@ -150,6 +152,9 @@ impl AllRows {
             (Key::Silence(..), Row::Silence(_)) => {}
             (Key::TrackerLabels(group, identity), Row::TrackerLabels(labels)) => {
                 self.labels.insert((group, identity), labels);
+            }
+            (Key::Calendar(name), Row::Calendar(row)) => {
+                self.calendars.insert(name, row);
             }
             (key @ Key::Gate(..), row @ Row::Gate(_)) | (key @ Key::GateKey(_), row @ Row::GateKey(_)) => {
                 self.gates.insert(key, row);

@@ -1,9 +1,12 @@
 //! The invariants of periodic jobs: their recurrence and the occurrences that they have settled.
 
+use std::collections::BTreeSet;
+
 use super::{AllRows, Violation};
 use crate::domain::{JobId, RunId, Schedule, Timestamp};
 use crate::state_machine::schema::limits::PLAN_AHEAD_MAX;
 use crate::state_machine::schema::row::{FinalState, JobRow, PeriodicRow, Recurrence};
+use crate::state_machine::tables::state::Tables;
 
 pub(super) fn periodic_rows_count_their_runs(rows: &AllRows, violations: &mut Vec<Violation>) {
     for id in rows.jobs.keys() {
@@ -40,6 +43,25 @@ pub(super) fn periodic_rows_count_their_runs(rows: &AllRows, violations: &mut Ve
             violations.push(Violation::Job(*id, "its periodic row has a different node group".into()));
         }
         recurrence_is_consistent(*id, periodic, violations);
+    }
+}
+
+/// Every plan has the current revision of its calendar, or its job is queued for replanning. A suspended job has no plan.
+pub(super) fn plans_follow_their_calendars(tables: &Tables, rows: &AllRows, violations: &mut Vec<Violation>) {
+    let queued: BTreeSet<JobId> = tables.indexes().needs_plan().collect();
+    for (id, row) in &rows.periodic {
+        let (Recurrence::Planned { .. }, Some(job)) = (&row.recurrence, rows.jobs.get(id)) else { continue };
+        let planned_with = row.extension.calendar_revision;
+        let problem = match row.extension.calendar.as_ref().map(|name| rows.calendars.get(name)) {
+            _ if row.extension.calendar != job.spec.extension.calendar => "its plan follows another calendar",
+            Some(None) => "its calendar does not exist",
+            Some(Some(calendar)) if planned_with > calendar.revision => "its plan is ahead of its calendar",
+            Some(Some(calendar)) if planned_with < calendar.revision && !row.suspended && !queued.contains(id) => {
+                "its plan follows an old revision of its calendar and is not queued for replanning"
+            }
+            Some(Some(_)) | None => continue,
+        };
+        violations.push(Violation::Job(*id, problem.into()));
     }
 }
 

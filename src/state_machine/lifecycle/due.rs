@@ -37,6 +37,6 @@ fn skip_reason(change: &Change<'_>, run: RunId, live: &ActiveRun) -> Result<Opti
     }
     let spec = change.spec_of(run.job, live.revision)?;
     let misfired =
-        now.since(live.due) > spec.misfire_after && occurrences::misfires_to_run(spec.misfire) == 0;
+        now.since(live.due + live.extension.delay) > spec.misfire_after && occurrences::misfires_to_run(spec.misfire) == 0;
     Ok(misfired.then_some(SkipReason::Misfired))
 }

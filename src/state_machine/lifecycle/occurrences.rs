@@ -4,6 +4,8 @@
 //! An occurrence that is at most `misfire_after` late gets a run. A later one is a misfire, and the misfire
 //! policy determines how many of the most recent misfires run. A job that relies on its previous cycle skips
 //! occurrences while it has an active run. Consecutive skipped occurrences share one history row.
+//!
+//! A spread delays every occurrence by the same offset, so the decisions use a clock that is behind by that offset.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,11 +27,12 @@ use crate::state_machine::tables::transaction::Change;
 /// Returns the number of steps.
 pub(crate) fn settle(change: &mut Change<'_>, id: JobId, budget: usize) -> Result<usize, BaseError> {
     let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(0) };
-    let mut settler = Settler::new(id, &job, &row);
+    let mut settler = Settler::new(change, id, &job, &row);
     let mut steps = 0;
     while steps < budget && settler.step(change)? {
         steps += 1;
     }
+    settler.end_wait_if_over(change.now());
     if settler.row.needs_plan() {
         change.effect(Effect::NeedsPlan(id));
     }
@@ -41,24 +44,35 @@ pub(crate) fn settle(change: &mut Change<'_>, id: JobId, budget: usize) -> Resul
 /// misfire policy must decide without waiting for one.
 pub(crate) fn settle_all_due(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(()) };
-    let mut settler = Settler::new(id, &job, &row);
-    while settler.step(change)? {}
-    if settler.assume_no_more_plans() {
-        while settler.step(change)? {}
-        settler.expect_more_plans();
-    }
-    end::store_or_end_recurrence(change, id, settler.row)
+    Settler::new(change, id, &job, &row).settle_all(change)
 }
 
-/// Skips, as one range, the occurrences of a repeat job that fell due while the job was suspended.
+/// Like [`settle_all_due`], before the caller replaces the schedule. An occurrence that the spread is still delaying gets
+/// a run that waits for the rest of the delay.
+pub(crate) fn settle_all_past(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(()) };
+    Settler { until: change.now(), ..Settler::new(change, id, &job, &row) }.settle_all(change)
+}
+
+/// Returns a copy of the row that no longer holds what was planned for after a change of its calendar.
+pub(crate) fn current_row(change: &Change<'_>, row: &PeriodicRow) -> PeriodicRow {
+    let mut row = row.clone();
+    if let Some(calendar) = change.indexes().calendars().of(&row) {
+        row.follow(calendar);
+    }
+    row
+}
+
+/// Skips, as one range, the occurrences of a suspended repeat job up to and including `until`.
 pub(crate) fn skip_suspended(
     change: &mut Change<'_>,
     id: JobId,
     spec: &JobSpec,
     row: &mut PeriodicRow,
+    until: Timestamp,
 ) -> Result<(), BaseError> {
-    let Recurrence::Grid { next: first, interval, remaining } = row.recurrence else { return Ok(()) };
-    let count = count_intervals(first, interval, remaining, change.now() + Millis::new(1));
+    let Recurrence::Grid { next: first, .. } = row.recurrence else { return Ok(()) };
+    let count = count_intervals(row, until + Millis::new(1));
     if count == 0 {
         return Ok(());
     }
@@ -129,6 +143,8 @@ struct Settler {
     revision: u32,
     spec: Arc<JobSpec>,
     row: PeriodicRow,
+    /// The latest scheduled time to settle.
+    until: Timestamp,
 }
 
 /// The decision for the next occurrences.
@@ -140,17 +156,27 @@ enum Decision {
 }
 
 impl Settler {
-    fn new(id: JobId, job: &JobRow, row: &PeriodicRow) -> Settler {
-        Settler { id, revision: job.revision, spec: Arc::clone(&job.spec), row: row.clone() }
+    fn new(change: &Change<'_>, id: JobId, job: &JobRow, row: &PeriodicRow) -> Settler {
+        let (row, until) = (current_row(change, row), change.now() - row.extension.delay);
+        Settler { id, revision: job.revision, spec: Arc::clone(&job.spec), row, until }
+    }
+
+    fn settle_all(mut self, change: &mut Change<'_>) -> Result<(), BaseError> {
+        while self.step(change)? {}
+        if self.assume_no_more_plans() {
+            while self.step(change)? {}
+            self.expect_more_plans();
+        }
+        end::store_or_end_recurrence(change, self.id, self.row)
     }
 
     /// Settles the next occurrences that share a decision. Returns false if none is due or the decision needs
     /// another plan.
     fn step(&mut self, change: &mut Change<'_>) -> Result<bool, BaseError> {
-        let Some(scheduled) = self.row.due_at().filter(|scheduled| *scheduled <= change.now()) else {
-            return Ok(false);
-        };
-        match self.decide(scheduled, change.now()) {
+        let is_stalled = matches!(self.row.recurrence, Recurrence::Planned { stalled: true, .. });
+        let next = self.row.next_scheduled_time().filter(|scheduled| *scheduled <= self.until && !is_stalled);
+        let Some(scheduled) = next else { return Ok(false) };
+        match self.decide(scheduled, change.now() - self.row.extension.delay) {
             Decision::Run => self.create_run(change, scheduled),
             Decision::Skip(count, reason) => self.skip(change, scheduled, count, reason)?,
             Decision::Stall => {
@@ -190,10 +216,11 @@ impl Settler {
         match &self.row.recurrence {
             Recurrence::Planned { ahead, ended, .. } => {
                 let count = ahead.iter().take_while(|scheduled| **scheduled < limit).count();
-                MissedCount { count: count as u64, may_have_more: count == ahead.len() && !ended }
+                let is_complete = *ended || self.row.extension.idle_until.is_some();
+                MissedCount { count: count as u64, may_have_more: count == ahead.len() && !is_complete }
             }
-            Recurrence::Grid { next, interval, remaining } => MissedCount {
-                count: count_intervals(*next, *interval, *remaining, limit),
+            Recurrence::Grid { .. } => MissedCount {
+                count: count_intervals(&self.row, limit),
                 may_have_more: false,
             },
             Recurrence::Stopped { .. } => MissedCount { count: 0, may_have_more: false },
@@ -204,9 +231,7 @@ impl Settler {
     fn count_due(&self, now: Timestamp) -> u64 {
         match &self.row.recurrence {
             Recurrence::Planned { .. } | Recurrence::Stopped { .. } => 1,
-            Recurrence::Grid { next, interval, remaining } => {
-                count_intervals(*next, *interval, *remaining, now + Millis::new(1)).max(1)
-            }
+            Recurrence::Grid { .. } => count_intervals(&self.row, now + Millis::new(1)).max(1),
         }
     }
 
@@ -222,10 +247,26 @@ impl Settler {
         self.row.next_number += 1;
         self.row.active_runs += 1;
         self.row.last_skip = None;
-        let state = ActiveState::Ready { since: change.now() };
-        let revisions = (self.revision, self.row.revision);
-        change.put_new_active(run, start::new_run(change.now(), &self.spec, revisions, scheduled, state));
-        change.effect(Effect::Ready(self.spec.node_group.clone()));
+        let (now, delay) = (change.now(), self.row.extension.delay);
+        let state = start::initial_state(now, scheduled + delay);
+        let is_ready = matches!(state, ActiveState::Ready { .. });
+        let mut live = start::new_run(now, &self.spec, (self.revision, self.row.revision), scheduled, state);
+        if !delay.is_zero() {
+            (live.extension.delay, live.start_by) = (delay, live.start_by.map(|start_by| start_by + delay));
+        }
+        change.put_new_active(run, live);
+        if is_ready {
+            change.effect(Effect::Ready(self.spec.node_group.clone()));
+        }
+    }
+
+    /// Ends the wait for a working day once the expression or the end time rules out further occurrences.
+    fn end_wait_if_over(&mut self, now: Timestamp) {
+        if self.row.extension.idle_until.is_some_and(|until| until <= now)
+            && let Recurrence::Planned { ended, .. } = &mut self.row.recurrence
+        {
+            (*ended, self.row.extension.idle_until) = (true, None);
+        }
     }
 
     fn skip(
@@ -295,8 +336,9 @@ struct MissedCount {
 }
 
 /// Counts the occurrences of a fixed-interval schedule before `limit`.
-fn count_intervals(next: Timestamp, interval: Millis, remaining: Option<u64>, limit: Timestamp) -> u64 {
-    let duration = limit.since(next).get();
+fn count_intervals(row: &PeriodicRow, limit: Timestamp) -> u64 {
+    let Recurrence::Grid { next, interval, remaining } = row.recurrence else { return 0 };
+    let duration = row.extension.end.map_or(limit, |end| end.min(limit)).since(next).get();
     let count = duration.div_ceil(interval.get().max(1));
     remaining.map_or(count, |left| left.min(count))
 }

@@ -3,11 +3,14 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::domain::{CronSchedule, JobId, JobSpec, JobType, RepeatSchedule, RunId, Schedule, Timestamp};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::domain::extension::Sparse;
+use crate::domain::{CronSchedule, JobId, JobSpec, JobType, Millis, RunId, Schedule, Timestamp};
 use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::lifecycle::{gates, suspension};
+use crate::state_machine::lifecycle::{end, gates, suspension};
 use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::extension::ActiveRunExtension;
+use crate::state_machine::schema::extension::{ActiveRunExtension, PeriodicExtension};
 use crate::state_machine::schema::row::{ActiveRun, ActiveState, JobRow, PeriodicRow, Recurrence};
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
@@ -65,11 +68,29 @@ pub(crate) fn start_schedule(
             }
             Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false }
         }
-        Schedule::Repeat(RepeatSchedule { interval, count, first }) => {
-            Recurrence::Grid { next: first.unwrap_or(now).max(now), interval: *interval, remaining: *count }
+        Schedule::Repeat(repeat) => {
+            let next = repeat.first_time(spec.extension.start, now);
+            Recurrence::Grid { next, interval: repeat.interval, remaining: repeat.count }
         }
     };
-    change.put_periodic(id, new_periodic_row(now, spec, recurrence, from))
+    let row = PeriodicRow { extension: periodic_extension(change, id, spec), ..new_periodic_row(now, spec, recurrence, from) };
+    // The end may have passed since the job was validated.
+    if row.extension.end.is_some() { end::store_or_end_recurrence(change, id, row) } else { change.put_periodic(id, row) }
+}
+
+/// Returns what the periodic row of a new schedule copies from the job.
+pub(crate) fn periodic_extension(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Sparse<PeriodicExtension> {
+    let Some(fields) = spec.extension.allocated() else { return Sparse::default() };
+    let calendar = fields.calendar.as_ref().and_then(|name| change.indexes().calendars().get(name));
+    // The hash is part of the replicated state, so it must never change.
+    let offset = |spread: Millis| xxh3_64(&id.as_u64().to_le_bytes()) % spread.get().max(1);
+    Sparse::from(PeriodicExtension {
+        calendar: fields.calendar.clone(),
+        calendar_revision: calendar.map_or(0, |row| row.revision),
+        delay: Millis::new(fields.spread.map_or(0, offset)),
+        end: fields.end.filter(|_| spec.job_type() == JobType::Repeat),
+        ..PeriodicExtension::default()
+    })
 }
 
 /// Returns the periodic row of a recurrence that has no settled occurrences yet.
@@ -89,6 +110,7 @@ pub(crate) fn new_periodic_row(
         last_skip: None,
         suspended: from.suspended,
         resumed: None,
+        extension: Sparse::default(),
     }
 }
 

@@ -59,7 +59,7 @@ impl Overdue {
             }
             (Some(Key::Periodic(job)), Row::Periodic(row)) => {
                 let (run, node_group) = (RunId::of_whole(job), row.node_group.clone());
-                let due = row.next_scheduled_time().filter(|next| *next <= now);
+                let due = row.next_delayed_time().filter(|next| *next <= now);
                 due.map(|due| Overdue { run, node_group, due, state: SnapshotState::Scheduled })
             }
             _ => return Err(corrupt("the row belongs to a different table than its key".into())),

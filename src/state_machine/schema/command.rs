@@ -11,6 +11,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
 use super::calendar::SetCalendar;
+use super::extension::PlanExtension;
 use super::gate::ChangeGate;
 use super::guard::Guard;
 use super::job_alarm::SetJobAlarms;
@@ -20,6 +21,7 @@ use super::stats::{Histogram, JobTrackerStats, QueueDepth, TrackerStats};
 use super::target::SetTarget;
 use super::token::SetToken;
 use super::workflow::{Emit, RetrySteps};
+use crate::domain::extension::Sparse;
 use crate::domain::{
     Actor, AlarmId, AlarmRule, AlarmSubject, AlarmTarget, BizLogLine, ClientId, ExecutionId, Identity, JobId,
     JobPatch, JobSpec, Kind, Labels, Millis, NodeGroup, Outcome, RequestId, RunId, RunOverrides, SessionId,
@@ -396,7 +398,7 @@ pub struct Plan {
 
 /// The next scheduled times of one cron job. The plan is rejected unless `revision` and `after` match the
 /// tables, which rules out gaps, duplicates and applying a plan twice.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobPlan {
     pub job: JobId,
     pub revision: u32,
@@ -413,6 +415,8 @@ pub struct JobPlan {
     pub scheduled_times: Vec<Timestamp>,
     /// Whether the cron expression has no further occurrences after these.
     pub ended: bool,
+    #[serde(skip)]
+    pub extension: Sparse<PlanExtension>,
 }
 
 /// A range of `count` occurrences from `first` to `last`, inclusive.

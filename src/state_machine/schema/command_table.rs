@@ -4,6 +4,7 @@ use super::command::{RequestKey, RetryTarget, SetAlarms, Update};
 use super::level::{AUDIT, DEDUP, EXTENSIONS, FIRST, GATES, JOB_SETS, PURGE, TOKENS, WORKFLOWS};
 use super::token::SetToken;
 use crate::domain::AlarmRule;
+use crate::domain::extension::Extension as _;
 use crate::state_machine::Command;
 
 macro_rules! command_table {
@@ -182,6 +183,7 @@ impl Command {
                 let rules = set.target.iter().flat_map(|target| &target.route.rules);
                 rules.copied().map(level_of_rule).max().unwrap_or(FIRST)
             }
+            Command::Plan(plan) => plan.jobs.iter().map(|job| job.extension.level()).max().unwrap_or(FIRST),
             Command::Emit(emit) => emit.steps.as_ref().map_or(FIRST, |steps| steps.level()),
             Command::Deduplicated(deduplicated) => deduplicated.inner.level(),
             Command::Audited(audited) => audited.inner.level(),
@@ -202,7 +204,6 @@ impl Command {
             | Command::Return(_)
             | Command::Complete(_)
             | Command::Reclaim(_)
-            | Command::Plan(_)
             | Command::BizLog(_)
             | Command::AckFeedback(_)
             | Command::FeedbackFailed(_)

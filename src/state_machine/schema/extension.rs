@@ -7,7 +7,7 @@ use super::gate::RunGate;
 use super::job_alarm::AlarmJob;
 use super::workflow::{ChildLink, Resumption, StagedOutput, WorkflowId};
 use crate::domain::extension::extension;
-use crate::domain::{Millis, Position, Route, RunOverrides, Timestamp};
+use crate::domain::{CalendarName, Millis, Position, Route, RunOverrides, Timestamp};
 
 extension! {
     /// Further fields of an [`ActiveRun`](super::row::ActiveRun).
@@ -32,6 +32,37 @@ extension! {
         [tag 9, level 9] route: Option<Box<Route>> = None,
         /// The gate and key. They no longer change once the run has begun.
         [tag 10, level 10] gate: Option<Arc<RunGate>> = None,
+        /// How long after its scheduled time the run may start, because of its job's spread.
+        [tag 11, level 10] delay: Millis = Millis::new(0),
+    }
+}
+
+extension! {
+    /// Further fields of a [`PeriodicRow`](super::row::PeriodicRow).
+    pub struct PeriodicExtension {
+        /// The calendar of a cron job.
+        [tag 1, level 10] calendar: Option<CalendarName> = None,
+        /// The revision of the calendar that the look-ahead follows.
+        [tag 2, level 10] calendar_revision: u64 = 0,
+        /// No occurrence up to this time remains to be planned, because it precedes a change of the calendar.
+        [tag 3, level 10] complete_until: Timestamp = Timestamp::ZERO,
+        /// Set if the calendar allows no occurrence after the look-ahead. The job waits for the calendar to change, and
+        /// ends at this time. [`Timestamp::MAX`] means never.
+        [tag 4, level 10] idle_until: Option<Timestamp> = None,
+        /// The offset by which the job's spread delays each occurrence.
+        [tag 5, level 10] delay: Millis = Millis::new(0),
+        /// The end of a repeat job. That of a cron job is the planner's concern.
+        [tag 6, level 10] end: Option<Timestamp> = None,
+    }
+}
+
+extension! {
+    /// Further fields of a [`JobPlan`](super::command::JobPlan).
+    pub struct PlanExtension {
+        /// The revision of the job's calendar. The plan is rejected unless it is the current one.
+        [tag 1, level 10] calendar_revision: u64 = 0,
+        /// See [`PeriodicExtension::idle_until`].
+        [tag 2, level 10] idle_until: Option<Timestamp> = None,
     }
 }
 

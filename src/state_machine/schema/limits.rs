@@ -24,6 +24,8 @@ pub const PLAN_JOBS_MAX: usize = 512;
 pub const PLAN_AHEAD_MAX: usize = 1100;
 /// A cron job with fewer planned occurrences than this needs a new plan.
 pub const PLAN_AHEAD_MIN: usize = 4;
+/// The most occurrences that a spread may span. The look-ahead of a job with a spread is longer by this many.
+pub const PLAN_DELAYED_MAX: usize = 60;
 /// The maximum number of active runs of a job whose cycles may overlap. Further occurrences are skipped.
 pub const ACTIVE_RUNS_MAX: u32 = 1024;
 /// The number of most recent runs that a retry searches for a job's last dead run.

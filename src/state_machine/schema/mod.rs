@@ -18,6 +18,7 @@ pub mod job_set;
 pub(crate) mod key;
 pub mod level;
 pub mod limits;
+mod periodic;
 pub mod reply;
 pub mod revision;
 pub mod row;

@@ -11,7 +11,7 @@ use super::alarm::{AlarmRow, SilenceRow};
 use super::audit::{AuditRange, AuditRow};
 use super::calendar::CalendarRow;
 use super::command::{Fingerprint, OfflineReason, ReclaimReason, RequestKey};
-use super::extension::{ActiveRunExtension, HistoryExtension, MetaExtension};
+use super::extension::{ActiveRunExtension, HistoryExtension, MetaExtension, PeriodicExtension};
 use super::gate::{GateKeyRow, GateRow};
 use super::job_set::{AppliedJob, SetMemberRow};
 use super::limits::{AddedLimits, Limits};
@@ -307,7 +307,7 @@ pub enum AttemptEnd {
 }
 
 /// The scheduling state of a cron or repeat job that still has future occurrences or active runs.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PeriodicRow {
     pub node_group: NodeGroup,
     /// The revision that set the schedule.
@@ -328,6 +328,8 @@ pub struct PeriodicRow {
     /// When the cron job was resumed. The next plan lists the occurrences up to this time that became due
     /// during the suspension.
     pub resumed: Option<Timestamp>,
+    #[serde(skip)]
+    pub extension: Sparse<PeriodicExtension>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

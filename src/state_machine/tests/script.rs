@@ -510,6 +510,7 @@ impl<'a> CommandParser<'a> {
             skipped: self.range("skip"),
             scheduled_times: instants.into_iter().map(Timestamp::from_millis).collect(),
             ended: self.has("ended"),
+            extension: Default::default(),
         }
     }
 

@@ -144,3 +144,11 @@ fn limits_are_stated_and_invalid_bytes_lose_only_their_line() {
     assert!(format_plan(&plan).starts_with("tab 2 \"\" \"\" SKIPPED ROW_UNREADABLE"));
     assert_eq!(schedule(&plan.entries[1]).expression, "@daily");
 }
+
+#[test]
+fn random_delay_becomes_a_spread_if_it_is_valid() {
+    let text = "RANDOM_DELAY=30\n@daily a\nRANDOM_DELAY=0\n@daily b\nRANDOM_DELAY=1441\n@daily c\n";
+    let entries = plan(&[file(USER, text)], &Options { use_spread: true, ..options() }, NOW).entries;
+    let found: Vec<_> = entries.iter().map(|entry| (job(entry).spread, entry.notes.len())).collect();
+    assert_eq!(found, [(Some(duration(Millis::from_secs(1800))), 0), (None, 0), (None, 1)]);
+}

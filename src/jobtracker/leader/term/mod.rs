@@ -238,9 +238,7 @@ impl LeaderState {
         let tables = machine.tables();
         let mut unplanned = Vec::new();
         for id in tables.indexes().needs_plan().take(PLAN_JOBS_MAX) {
-            if let (Some(job), Some(row)) = (tables.job_row(id)?, tables.periodic_row(id)?) {
-                unplanned.push(UnplannedJob { id, job, row });
-            }
+            unplanned.extend(UnplannedJob::read(tables, id)?);
         }
         drop(machine);
         self.planning = !unplanned.is_empty();

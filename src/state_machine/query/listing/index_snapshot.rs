@@ -69,7 +69,8 @@ impl Tables {
                     indexes
                         .waiting_after(None)
                         .map(|(_, _, waiter)| waiter.job())
-                        .chain(indexes.needs_plan()),
+                        .chain(indexes.needs_plan())
+                        .chain(indexes.calendars().idle()),
                 ),
                 JobState::Suspended | JobState::Ended(_) => None,
             };

@@ -179,7 +179,7 @@ impl ScheduleFacts<'_> {
         let without_success = now.since(self.summary.last_success.unwrap_or(self.job.created));
         has_late_run
             || is_blocked
-            || self.periodic.next_scheduled_time().is_some_and(is_late)
+            || self.periodic.next_delayed_time().is_some_and(is_late)
             || self.job.spec.extension.notify.no_success_for.is_some_and(|limit| without_success > limit)
     }
 }

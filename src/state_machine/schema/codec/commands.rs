@@ -9,7 +9,7 @@ use super::frame::{Frame, Sink, put_frame, put_frame_v2};
 use super::{CodecError, decode_command, encode_command};
 use crate::domain::{Actor, RequestId, SecretParams};
 use crate::state_machine::schema::command::{
-    Audited, Command, Deduplicated, Fingerprint, Guarded, SetLimits, Update,
+    Audited, Command, Deduplicated, Fingerprint, Guarded, Plan, SetLimits, Update,
 };
 use crate::state_machine::schema::command_table::CommandKind as Kind;
 use crate::state_machine::schema::guard::Guard;
@@ -36,7 +36,7 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::Return(c) => put_frame(out, tag, c, &[]),
         Command::Complete(c) => put_frame(out, tag, c, &[]),
         Command::Reclaim(c) => put_frame(out, tag, c, &[]),
-        Command::Plan(c) => put_frame(out, tag, c, &[]),
+        Command::Plan(c) => put_extended(out, c, |out| put_frame(out, tag, c, &[])),
         Command::Tick => put_frame(out, tag, &(), &[]),
         Command::BizLog(c) => put_frame(out, tag, c, &[]),
         Command::Expire => put_frame(out, tag, &(), &[]),
@@ -120,7 +120,7 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
         Kind::Return => Command::Return(frame.body()?),
         Kind::Complete => Command::Complete(frame.body()?),
         Kind::Reclaim => Command::Reclaim(frame.body()?),
-        Kind::Plan => Command::Plan(frame.body()?),
+        Kind::Plan => Command::Plan(frame.extended(Frame::body::<Plan>)?),
         Kind::Tick => frame.body::<()>().map(|()| Command::Tick)?,
         Kind::BizLog => Command::BizLog(frame.body()?),
         Kind::Expire => frame.body::<()>().map(|()| Command::Expire)?,

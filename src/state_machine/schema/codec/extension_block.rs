@@ -15,9 +15,9 @@ use super::frame::{Sink, decode_within, expect_end, length, need, put_value};
 use crate::domain::JobSpec;
 use crate::domain::extension::{Extension, FieldReader, FieldWriter};
 use crate::state_machine::schema::alarm::AlarmRow;
-use crate::state_machine::schema::command::{SetLimits, Submit, Update};
+use crate::state_machine::schema::command::{Plan, SetLimits, Submit, Update};
 use crate::state_machine::schema::job_set::ApplyJobs;
-use crate::state_machine::schema::row::{ActiveRun, HistoryRow, MetaRow};
+use crate::state_machine::schema::row::{ActiveRun, HistoryRow, MetaRow, PeriodicRow};
 
 /// No command, reply or row has this tag.
 pub(super) const BLOCK_TAG: u8 = u8::MAX;
@@ -198,6 +198,26 @@ impl Extended for SetLimits {
 }
 
 impl Extended for ActiveRun {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        visitor.section(&self.extension);
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        block.section(&mut self.extension)
+    }
+}
+
+impl Extended for Plan {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        self.jobs.iter().for_each(|job| visitor.section(&job.extension));
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        self.jobs.iter_mut().try_for_each(|job| block.section(&mut job.extension))
+    }
+}
+
+impl Extended for PeriodicRow {
     fn visit(&self, visitor: &mut impl Visitor) {
         visitor.section(&self.extension);
     }

@@ -25,7 +25,7 @@ use super::key::tag;
 use super::reply::Reply;
 use super::revision::RevisionRow;
 use super::row::{
-    ActiveRun, ActiveRunHead, ActiveState, AddedToMeta, HistoryRow, JobFields, JobHead, MetaRow, Row,
+    ActiveRun, PeriodicRow, ActiveRunHead, ActiveState, AddedToMeta, HistoryRow, JobFields, JobHead, MetaRow, Row,
 };
 use super::workflow::{ChildRow, WorkflowRow};
 use crate::domain::{Actor, Item, JobId, NodeGroup, Timestamp, Workflow};
@@ -249,7 +249,7 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         // Older releases stored whether the job is active in this flag. It is now always true and never read.
         Row::TaskKey(job) => put_frame(out, tag::TASK_KEY, &(*job, true), &[]),
         Row::Active(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::ACTIVE, r, &[])),
-        Row::Periodic(r) => put_frame(out, tag::PERIODIC, r, &[]),
+        Row::Periodic(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::PERIODIC, r, &[])),
         Row::History(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::HISTORY, r, &[])),
         // An empty body is the original format, in which each run had its own row.
         Row::Finished(r) if r.is_empty() => put_frame(out, tag::FINISHED, &(), &[]),
@@ -316,7 +316,7 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
         tag::OLD_SPEC => Row::OldSpec(frame.old_spec(&bytes)?),
         tag::TASK_KEY => Row::TaskKey(frame.body::<(JobId, bool)>()?.0),
         tag::ACTIVE => Row::Active(Arc::new(frame.extended(Frame::body::<ActiveRun>)?)),
-        tag::PERIODIC => Row::Periodic(Arc::new(frame.body()?)),
+        tag::PERIODIC => Row::Periodic(Arc::new(frame.extended(Frame::body::<PeriodicRow>)?)),
         tag::HISTORY => Row::History(Arc::new(frame.extended(Frame::body::<HistoryRow>)?)),
         tag::FINISHED if frame.body.is_empty() => frame.body::<()>().map(|()| Row::Finished(Vec::new()))?,
         tag::FINISHED => Row::Finished(frame.body()?),

@@ -53,6 +53,7 @@ fn plan() -> BoxedStrategy<JobPlan> {
             skipped,
             scheduled_times,
             ended,
+            extension: Default::default(),
         })
         .boxed()
 }

@@ -123,6 +123,7 @@ fn periodic() -> BoxedStrategy<PeriodicRow> {
                 last_skip,
                 suspended,
                 resumed,
+                extension: Default::default(),
             }
         })
         .boxed()

@@ -85,6 +85,7 @@ fn a_revision_keeps_a_plan_in_flight_and_a_suspension() {
         skipped: None,
         scheduled_times: vec![Timestamp::from_millis(START_MS + MINUTE_MS)],
         ended: false,
+        extension: Default::default(),
     };
     assert_eq!(it.run(Command::Plan(Plan { jobs: vec![plan] })), Reply::Done);
     it.run(Command::Suspend(on(job)));

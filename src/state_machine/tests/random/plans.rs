@@ -66,6 +66,7 @@ impl Simulation {
             skipped: range.map(|(first, last)| SkippedRange { first: *first, last: *last, count }),
             scheduled_times,
             ended: self.rng.one_in(15),
+            extension: Default::default(),
         })
     }
 }

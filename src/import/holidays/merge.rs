@@ -1,0 +1,53 @@
+//! Merges imported files into the existing days of a calendar.
+
+use std::collections::BTreeSet;
+
+use jiff::civil::Date;
+
+use super::{DayFile, Days, conflict_warning, insert};
+
+/// A year's list may reach this many days into the neighboring years, because of the New Year holiday.
+const SPILL_DAYS: i8 = 7;
+
+/// The days of a calendar after an import.
+#[derive(Clone, Debug)]
+pub struct Merged {
+    pub days: Days,
+    pub warnings: Vec<String>,
+}
+
+/// Adds the days of `files` to `existing`. Each file replaces the existing days of the types that it contains, within
+/// the years that it covers.
+pub fn merge(existing: &Days, files: &[&DayFile]) -> Merged {
+    let (mut days, mut imported, mut conflicts) = (existing.clone(), Days::new(), BTreeSet::new());
+    for file in files {
+        let years = covered_years(file.days.keys().copied());
+        let types: BTreeSet<_> = file.days.values().map(|day| day.day_type).collect();
+        days.retain(|date, day| !(years.contains(&date.year()) && types.contains(&day.day_type)));
+        for (date, day) in &file.days {
+            if insert(&mut imported, *date, day) {
+                conflicts.insert(*date);
+            }
+        }
+    }
+    days.extend(imported);
+    Merged { days, warnings: conflict_warning(&conflicts).into_iter().collect() }
+}
+
+/// Returns the years that have dates, except for a year into which only a New Year holiday reaches. China's list for
+/// 2023 starts on 2022-12-31, and must not replace the holidays of 2022.
+pub(super) fn covered_years(dates: impl Iterator<Item = Date>) -> BTreeSet<i16> {
+    let dates: Vec<Date> = dates.collect();
+    let is_early = |date: &Date| date.month() == 1 && date.day() <= SPILL_DAYS;
+    let is_late = |date: &Date| date.month() == 12 && date.day() > 31 - SPILL_DAYS;
+    let of = |year: i16| dates.iter().filter(move |date| date.year() == year);
+    let mut years: BTreeSet<i16> = dates.iter().map(|date| date.year()).collect();
+    let (Some(&first), Some(&last)) = (years.first(), years.last()) else { return years };
+    if of(first).all(is_late) && of(first + 1).any(|date| !is_late(date)) {
+        years.remove(&first);
+    }
+    if of(last).all(is_early) && of(last - 1).any(|date| !is_early(date)) {
+        years.remove(&last);
+    }
+    years
+}

@@ -1,0 +1,234 @@
+//! Reads holidays and make-up working days from iCalendar files and date lists, and merges them into a calendar.
+//!
+//! `ics` splits an iCalendar file into events, `events` decides what each event means, and `recurrence` expands its
+//! rule. `list` reads date lists, and `merge` combines the files with the existing days. A file is either read
+//! completely or rejected, and everything that is left out is reported.
+
+mod events;
+#[cfg(all(feature = "server", any(test, feature = "fuzzing")))]
+pub(crate) mod fuzz;
+mod ics;
+mod list;
+mod merge;
+mod recurrence;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use jiff::civil::Date;
+
+pub use list::parse_date;
+pub use merge::{Merged, merge};
+
+use crate::domain::work_calendar::limits::DAY_NAME_BYTES_MAX;
+pub use crate::domain::work_calendar::limits::DAYS_MAX;
+use crate::import::{Encoding, decode_text};
+
+/// The largest file in bytes. Holiday feeds that span decades have less than 1 MiB.
+pub const BYTES_MAX: usize = 8 << 20;
+/// Endless rules are expanded to the end of the year that is this many years ahead.
+pub const HORIZON_YEARS: i16 = 5;
+/// The first year that a calendar can hold.
+const YEAR_MIN: i16 = 1970;
+/// The longest event or range. A longer one is most likely a mistyped year.
+const SPAN_DAYS_MAX: i32 = 366;
+/// Parts of names that usually mark a make-up working day, in lower case.
+const WORKDAY_HINTS: [&str; 8] =
+    ["补班", "補班", "上班", "（班）", "(班)", "make-up", "workday", "working day"];
+
+/// Whether a listed date is a day off or a working day.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DayType {
+    Holiday,
+    Workday,
+}
+
+/// What a calendar says about one date.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedDay {
+    pub day_type: DayType,
+    pub name: Arc<str>,
+}
+
+/// The listed dates of a calendar or a file.
+pub type Days = BTreeMap<Date, ListedDay>;
+
+/// The format of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileType {
+    Ics,
+    /// A date list whose dates have this type, unless `Options::workday_matches` selects them.
+    List(DayType),
+}
+
+/// The import settings that the files do not contain.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Entries whose name contains one of these texts, in any case, are make-up working days.
+    pub workday_matches: Vec<String>,
+    /// The last date to which recurrence rules are expanded.
+    pub until: Option<Date>,
+    pub today: Date,
+    pub encoding: Option<Encoding>,
+}
+
+/// The contents of one file.
+#[derive(Clone, Debug, Default)]
+pub struct DayFile {
+    pub days: Days,
+    /// The last date for which the file knows the holidays. `None` if it has only working days.
+    pub covered_until: Option<Date>,
+    /// The names of the events that were not converted, by reason.
+    pub left_out: BTreeMap<String, Vec<String>>,
+    /// How the file was interpreted.
+    pub notes: Vec<String>,
+    /// Likely mistakes.
+    pub warnings: Vec<String>,
+    /// Whether any entry matched `Options::workday_matches`.
+    pub has_match: bool,
+    /// The dates that the file lists with both types.
+    conflicts: BTreeSet<Date>,
+    /// The first name of a holiday that looks like a make-up working day, and the part that suggests it.
+    suspect: Option<(String, &'static str)>,
+}
+
+/// Reads one file.
+///
+/// # Errors
+/// Fails if the file is too large, is malformed or has no dates. The message names the line where there is one.
+pub fn read(bytes: &[u8], file_type: FileType, options: &Options) -> Result<DayFile, String> {
+    if bytes.len() > BYTES_MAX {
+        return Err(format!("has more than {BYTES_MAX} bytes, which is the limit; export fewer years"));
+    }
+    if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(b"\xd0\xcf\x11\xe0") {
+        return Err("is a workbook or a ZIP archive; save it as CSV, or extract the .ics file".into());
+    }
+    let repaired = if file_type == FileType::Ics { ics::with_whole_characters(bytes) } else { None };
+    let (text, encodings) = decode_text(repaired.as_deref().unwrap_or(bytes), options.encoding);
+    if text.trim().is_empty() {
+        return Err("is empty".into());
+    }
+    if text.trim_start().starts_with('<') {
+        return Err("is HTML or XML; download the calendar file itself, not the page that links to it".into());
+    }
+    let notes = encodings.iter().map(|encoding| format!("read as {encoding}")).collect();
+    let mut file = DayFile { notes, ..DayFile::default() };
+    match file_type {
+        FileType::Ics => events::convert(&ics::parse(&text)?, options, &mut file)?,
+        FileType::List(_) if ics::is_calendar(&text) => {
+            return Err("is an iCalendar file; pass it with --ics".into());
+        }
+        FileType::List(day_type) => list::convert(&text, day_type, options, &mut file)?,
+    }
+    file.finish()
+}
+
+impl Options {
+    fn is_workday(&self, name: &str) -> bool {
+        let name = name.to_lowercase();
+        self.workday_matches.iter().any(|text| name.contains(&text.to_lowercase()))
+    }
+
+    /// Returns the last date to which an endless rule is expanded.
+    fn horizon(&self) -> Date {
+        self.until.unwrap_or_else(|| end_of_year(self.today.year().saturating_add(HORIZON_YEARS)))
+    }
+}
+
+impl DayFile {
+    /// Returns the number of dates of one type.
+    pub fn count(&self, day_type: DayType) -> usize {
+        self.days.values().filter(|day| day.day_type == day_type).count()
+    }
+
+    fn add(&mut self, date: Date, day: &ListedDay) -> Result<(), String> {
+        if insert(&mut self.days, date, day) {
+            self.conflicts.insert(date);
+        }
+        if self.days.len() > DAYS_MAX {
+            return Err(format!(
+                "has more than {DAYS_MAX} dates, which is the limit; import fewer years or pass an earlier --until"
+            ));
+        }
+        Ok(())
+    }
+
+    fn leave_out(&mut self, reason: impl Into<String>, name: &str) {
+        self.left_out.entry(reason.into()).or_default().push(name.to_owned());
+    }
+
+    /// Remembers `text` if it suggests a make-up working day although its entry is not imported as one.
+    fn check_name(&mut self, text: &str) {
+        let lower = text.to_lowercase();
+        if self.suspect.is_none() && !["non-work", "non work", "不上班"].iter().any(|not| lower.contains(not))
+        {
+            let hint = WORKDAY_HINTS.into_iter().find(|hint| lower.contains(hint));
+            self.suspect = hint.map(|hint| (clean_name(text), hint));
+        }
+    }
+
+    fn finish(mut self) -> Result<DayFile, String> {
+        if let Some((name, hint)) = self.suspect.take() {
+            self.warnings.push(format!(
+                "{name:?} looks like a make-up working day but is not imported as one; if it is one, pass \
+                 --workday-match '{hint}'"
+            ));
+        }
+        if self.days.is_empty() {
+            let reasons = self.left_out.iter().map(|(reason, names)| format!("; {reason}: {}", names.len()));
+            let hints = self.warnings.iter().map(|warning| format!("; {warning}"));
+            return Err(format!("has no dates to import{}", reasons.chain(hints).collect::<String>()));
+        }
+        self.warnings.extend(conflict_warning(&self.conflicts));
+        if self.covered_until.is_none() && self.count(DayType::Holiday) > 0 {
+            self.covered_until =
+                merge::covered_years(self.days.keys().copied()).last().copied().map(end_of_year);
+        }
+        Ok(self)
+    }
+}
+
+/// Adds a date, and returns whether it was listed with the other type. The working day then wins, because it is the
+/// exception. Otherwise the first name is kept.
+fn insert(days: &mut Days, date: Date, day: &ListedDay) -> bool {
+    let listed = days.entry(date).or_insert_with(|| day.clone());
+    let is_conflict = listed.day_type != day.day_type;
+    let wins = if is_conflict { day.day_type == DayType::Workday } else { listed.name.is_empty() };
+    if wins {
+        *listed = day.clone();
+    }
+    is_conflict
+}
+
+fn conflict_warning(dates: &BTreeSet<Date>) -> Option<String> {
+    let others = if dates.len() > 1 { format!(" (and {} more)", dates.len() - 1) } else { String::new() };
+    let first = dates.first()?;
+    Some(format!("{first}{others} is listed as both a holiday and a working day; it becomes a working day"))
+}
+
+/// Makes a name acceptable to the cluster: one line of printable text within the length limit.
+fn clean_name(text: &str) -> String {
+    let is_invisible = |c: &char| matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}');
+    let visible: String = text.chars().filter(|c| !is_invisible(c)).collect();
+    let words = visible.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
+    let mut name = words.collect::<Vec<_>>().join(" ");
+    while name.len() > DAY_NAME_BYTES_MAX || name.ends_with(' ') {
+        name.pop();
+    }
+    name
+}
+
+fn end_of_year(year: i16) -> Date {
+    Date::new(year, 12, 31).unwrap_or(Date::MAX)
+}
+
+/// Returns `first` and the dates after it.
+fn dates_from(first: Date) -> impl Iterator<Item = Date> {
+    std::iter::successors(Some(first), |date| date.tomorrow().ok())
+}
+
+fn days_between(first: Date, last: Date) -> i32 {
+    (last - first).get_days()
+}

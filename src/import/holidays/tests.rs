@@ -1,0 +1,200 @@
+//! Tests of the holiday import, with files in the style of each program.
+
+use jiff::civil::date;
+
+use super::{BYTES_MAX, DayFile, DayType, Days, FileType, Options, merge, read};
+
+const GOOGLE: &str = include_str!("testdata/google.ics");
+const OUTLOOK: &str = include_str!("testdata/outlook.ics");
+const APPLE: &str = include_str!("testdata/apple.ics");
+const HOLIDAYS: FileType = FileType::List(DayType::Holiday);
+
+fn options() -> Options {
+    Options { workday_matches: Vec::new(), until: None, today: date(2026, 6, 1), encoding: None }
+}
+
+fn file(file_type: FileType, text: &str) -> DayFile {
+    read(text.as_bytes(), file_type, &options()).unwrap_or_else(|problem| panic!("{problem}\n{text}"))
+}
+
+/// Builds a calendar from events whose lines are separated by spaces.
+fn ics(events: &[&str]) -> String {
+    let event = |lines: &&str| format!("BEGIN:VEVENT\n{}\nEND:VEVENT\n", lines.replace(' ', "\n"));
+    format!("BEGIN:VCALENDAR\n{}END:VCALENDAR\n", events.iter().map(event).collect::<String>())
+}
+
+/// Lists the dates, with a `+` before each working day.
+fn dates(days: &Days) -> String {
+    let mark = |day_type| if day_type == DayType::Workday { "+" } else { "" };
+    days.iter().map(|(date, day)| format!("{}{date}", mark(day.day_type))).collect::<Vec<_>>().join(" ")
+}
+
+fn first_name(file: &DayFile) -> &str {
+    &file.days.values().next().expect("a file has dates").name
+}
+
+#[test]
+fn google_observances_and_other_events_are_reported() {
+    let file = file(FileType::Ics, GOOGLE);
+    assert_eq!(dates(&file.days), "2026-03-02 2026-05-05");
+    assert_eq!(first_name(&file), "Founders, Makers and Friends Day");
+    assert_eq!(file.left_out.values().flatten().collect::<Vec<_>>(), ["Old Day", "Lunch", "Kite Day"]);
+    assert!(file.warnings[0].contains("Harbor Day"), "{:?}", file.warnings);
+    assert_eq!(file.covered_until, Some(date(2026, 12, 31)));
+}
+
+#[test]
+fn outlook_midnights_are_whole_days_and_timed_make_up_days_need_a_match() {
+    let plain = file(FileType::Ics, OUTLOOK);
+    assert_eq!(dates(&plain.days), "2026-10-01 2026-10-02 2026-11-02 2026-11-16");
+    assert!(plain.warnings[0].contains("--workday-match '补班'"), "{:?}", plain.warnings);
+    let options = Options { workday_matches: vec!["补班".into()], ..options() };
+    let matched = read(OUTLOOK.as_bytes(), FileType::Ics, &options).unwrap();
+    assert_eq!(dates(&matched.days), "2026-10-01 2026-10-02 +2026-10-10 2026-11-02 2026-11-16");
+    assert!(matched.warnings.is_empty() && matched.has_match);
+}
+
+#[test]
+fn apple_marks_decide_the_type_and_unmarked_events_are_observances() {
+    let file = file(FileType::Ics, APPLE);
+    assert_eq!(dates(&file.days), "2026-05-01 2026-05-02 +2026-05-09");
+    assert_eq!(file.left_out.values().flatten().collect::<Vec<_>>(), ["青年节"]);
+    assert!(file.warnings.is_empty());
+}
+
+#[test]
+fn encoding_line_ends_case_and_folding_do_not_matter() {
+    let expected = file(FileType::Ics, APPLE).days;
+    let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+    let inside_a_character = APPLE.find('劳').unwrap() + 1;
+    let (before, after) = APPLE.as_bytes().split_at(inside_a_character);
+    for bytes in [
+        format!("\u{feff}{}", APPLE.replace('\n', "\r\n")).into_bytes(),
+        APPLE.replace('\n', "\r").into_bytes(),
+        APPLE.to_lowercase().into_bytes(),
+        APPLE.repeat(2).into_bytes(),
+        utf16(&format!("\u{feff}{APPLE}")),
+        utf16(APPLE),
+        [before, b"\r\n ", after].concat(),
+    ] {
+        assert_eq!(read(&bytes, FileType::Ics, &options()).unwrap().days, expected);
+    }
+}
+
+#[test]
+fn events_expand_to_their_dates() {
+    let series = "UID:a DTSTART:20260105 RRULE:FREQ=WEEKLY;COUNT=3";
+    let cases: &[(&[&str], &str)] = &[
+        (&["DTSTART:20261231 DURATION:P2D"], "2026-12-31 2027-01-01"),
+        (&["DTSTART:20260101 DTEND:20260101"], "2026-01-01"),
+        (&["DTSTART:20260101T000000 DTEND:20260102T235959"], "2026-01-01 2026-01-02"),
+        (&["DTSTART;TZID=Europe/Berlin:20260329T000000 DURATION:P1D"], "2026-03-29"),
+        (&["DTSTART:20260101T050000Z DTEND:20260102T050000Z X-MICROSOFT-CDO-ALLDAYEVENT:TRUE"], "2026-01-01"),
+        (&["DTSTART:20260101 RDATE;VALUE=DATE:20260201,20260301 EXDATE:20260201"], "2026-01-01 2026-03-01"),
+        (&["DTSTART:20260101 RRULE:FREQ=DAILY;UNTIL=20260102"], "2026-01-01 2026-01-02"),
+        (&["DTSTART:20260101 RRULE:FREQ=DAILY;UNTIL=20260102T235959Z;"], "2026-01-01 2026-01-02"),
+        (&["DTSTART:20260101 RRULE:FREQ=DAILY;UNTIL=20260103T045959Z"], "2026-01-01 2026-01-02"),
+        (&["DTSTART:19680229 RRULE:FREQ=YEARLY;COUNT=2"], "1972-02-29"),
+        (&[series, "UID:a RECURRENCE-ID:20260112 DTSTART:20260113"], "2026-01-05 2026-01-13 2026-01-19"),
+        (&["UID:a RECURRENCE-ID:20260112 STATUS:CANCELLED", series], "2026-01-05 2026-01-19"),
+    ];
+    for (events, expected) in cases {
+        assert_eq!(dates(&file(FileType::Ics, &ics(events)).days), *expected, "{events:?}");
+    }
+}
+
+#[test]
+fn endless_rules_stop_at_the_horizon_and_do_not_overstate_the_coverage() {
+    let rule = "DTSTART:20261126 RRULE:FREQ=YEARLY;BYMONTH=11;BYDAY=4TH";
+    let endless = file(FileType::Ics, &ics(&[rule]));
+    assert_eq!((endless.days.len(), endless.covered_until), (6, Some(date(2031, 12, 31))));
+    assert!(endless.notes[0].contains("2031-12-31"), "{:?}", endless.notes);
+    let with_easter = file(FileType::Ics, &ics(&[rule, "DTSTART:20270329"]));
+    assert_eq!(with_easter.covered_until, Some(date(2027, 12, 31)));
+    let options = Options { until: Some(date(2027, 11, 25)), ..options() };
+    let bounded = read(ics(&[rule]).as_bytes(), FileType::Ics, &options).unwrap();
+    assert_eq!(dates(&bounded.days), "2026-11-26 2027-11-25");
+}
+
+#[test]
+fn unsupported_events_are_reported() {
+    for (event, reason) in [
+        ("DTSTART:20260217 RRULE:RSCALE=CHINESE;FREQ=YEARLY", "Gregorian"),
+        ("DTSTART:20260217 RRULE:FREQ=SECONDLY", "within a day"),
+        ("DTSTART:20260217 RRULE:FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=30", "no occurrence"),
+        ("DTSTART:20260217 DTEND:20620218", "longer than a year"),
+        ("SUMMARY:Someday", "no DTSTART"),
+    ] {
+        let file = file(FileType::Ics, &ics(&["DTSTART:20260101", event]));
+        assert_eq!(dates(&file.days), "2026-01-01");
+        assert!(file.left_out.keys().any(|found| found.contains(reason)), "{:?}", file.left_out);
+    }
+}
+
+#[test]
+fn lists_are_read_in_common_spellings() {
+    for text in [
+        "2026-10-01 Autumn\n2026-10-02\n",
+        "\u{feff}Date,Name\r\n2026/10/1,Autumn\r\n,\r\n\r\n2026/10/2,\"Autumn, second day\"\r\n",
+        "# \"Office\n20261001-20261002 # Autumn",
+        "sep=;\nNr;Datum;Tag;Feiertag\n1;1.10.2026;Do;Autumn\n2;02.10.2026;Fr;Autumn\n",
+        "Holidays 2026\nName\tStart date\tEnd date\nAutumn\t2026-10-01 00:00:00\t2026-10-02 00:00:00\n",
+        "2026年10月1日至2026年10月2日 Autumn",
+        "2026.10.01 - 2026.10.02,Autumn",
+    ] {
+        let file = file(HOLIDAYS, text);
+        assert_eq!(
+            (dates(&file.days).as_str(), first_name(&file)),
+            ("2026-10-01 2026-10-02", "Autumn"),
+            "{text}"
+        );
+    }
+    assert_eq!(dates(&file(HOLIDAYS, "24/12/2026\n12/25/2026").days), "2026-12-24 2026-12-25");
+    let (gbk, _, _) = encoding_rs::GBK.encode("日期,名称\n2026/10/1,国庆节\n2026/9/25,中秋节\n");
+    assert_eq!(first_name(&read(&gbk, HOLIDAYS, &options()).unwrap()), "中秋节");
+    assert_eq!(first_name(&file(HOLIDAYS, &format!("2026-10-01,{}", "节".repeat(50)))).len(), 126);
+}
+
+#[test]
+fn unreadable_files_are_rejected_with_the_line() {
+    for (file_type, text, expected) in [
+        (HOLIDAYS, "2026-01-01\n\n# note\n1/10/2026", "line 4: 1/10/2026 is ambiguous"),
+        (HOLIDAYS, "1.10.26", "line 1: 1.10.26 is ambiguous"),
+        (HOLIDAYS, "2026-02-30", "line 1: 2026-02-30 is not a valid date"),
+        (HOLIDAYS, "2026-10-01,2026-10-07", "line 1: has several dates"),
+        (HOLIDAYS, "2026-10-01 2026-10-07", "line 1: has several dates"),
+        (HOLIDAYS, "2026-10-01~07", "write both dates in full"),
+        (HOLIDAYS, "2026-10-07..2026-10-01", "must run forward"),
+        (HOLIDAYS, "Oct 1 2026\n2026-10-02", "line 1: \"Oct 1 2026\" has no date"),
+        (HOLIDAYS, "2026-10-01\nChristmas", "line 2: \"Christmas\" has no date"),
+        (HOLIDAYS, "date,name\n", "has no dates"),
+        (HOLIDAYS, " \n", "is empty"),
+        (HOLIDAYS, APPLE, "pass it with --ics"),
+        (HOLIDAYS, &"\n".repeat(BYTES_MAX + 1), "which is the limit"),
+        (FileType::Ics, "2026-10-01", "--holidays"),
+        (FileType::Ics, "<!DOCTYPE html>", "is HTML"),
+        (FileType::Ics, &APPLE.replace("END:VCALENDAR", ""), "is incomplete"),
+        (FileType::Ics, &ics(&["DTSTART:20261301"]), "line 3: DTSTART is \"20261301\""),
+        (FileType::Ics, &ics(&["DTSTART:20260101T090000"]), "has no dates to import; not all-day events: 1"),
+        (FileType::Ics, &ics(&["DTSTART:19700101 RRULE:FREQ=DAILY"]), "more than 10000 dates"),
+    ] {
+        let problem = read(text.as_bytes(), file_type, &options()).expect_err(expected);
+        assert!(problem.contains(expected), "{problem}");
+    }
+}
+
+#[test]
+fn a_file_replaces_only_its_own_type_and_years() {
+    let workdays = file(FileType::List(DayType::Workday), "2022-10-08\n2023-10-07");
+    let existing =
+        merge(&Days::new(), &[&file(HOLIDAYS, "2022-10-01\n2023-05-01\n2024-05-01"), &workdays]).days;
+    // Only the New Year holidays reach into 2022 and 2024.
+    let next = file(HOLIDAYS, "2022-12-31..2023-01-01\n2023-10-02\n2024-01-01");
+    assert_eq!(next.covered_until, Some(date(2023, 12, 31)));
+    assert_eq!(
+        dates(&merge(&existing, &[&next]).days),
+        "2022-10-01 +2022-10-08 2022-12-31 2023-01-01 2023-10-02 +2023-10-07 2024-01-01 2024-05-01"
+    );
+    let conflict = merge(&Days::new(), &[&workdays, &file(HOLIDAYS, "2022-10-08")]);
+    assert_eq!((dates(&conflict.days).as_str(), conflict.warnings.len()), ("+2022-10-08 +2023-10-07", 1));
+}

@@ -1,0 +1,142 @@
+//! What a [`PeriodicRow`] says about the next occurrences of its job.
+//!
+//! The row holds nominal times. A spread delays only the time at which each of them becomes due.
+
+use std::fmt;
+
+use super::calendar::CalendarRow;
+use super::command::JobPlan;
+use super::limits::{PLAN_AHEAD_MIN, PLAN_DELAYED_MAX};
+use super::row::{PeriodicRow, Recurrence};
+use crate::domain::extension::Extension as _;
+use crate::domain::{Millis, Timestamp};
+
+impl PeriodicRow {
+    /// When a `Tick` next has work for the job: its next occurrence, unless the plan is stalled, or the end of its wait
+    /// for a working day.
+    pub fn due_at(&self) -> Option<Timestamp> {
+        match &self.recurrence {
+            Recurrence::Planned { stalled: true, .. } => None,
+            Recurrence::Planned { ahead, .. } if ahead.is_empty() => {
+                self.extension.idle_until.filter(|until| *until < Timestamp::MAX)
+            }
+            Recurrence::Planned { .. } | Recurrence::Grid { .. } | Recurrence::Stopped { .. } => {
+                self.next_delayed_time()
+            }
+        }
+    }
+
+    /// The next scheduled time, if one is known and the job is not suspended.
+    pub fn next_scheduled_time(&self) -> Option<Timestamp> {
+        match &self.recurrence {
+            _ if self.suspended => None,
+            Recurrence::Planned { ahead, .. } => ahead.front().copied(),
+            Recurrence::Grid { next, .. } => (!self.is_exhausted()).then_some(*next),
+            Recurrence::Stopped { .. } => None,
+        }
+    }
+
+    /// The next scheduled time plus the offset of the job's spread.
+    pub fn next_delayed_time(&self) -> Option<Timestamp> {
+        self.next_scheduled_time().map(|next| next + self.extension.delay)
+    }
+
+    /// Whether the leader should plan more occurrences. A job whose calendar has changed needs a plan too, which only
+    /// the calendar index knows.
+    pub fn needs_plan(&self) -> bool {
+        match &self.recurrence {
+            _ if self.suspended || self.extension.idle_until.is_some() => false,
+            Recurrence::Planned { ahead, ended, stalled } => {
+                !ended && (*stalled || ahead.len() < PLAN_AHEAD_MIN + self.delayed_max())
+            }
+            Recurrence::Grid { .. } | Recurrence::Stopped { .. } => false,
+        }
+    }
+
+    /// How many entries of the look-ahead may have passed without being due. An update must find all of them there.
+    pub fn delayed_max(&self) -> usize {
+        if self.extension.delay.is_zero() { 0 } else { PLAN_DELAYED_MAX }
+    }
+
+    /// The scheduled time after which the next plan continues.
+    pub fn planned_until(&self) -> Timestamp {
+        match &self.recurrence {
+            Recurrence::Planned { ahead, .. } => {
+                ahead.back().copied().unwrap_or(self.settled).max(self.extension.complete_until)
+            }
+            Recurrence::Grid { .. } | Recurrence::Stopped { .. } => self.settled,
+        }
+    }
+
+    /// Whether the job has no occurrences left.
+    pub fn is_exhausted(&self) -> bool {
+        match &self.recurrence {
+            Recurrence::Planned { ahead, ended, .. } => *ended && ahead.is_empty(),
+            Recurrence::Grid { next, remaining, .. } => {
+                *remaining == Some(0) || self.extension.end.is_some_and(|end| *next >= end)
+            }
+            Recurrence::Stopped { .. } => true,
+        }
+    }
+
+    /// Moves a cron job to the calendar's current revision by discarding what was planned for after the change. The
+    /// planner and the state machine both call this, so they agree on where the next plan continues.
+    pub fn follow(&mut self, calendar: &CalendarRow) {
+        let Recurrence::Planned { ahead, ended, stalled } = &mut self.recurrence else { return };
+        let missed_changes = calendar.revision.saturating_sub(self.extension.calendar_revision);
+        if missed_changes == 0 {
+            return;
+        }
+        // Only the time of the last change is known, so after several of them no planned occurrence can be trusted.
+        let changed = match ahead.front() {
+            Some(first) if missed_changes > 1 => calendar.updated.min(*first - Millis::new(1)),
+            Some(_) | None => calendar.updated,
+        };
+        // A new working day in the past must not produce occurrences, as far as the old plan reached.
+        let is_idle = self.extension.idle_until.take().is_some();
+        if *ended || is_idle || ahead.back().is_some_and(|last| *last > changed) {
+            let complete_until = self.extension.complete_until;
+            self.extension.complete_until = if missed_changes > 1 { changed } else { complete_until.max(changed) };
+        }
+        ahead.retain(|scheduled| *scheduled <= changed);
+        (*ended, *stalled) = (false, false);
+        self.extension.calendar_revision = calendar.revision;
+    }
+
+    /// Discards the look-ahead of a cron job, so that the next plan covers its occurrences again.
+    pub(crate) fn discard_look_ahead(&mut self) {
+        let Recurrence::Planned { ahead, ended, stalled } = &mut self.recurrence else { return };
+        if let Some(fields) = self.extension.allocated_mut() {
+            fields.idle_until = None;
+            if let Some(first) = ahead.front() {
+                fields.complete_until = fields.complete_until.min(*first - Millis::new(1));
+            }
+        }
+        *ended &= ahead.is_empty();
+        ahead.clear();
+        *stalled = false;
+    }
+}
+
+/// Writes `Debug` like the derive, but without an empty extension, so that the recorded formats of earlier releases
+/// still match.
+macro_rules! debug_with_extension {
+    ($name:ident: $($field:ident),*) => {
+        impl fmt::Debug for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                let $name { $($field,)* extension } = self;
+                let mut fields = f.debug_struct(stringify!($name));
+                $(fields.field(stringify!($field), $field);)*
+                if !extension.is_empty() {
+                    fields.field("extension", extension);
+                }
+                fields.finish()
+            }
+        }
+    };
+}
+
+debug_with_extension!(
+    PeriodicRow: node_group, revision, recurrence, settled, next_number, active_runs, last_skip, suspended, resumed
+);
+debug_with_extension!(JobPlan: job, revision, after, resumed, suspended, skipped, scheduled_times, ended);
