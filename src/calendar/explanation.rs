@@ -69,6 +69,17 @@ impl PreparedCron {
         warnings
     }
 
+    /// Returns the first occurrence on a local date and the number of occurrences, if the date has any.
+    pub fn occurrences_on(&self, date: Date) -> Option<(Timestamp, u64)> {
+        let end_of = |date: Date| {
+            let midnight = date.tomorrow().ok()?.to_zoned(self.zone().clone()).ok()?.timestamp();
+            Some(Timestamp::from_millis(u64::try_from(midnight.as_millisecond() - 1).unwrap_or(0)))
+        };
+        let (after, until) = (end_of(date.yesterday().ok()?)?, end_of(date).unwrap_or(Timestamp::MAX));
+        let count = Some(self.count_between(after, until)).filter(|count| *count > 0)?;
+        Some((self.occurrences(after).next()?, count))
+    }
+
     /// Returns the date of `time` in the schedule's time zone.
     pub fn local_date(&self, time: Timestamp) -> Date {
         let ms = i64::try_from(time.as_millis()).unwrap_or(i64::MAX);

@@ -84,6 +84,8 @@ rules! {
     JobSlow 19 "job_slow" "ms";
     /// A periodic job has not succeeded for longer than its notification policy allows.
     JobStale 20 "job_stale" "ms";
+    /// A calendar that jobs use covers less than 30 more days.
+    CalendarExpiry 21 "calendar_expiry" "ms";
 }
 
 impl AlarmRule {

@@ -1,19 +1,29 @@
-//! `CalendarService`: previews the occurrences of a cron expression, using the same code as the scheduler.
+//! `CalendarService`: previews the occurrences of a cron expression, using the same code as the scheduler, and manages
+//! business calendars.
+
+mod views;
 
 use std::sync::Arc;
 
 use tonic::{Request, Response, Status};
 
-use crate::api::common::handler_support::{invalid_argument, read_rows, rejection_error};
+use super::dispatch_controls::propose_switch;
+use crate::api::common::handler_support::{commit_info, invalid_argument, read, read_rows, require_level};
+use crate::api::common::idempotency::IdempotencyKey;
 use crate::calendar::{PreparedCron, normalize_schedule};
 use crate::domain::work_calendar::limits::SHIFT_MAX;
-use crate::domain::{CalendarName, CronSchedule, FieldError, WorkCalendar};
-use crate::jobtracker::JobTracker;
+use crate::domain::{CalendarName, CronSchedule, FieldError, JobId, WorkCalendar};
+use crate::jobtracker::{CallerContext, JobTracker};
 use crate::protocol::pb::calendar_service_server::CalendarService;
-use crate::protocol::{pb, read_timestamp, timestamp};
-use crate::state_machine::Rows;
-use crate::state_machine::schema::reply::Rejection;
+use crate::protocol::{Reason, RpcError, pb, read_timestamp};
+use crate::state_machine::schema::calendar::SetCalendar;
+use crate::state_machine::schema::level;
+use crate::state_machine::{Command, Rows, StateMachine};
 
+/// The number of jobs whose runs a month shows.
+const MONTH_JOBS_MAX: usize = 100;
+/// The number of jobs that are read to find those within the caller's scope.
+const MONTH_JOBS_READ_MAX: usize = 10_000;
 /// The maximum number of occurrences in one preview.
 const OCCURRENCES_MAX: usize = 1000;
 const EXCLUSIONS_MAX: usize = 1000;
@@ -55,9 +65,7 @@ impl CalendarService for CalendarHandler {
                 reason: it.reason,
                 shifted_to: it.shifted_to.map(|date| date.to_string()).unwrap_or_default(),
             });
-        let occurrences = occurrences
-            .into_iter()
-            .map(|at| pb::CronInstant { time: Some(timestamp(at)), local_time: calendar.format_local(at) });
+        let occurrences = occurrences.into_iter().map(|at| views::instant(&calendar, at));
         Ok(Response::new(pb::PreviewCronResponse {
             instants: occurrences.collect(),
             description: calendar.description_in(&request.language),
@@ -69,38 +77,102 @@ impl CalendarService for CalendarHandler {
 
     async fn list_calendars(
         &self,
-        _: Request<pb::ListCalendarsRequest>,
+        request: Request<pb::ListCalendarsRequest>,
     ) -> Result<Response<pb::ListCalendarsResponse>, Status> {
-        Err(Status::unimplemented("ListCalendars is not implemented yet"))
+        let list = |machine: &StateMachine| {
+            let calendars = machine.tables().indexes().calendars();
+            let all =
+                calendars.all().map(|(name, row)| (name.clone(), Arc::clone(row), calendars.job_count(name)));
+            Ok(all.collect::<Vec<_>>())
+        };
+        let (all, read) = read(&self.0, request.get_ref().consistency, list).await?;
+        let calendars = all.iter().map(|(name, row, jobs)| views::summary(name, row, *jobs)).collect();
+        Ok(Response::new(pb::ListCalendarsResponse { calendars, read }))
     }
 
     async fn get_calendar(
         &self,
-        _: Request<pb::GetCalendarRequest>,
+        request: Request<pb::GetCalendarRequest>,
     ) -> Result<Response<pb::GetCalendarResponse>, Status> {
-        Err(Status::unimplemented("GetCalendar is not implemented yet"))
+        let name = parse_name("name", &request.get_ref().name)?;
+        let find = |machine: &StateMachine| {
+            let calendars = machine.tables().indexes().calendars();
+            Ok(calendars.get(&name).map(|row| (Arc::clone(row), calendars.job_count(&name))))
+        };
+        let (found, read) = read(&self.0, request.get_ref().consistency, find).await?;
+        let (row, jobs) = found.ok_or_else(|| not_found(&name))?;
+        let days = row.calendar.days.keys().map(|day| views::day(&row.calendar, day.date())).collect();
+        let calendar = Some(pb::Calendar { days, ..views::summary(&name, &row, jobs) });
+        Ok(Response::new(pb::GetCalendarResponse { calendar, read }))
     }
 
     async fn get_calendar_month(
         &self,
-        _: Request<pb::GetCalendarMonthRequest>,
+        request: Request<pb::GetCalendarMonthRequest>,
     ) -> Result<Response<pb::GetCalendarMonthResponse>, Status> {
-        Err(Status::unimplemented("GetCalendarMonth is not implemented yet"))
+        let request = request.into_inner();
+        let name = parse_name("name", &request.name)?;
+        let first = views::parse_month(&request.month, self.0.now())
+            .map_err(|error| invalid_argument(vec![error]))?;
+        let scope = CallerContext::scope();
+        let users = |machine: &StateMachine| -> Vec<JobId> {
+            machine.tables().indexes().calendars().jobs(&name).take(MONTH_JOBS_READ_MAX + 1).collect()
+        };
+        let find = |rows: &Rows<'_>, users: Vec<JobId>| {
+            let mut jobs = Vec::new();
+            for id in users.iter().take(MONTH_JOBS_READ_MAX) {
+                jobs.extend(rows.job_row(*id)?.filter(|job| scope.has_job(&job.spec)).map(|job| (*id, job)));
+                if jobs.len() > MONTH_JOBS_MAX {
+                    break;
+                }
+            }
+            let truncated = jobs.len() > MONTH_JOBS_MAX || users.len() > MONTH_JOBS_READ_MAX;
+            jobs.truncate(MONTH_JOBS_MAX);
+            Ok((rows.calendar(&name)?, jobs, truncated))
+        };
+        let ((row, jobs, truncated), read) = read_rows(&self.0, request.consistency, users, find).await?;
+        let row = row.ok_or_else(|| not_found(&name))?;
+        let days = tokio::task::spawn_blocking(move || views::month(&row.calendar, first, &jobs)).await;
+        let days = days.map_err(|error| RpcError::not_applied(Reason::Internal, error.to_string()))?;
+        let month = first.strftime("%Y-%m").to_string();
+        Ok(Response::new(pb::GetCalendarMonthResponse { month, days, truncated, read }))
     }
 
     async fn set_calendar(
         &self,
-        _: Request<pb::SetCalendarRequest>,
+        request: Request<pb::SetCalendarRequest>,
     ) -> Result<Response<pb::SetCalendarResponse>, Status> {
-        Err(Status::unimplemented("SetCalendar is not implemented yet"))
+        let mut request = request.into_inner();
+        let retry = IdempotencyKey::of(request.idempotency.take(), "set_calendar", &request)?;
+        let name = parse_name("name", &request.name)?;
+        let calendar = Some(Arc::new(views::parse_calendar(&request).map_err(invalid_argument)?));
+        require_level(&self.0, level::GATES, "calendars")?;
+        let set = SetCalendar { name, calendar, expected_revision: request.expected_revision };
+        let (done, changed) = propose_switch(&self.0, &retry, Command::SetCalendar(set)).await?;
+        Ok(Response::new(pb::SetCalendarResponse { changed, committed: commit_info(&done) }))
     }
 
     async fn delete_calendar(
         &self,
-        _: Request<pb::DeleteCalendarRequest>,
+        request: Request<pb::DeleteCalendarRequest>,
     ) -> Result<Response<pb::DeleteCalendarResponse>, Status> {
-        Err(Status::unimplemented("DeleteCalendar is not implemented yet"))
+        let mut request = request.into_inner();
+        let retry = IdempotencyKey::of(request.idempotency.take(), "delete_calendar", &request)?;
+        let name = parse_name("name", &request.name)?;
+        require_level(&self.0, level::GATES, "calendars")?;
+        let delete = SetCalendar { name, calendar: None, expected_revision: None };
+        let (done, _) = propose_switch(&self.0, &retry, Command::SetCalendar(delete)).await?;
+        Ok(Response::new(pb::DeleteCalendarResponse { committed: commit_info(&done) }))
     }
+}
+
+fn parse_name(field: &'static str, name: &str) -> Result<CalendarName, Status> {
+    CalendarName::new(name).map_err(|error| invalid_argument(vec![FieldError::new(field, error.problem)]))
+}
+
+fn not_found(name: &CalendarName) -> Status {
+    let text = format!("calendar {name} does not exist; list the calendars with `raftsman calendar list`");
+    RpcError::not_applied(Reason::CalendarNotFound, text).into()
 }
 
 /// Validates the calendar and shift of a preview, and reads the calendar if there is one.
@@ -118,10 +190,10 @@ async fn named_calendar(
         ("", _) => return Err(invalid_shift("counts working days, so it needs a calendar; name one".into())),
         _ => {}
     }
-    let name = CalendarName::new(name).map_err(|error| invalid_argument(vec![error.under("cron")]))?;
-    let find = |rows: &Rows<'_>, ()| rows.calendar(&name);
-    let (row, _) = read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), find).await?;
-    let row = row.ok_or_else(|| rejection_error(&Rejection::UnknownCalendar(name.clone())))?;
+    let name = parse_name("cron.calendar", name)?;
+    let find = |machine: &StateMachine| Ok(machine.tables().indexes().calendars().get(&name).cloned());
+    let (row, _) = read(tracker, pb::Consistency::Linearizable.into(), find).await?;
+    let row = row.ok_or_else(|| not_found(&name))?;
     Ok(Some(Arc::clone(&row.calendar)))
 }
 

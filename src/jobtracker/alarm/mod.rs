@@ -8,6 +8,7 @@
 //! engineers. The options and the in-memory state are in `node_state`, because the node owns them.
 
 #[cfg(feature = "server")]
+mod calendar_expiry;
 mod delivery;
 mod evaluate;
 mod job_monitor;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
+use super::calendar_expiry::{self, FiniteCalendar};
 use super::token_expiry::{self, ExpiringToken};
 use crate::domain::{Identity, Millis, NodeGroup, RunId, Timestamp};
 use crate::jobtracker::JobTracker;
@@ -34,6 +35,7 @@ pub(super) struct ClusterReadings {
     /// How long cluster time remains paused until the wall clocks catch up with it.
     pub(super) time_paused_for: Option<Millis>,
     pub(super) tokens: Vec<ExpiringToken>,
+    pub(super) calendars: Vec<FiniteCalendar>,
 }
 
 /// The ready runs of a group.
@@ -74,6 +76,7 @@ impl ClusterReadings {
         readings.now = tracker.now();
         readings.time_paused_for = tracker.time_paused_for();
         readings.tokens = tracker.with_state(token_expiry::expiring);
+        readings.calendars = tracker.with_state(calendar_expiry::in_use);
         readings.add_jobtrackers(tracker);
         Ok(readings)
     }
@@ -105,14 +108,16 @@ impl ClusterReadings {
 
 /// Returns each group's backlog according to the index, with the candidates for its oldest run. A paused
 /// group is left out, because its runs wait on purpose. Workflows do not count, because they need no TaskTracker.
+/// Neither do runs that a gate holds back.
 fn ready(indexes: &Indexes) -> Vec<(NodeGroup, Backlog, Vec<RunId>)> {
     let of_group = |(group, ready): (&NodeGroup, &ReadyGroup)| {
         let late = ready.first_occurrence().map(|(due, run)| (run, due));
-        let backlog = Backlog { count: ready.dispatchable(), oldest: None, late };
+        let past_gates = indexes.unblocked_runs(group).saturating_sub(ready.len() - ready.gated());
+        let backlog = Backlog { count: ready.dispatchable() + past_gates, oldest: None, late };
         (group.clone(), backlog, ready.first_due().take(CANDIDATES_MAX).collect())
     };
     let open = indexes.ready_groups().filter(|(group, _)| !indexes.is_paused(group));
-    open.filter(|(_, ready)| ready.dispatchable() > 0).map(of_group).collect()
+    open.map(of_group).filter(|(_, backlog, _)| backlog.count > 0).collect()
 }
 
 fn backlogs(

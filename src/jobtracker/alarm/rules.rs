@@ -19,6 +19,8 @@ const CLUSTER_TIME: &str = "cluster time";
 const NEAR_PERCENT: i64 = 80;
 /// The alarm outlasts the token, since a recovery at the moment of expiry would be misleading.
 const TOKEN_EXPIRED_FOR_MAX: Millis = Millis::from_secs(24 * 3600);
+/// Leaves time to obtain and import the holidays of the next year.
+const CALENDAR_EXPIRY_WITHIN: Millis = Millis::from_secs(30 * 24 * 3600);
 
 /// The runs that finished within the windows of the `failure_ratio` and `dead_run` rules.
 #[derive(Debug, Default)]
@@ -102,6 +104,7 @@ pub(super) fn evaluate_cluster(
     jobtrackers(&mut findings, numbers);
     feedback(&mut findings, numbers);
     tokens(&mut findings, numbers);
+    calendars(&mut findings, numbers);
     findings.found
 }
 
@@ -271,6 +274,22 @@ fn feedback(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
          limit of {limit} (threshold: {threshold}%); check its JobClients and dead letters"
         );
         findings.check_threshold(AlarmRule::FeedbackBacklog, group.as_str(), (percent, threshold), text);
+    }
+}
+
+fn calendars(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
+    for calendar in &numbers.calendars {
+        let left = calendar.runs_out().since(numbers.now);
+        if left > CALENDAR_EXPIRY_WITHIN {
+            continue;
+        }
+        let (name, last) = (&calendar.name, calendar.covered_until);
+        let text = format!(
+            "calendar {name} covers dates only until {last}, after which its jobs follow just the weekend rule; add the \
+             next holidays with `raftsman calendar set`"
+        );
+        let values = (ms(left), ms(CALENDAR_EXPIRY_WITHIN));
+        findings.add(AlarmRule::CalendarExpiry, name.as_str(), FindingLevel::Breached, values, text);
     }
 }
 

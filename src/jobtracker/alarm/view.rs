@@ -47,6 +47,7 @@ impl AlarmView {
             | AlarmRule::OpenFiles
             | AlarmRule::Memory
             | AlarmRule::OpenPorts
+            | AlarmRule::CalendarExpiry
             | AlarmRule::TokenExpiry => return None,
         };
         NodeGroup::new(name).ok()

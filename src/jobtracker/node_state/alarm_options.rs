@@ -187,6 +187,7 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
         | AlarmRule::Memory
         | AlarmRule::FeedbackBacklog
         | AlarmRule::OpenPorts
+        | AlarmRule::CalendarExpiry
         | AlarmRule::TokenExpiry
         | AlarmRule::JobFailed
         | AlarmRule::RunFailures
@@ -241,6 +242,7 @@ impl AlarmOptions {
             | AlarmRule::Memory
             | AlarmRule::FeedbackBacklog
             | AlarmRule::OpenPorts
+            | AlarmRule::CalendarExpiry
             | AlarmRule::TokenExpiry
             | AlarmRule::JobFailed
             | AlarmRule::RunFailures
@@ -268,6 +270,7 @@ impl AlarmOptions {
             | AlarmRule::Memory
             | AlarmRule::FeedbackBacklog
             | AlarmRule::OpenPorts
+            | AlarmRule::CalendarExpiry
             | AlarmRule::TokenExpiry
             | AlarmRule::JobFailed
             | AlarmRule::RunFailures

@@ -288,7 +288,9 @@ impl Command {
 
 /// The feature level from which every node knows the alarm rule.
 fn level_of_rule(rule: AlarmRule) -> u32 {
-    if rule >= AlarmRule::JobFailed {
+    if rule >= AlarmRule::CalendarExpiry {
+        GATES
+    } else if rule >= AlarmRule::JobFailed {
         JOB_SETS
     } else if rule >= AlarmRule::TokenExpiry {
         EXTENSIONS

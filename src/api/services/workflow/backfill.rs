@@ -9,22 +9,22 @@ use tonic::Status;
 
 use super::backfill_times::scheduled_times;
 use crate::api::common::handler_support::{
-    commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_rows, request_key,
-    require_level,
+    commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_rows,
+    rejection_error, rejection_status, request_key, require_level,
 };
 use crate::api::services::job::not_found;
 use crate::api::services::job::service::{reply_error, resolve, submitter};
 use crate::domain::workflow::limits::{BACKFILL_TIMES_MAX, PARALLEL_MAX};
 use crate::domain::{
-    Children, FanOut, FieldError, JobId, JobSpec, Millis, OnFailure, Step, StepName, TaskId, Timestamp,
-    Workflow,
+    Children, FanOut, FieldError, JobGate, JobId, JobSpec, Millis, OnFailure, Step, StepName, TaskId,
+    Timestamp, WorkCalendar, Workflow,
 };
 use crate::jobtracker::{CallerContext, JobTracker};
 use crate::protocol::{Reason, RpcError, pb, read_timestamp};
 use crate::state_machine::query::backfills;
 use crate::state_machine::schema::command::Submit;
 use crate::state_machine::schema::level;
-use crate::state_machine::schema::reply::SubmitReply;
+use crate::state_machine::schema::reply::{Rejection, SubmitReply};
 use crate::state_machine::schema::row::JobRow;
 use crate::state_machine::{BaseError, Command, Reply, Rows};
 
@@ -51,18 +51,26 @@ pub(super) async fn backfill(
         let succeeded =
             if missing { completed_times(rows, (id, &*job.spec), &range)? } else { Some(BTreeSet::new()) };
         let task_id = rows.backfill_task_id((id, &*job.spec), &range)?;
-        Ok(Some((id, job, succeeded, task_id, rows.first_reply(&key)?.is_some())))
+        let calendar =
+            job.spec.extension.calendar.as_ref().map(|name| rows.calendar(name)).transpose()?.flatten();
+        Ok(Some((id, (job, calendar), succeeded, task_id, rows.first_reply(&key)?.is_some())))
     };
     let (found, _) = read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
-    let (id, job, succeeded, task_id, is_retry) = found.ok_or_else(|| not_found::job(tracker, &target))?;
+    let (id, (job, calendar), succeeded, task_id, is_retry) =
+        found.ok_or_else(|| not_found::job(tracker, &target))?;
     let succeeded = succeeded.ok_or_else(|| {
         let problem =
             "cannot be used, because the job has too many runs since from_time or too many backfills; \
              omit it, or start later";
         invalid_argument(vec![FieldError::new("missing", problem)])
     })?;
+    // The calendar of a job that has ended can be deleted.
+    if let (Some(name), None) = (&job.spec.extension.calendar, &calendar) {
+        return Err(rejection_error(&Rejection::UnknownCalendar(name.clone())).into());
+    }
+    let calendar = calendar.map(|row| Arc::clone(&row.calendar));
     let past = range.start..range.end.min(tracker.now() + Millis::new(1));
-    let mut times = past_times(Arc::clone(&job), past).await?;
+    let mut times = past_times(Arc::clone(&job), calendar, past).await?;
     let all = times.len();
     times.retain(|time| !succeeded.contains(time));
     let mut response = pb::BackfillResponse {
@@ -91,6 +99,7 @@ pub(super) async fn backfill(
     let (job, exists) = match replies.as_slice() {
         [SubmitReply::Accepted(job)] => (job, false),
         [SubmitReply::Exists(job)] => (job, true),
+        [SubmitReply::Refused(rejection)] => return Err(rejection_status(&done, rejection)),
         _ => return Err(mismatch_status(&done)),
     };
     // The original job may have ended since, in which case the next task id was computed above.
@@ -135,9 +144,13 @@ fn parse(request: &pb::BackfillRequest) -> Result<(Range<Timestamp>, u32), Vec<F
 }
 
 /// Evaluates the schedule on a blocking thread, because a long range takes a while.
-async fn past_times(job: Arc<JobRow>, range: Range<Timestamp>) -> Result<Vec<Timestamp>, Status> {
+async fn past_times(
+    job: Arc<JobRow>,
+    calendar: Option<Arc<WorkCalendar>>,
+    range: Range<Timestamp>,
+) -> Result<Vec<Timestamp>, Status> {
     let compute =
-        move || scheduled_times(&job.spec.schedule, job.schedule_since, &range, BACKFILL_TIMES_MAX + 1);
+        move || scheduled_times((&job.spec, calendar), job.schedule_since, &range, BACKFILL_TIMES_MAX + 1);
     let computed = tokio::task::spawn_blocking(compute).await;
     let computed =
         computed.map_err(|error| Status::from(RpcError::not_applied(Reason::Internal, error.to_string())))?;
@@ -157,6 +170,8 @@ pub(super) fn backfill_job(job: &JobSpec, task_id: TaskId, fan_out: FanOut) -> J
     let mut step = Step {
         fan_out,
         sticky: job.extension.route.as_ref().is_some_and(|route| route.sticky_key.is_some()),
+        // The children queue beside the job's own runs. A backfill must not declare old limits again.
+        gate: job.extension.gate.as_deref().map(|gate| Box::new(JobGate { limits: None, ..gate.clone() })),
         ..Step::new(StepName::new(STEP).expect("the constant is a valid name"))
     };
     match job.definition() {

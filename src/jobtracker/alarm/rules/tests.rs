@@ -267,6 +267,21 @@ fn a_token_raises_an_alarm_from_a_week_before_it_expires_until_a_day_after() {
 }
 
 #[test]
+fn a_calendar_raises_an_alarm_from_thirty_days_before_it_runs_out() {
+    use crate::jobtracker::alarm::calendar_expiry::FiniteCalendar;
+
+    let rule = |now: &str| {
+        let (name, covered_until) = ("cn".parse().unwrap(), "2026-12-31".parse().unwrap());
+        let calendars = vec![FiniteCalendar { name, covered_until, jobs: 1 }];
+        let numbers = ClusterReadings { now: now.parse().unwrap(), calendars, ..ClusterReadings::default() };
+        evaluate_cluster(&numbers, &RecentRuns::default(), &AlarmOptions::default()).pop().map(|one| one.rule)
+    };
+    assert_eq!(rule("2026-12-01T23:59:59Z"), None);
+    assert_eq!(rule("2026-12-02T00:00:00Z"), Some(AlarmRule::CalendarExpiry));
+    assert_eq!(rule("2028-01-01T00:00:00Z"), Some(AlarmRule::CalendarExpiry));
+}
+
+#[test]
 fn local_rules_raise_and_recover() {
     let local = LocalReadings {
         leaderless: Some(Duration::from_secs(10)),

@@ -41,7 +41,7 @@ fn tags() -> BoxedStrategy<Vec<Tag>> {
 }
 
 fn rule() -> BoxedStrategy<AlarmRule> {
-    prop::sample::select(AlarmRule::ALL).boxed()
+    prop::sample::select(&AlarmRule::ALL[..20]).boxed()
 }
 
 fn notify_policy() -> BoxedStrategy<NotifyPolicy> {

@@ -1,0 +1,152 @@
+//! Tests of calendars, start, end and spread. The fixture starts at second 1000, and checks the invariants after every
+//! entry.
+
+use std::sync::Arc;
+
+use super::workflows::{Fixture, cancel, plain_job};
+use crate::domain::{
+    CronSchedule, DstRule, JobId, JobPatch, JobSpec, Millis, RepeatSchedule, RunId, Schedule, Timestamp,
+    WorkCalendar,
+};
+use crate::state_machine::schema::calendar::SetCalendar;
+use crate::state_machine::schema::command::{JobPlan, JobRef, Plan, RaiseLevel, RequestKey, Update};
+use crate::state_machine::schema::extension::PlanExtension;
+use crate::state_machine::schema::level::GATES;
+use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::{Command, Reply};
+
+fn at(secs: u64) -> Timestamp {
+    Timestamp::from_millis(secs * 1000)
+}
+
+fn fixture() -> Fixture {
+    let mut it = Fixture::new();
+    it.run(Command::RaiseLevel(RaiseLevel { to: GATES }));
+    assert_eq!(it.run(set(Some(0), None)), Reply::Changed(true));
+    it
+}
+
+/// Without a weekend mask, the command deletes the calendar.
+fn set(weekend: Option<u8>, expected_revision: Option<u64>) -> Command {
+    let calendar = weekend.map(|weekend| Arc::new(WorkCalendar { weekend, ..WorkCalendar::default() }));
+    Command::SetCalendar(SetCalendar { name: "cn".parse().unwrap(), calendar, expected_revision })
+}
+
+fn cron_job() -> JobSpec {
+    let mut spec = plain_job("cron");
+    spec.schedule = Schedule::Cron(CronSchedule {
+        expression: "* * * * * ?".into(),
+        time_zone: "UTC".into(),
+        dst: DstRule::Auto,
+    });
+    spec.extension.calendar = Some("cn".parse().unwrap());
+    spec
+}
+
+fn repeat_job(interval_s: u64) -> JobSpec {
+    let repeat = RepeatSchedule { interval: Millis::from_secs(interval_s), count: None, first: None };
+    JobSpec { schedule: Schedule::Repeat(repeat), ..plain_job("repeat") }
+}
+
+fn plan(
+    job: JobId,
+    calendar_revision: u64,
+    after: u64,
+    times: &[u64],
+    idle_until: Option<Timestamp>,
+) -> Command {
+    let plan = JobPlan {
+        job,
+        revision: 1,
+        after: at(after),
+        resumed: None,
+        suspended: None,
+        skipped: None,
+        scheduled_times: times.iter().copied().map(at).collect(),
+        ended: false,
+        extension: PlanExtension { calendar_revision, idle_until }.into(),
+    };
+    Command::Plan(Plan { jobs: vec![plan] })
+}
+
+fn planned_times(it: &Fixture, job: JobId) -> Vec<Timestamp> {
+    (0..20).filter_map(|number| it.active(RunId { job, number })).map(|run| run.due).collect()
+}
+
+fn is_conflict(reply: &Reply) -> bool {
+    matches!(reply, Reply::Rejected(Rejection::CalendarConflict(_)))
+}
+
+#[test]
+fn calendar_checks_its_revision_and_cannot_be_deleted_while_in_use() {
+    let mut it = fixture();
+    assert_eq!(it.run(set(Some(0), Some(1))), Reply::Changed(false));
+    assert!(is_conflict(&it.run(set(Some(1), Some(0)))));
+    let job = it.submit(cron_job()).job;
+    it.reopen();
+    assert!(is_conflict(&it.run(set(None, None))));
+    it.run(cancel(job));
+    assert_eq!(it.run(set(None, None)), Reply::Changed(true));
+    assert!(matches!(it.run(set(None, None)), Reply::Rejected(Rejection::UnknownCalendar(_))));
+}
+
+#[test]
+fn occurrences_after_a_change_wait_for_a_plan_of_the_new_revision() {
+    let mut it = fixture();
+    let job = it.submit(cron_job()).job;
+    assert_eq!(it.run(plan(job, 1, 1000, &[1001, 1003, 1004, 1005, 1006], None)), Reply::Done);
+    it.now = at(1002);
+    it.run(set(Some(1), None));
+    it.reopen();
+    it.wait(5);
+    assert_eq!(planned_times(&it, job), [at(1001)]);
+    assert_eq!(it.run(plan(job, 1, 1002, &[1003], None)), Reply::Rejected(Rejection::PlanOutdated(job)));
+    assert_eq!(it.run(plan(job, 2, 1002, &[1004], None)), Reply::Done);
+    it.wait(1);
+    assert_eq!(planned_times(&it, job), [at(1001), at(1004)]);
+}
+
+#[test]
+fn job_without_a_working_day_is_replanned_only_after_a_change() {
+    let mut it = fixture();
+    let job = it.submit(cron_job()).job;
+    assert_eq!(it.run(plan(job, 1, 1000, &[], Some(Timestamp::MAX))), Reply::Done);
+    it.wait(100);
+    assert_eq!(it.machine.tables().indexes().needs_plan().next(), None);
+    it.run(set(Some(1), None));
+    assert_eq!(it.machine.tables().indexes().needs_plan().next(), Some(job));
+    assert_eq!(it.run(plan(job, 2, 1100, &[1101], None)), Reply::Done);
+}
+
+#[test]
+fn repeat_job_is_anchored_at_a_past_start_and_stops_before_its_end() {
+    let (mut it, mut spec) = (fixture(), repeat_job(10));
+    (spec.extension.start, spec.extension.end) = (Some(at(903)), Some(at(1023)));
+    let job = it.submit(spec).job;
+    it.wait(40);
+    assert_eq!(planned_times(&it, job), [at(1003), at(1013)]);
+}
+
+#[test]
+fn update_during_the_delay_runs_the_occurrence_once_and_not_early() {
+    let (mut it, mut spec) = (fixture(), repeat_job(100_000));
+    spec.extension.spread = Some(Millis::from_secs(86_400));
+    let job = it.submit(spec).job;
+    let due = it.machine.tables().periodic_row(job).unwrap().unwrap().due_at().unwrap();
+    assert!(due > at(1000));
+    let mut patch = JobPatch::default();
+    patch.extension.spread = Some(None);
+    let (request, patch) = (RequestKey::None, Some(Box::new(patch)));
+    it.run(Command::Update(Update {
+        request,
+        job: JobRef::Id(job),
+        expected_revision: 0,
+        patch,
+        reason: String::new(),
+    }));
+    it.now = due - Millis::new(1);
+    assert!(it.dispatch().is_empty());
+    it.now = due;
+    assert_eq!(it.dispatch().len(), 1);
+    assert_eq!(planned_times(&it, job), [at(1000)]);
+}
