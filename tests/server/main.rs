@@ -20,6 +20,7 @@ mod feedback;
 mod feedback_polling;
 mod full_groups;
 mod gate_api;
+mod gate_jobs;
 mod gate_stories;
 mod health_and_metrics;
 mod http_api;

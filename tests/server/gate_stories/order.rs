@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raftsman::client::RetryPolicy;
+use raftsman::domain::RetryPolicy;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::RunState;
 use raftsman::protocol::pb::gate_service_client::GateServiceClient;
@@ -15,7 +15,7 @@ pub(super) async fn order_survives_failure(story: &Story<'_>) {
     let _tracker = story.tracker("w1");
     let ordered = pb::GateLimits { ordered: true, ..Default::default() };
     let continuing = gate("events", "k", ordered.clone());
-    let retry = RetryPolicy::fixed(2, Duration::from_millis(200));
+    let retry = Retry::fixed(2, Duration::from_millis(200));
     let first = story.accepted(story.gated("throw", &continuing).retry(retry)).await;
     let second = story.accepted(story.gated("work", &continuing)).await;
     let dead = story.ends_as(&first, RunState::Dead).await;

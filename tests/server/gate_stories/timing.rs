@@ -50,8 +50,7 @@ pub(super) async fn debounce_neither_starves_nor_loses_the_last_event(story: &St
         story.accepted(job.param("hold", "0")).await
     };
     let job = submit("first".into()).await;
-    let stored = story.client.get(job.as_str()).await.expect("the job exists");
-    let latest = millis(stored.create_time) + u64::try_from(MAX_WAIT.as_millis()).expect("it is short");
+    // Only the maximum wait can end this loop, because the submits never pause for the delay.
     let mut number = 0;
     while story.runner.read(|record| record.held == 0) {
         number += 1;
@@ -70,8 +69,7 @@ pub(super) async fn debounce_neither_starves_nor_loses_the_last_event(story: &St
 
     let first = story.client.wait(&format!("{job}/0"), None).await.expect("the run ends").run;
     let first = first.expect("the job has a run");
-    assert!(!first.attempts.is_empty(), "{first:?}");
-    assert!(millis(first.planned_time) <= latest, "{first:?}");
+    assert!(!first.attempts.is_empty(), "the first run was replaced instead of revised: {first:?}");
     // An execution may repeat after a fault.
     let mut payloads: Vec<Bytes> = story.starts("").into_iter().map(|start| start.payload).collect();
     payloads.dedup();

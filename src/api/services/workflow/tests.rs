@@ -8,8 +8,9 @@ use super::explainer::Explainer;
 use super::subject::{Subject, Target, oldest_children};
 use super::{backfill, execution, steps};
 use crate::domain::{
-    Action, Children, FanOut, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Outcome, Route, RunId,
-    Schedule, Scope, Step, StepName, TaskId, Timestamp, When, Workflow,
+    Action, Children, Debounce, FanOut, GateKey, GateLimits, GateName, Identity, JobGate, JobId, JobSpec,
+    Kind, Millis, NodeGroup, Outcome, Route, RunId, Schedule, Scope, Step, StepName, TaskId, Timestamp, When,
+    Workflow,
 };
 use crate::protocol::pb;
 use crate::state_machine::query::backfills;
@@ -18,7 +19,7 @@ use crate::state_machine::schema::command::{
     Cancel, Complete, Completion, Dispatch, Drain, JobOperation, JobRef, RaiseLevel, RequestKey, Submit,
     TrackerOnline,
 };
-use crate::state_machine::schema::level::WORKFLOWS;
+use crate::state_machine::schema::level::{GATES, WORKFLOWS};
 use crate::state_machine::schema::reply::SubmitReply;
 use crate::state_machine::schema::row::ActiveRun;
 use crate::state_machine::{
@@ -440,4 +441,35 @@ fn oversized_emit_is_rejected_before_it_is_proposed() {
     assert_eq!(invalid_fields(vec![item(1 << 20, "k")]), ["items"]);
     assert_eq!(invalid_fields(vec![item(0, ""), item(0, &"k".repeat(257))]), ["items[1].key"]);
     assert_eq!(invalid_fields(vec![item(0, "two\nlines")]), ["items[0].key"]);
+}
+
+#[test]
+fn gate_is_explained_only_while_a_tasktracker_could_take_the_run() {
+    let mut fixture = Fixture::new();
+    fixture.apply(Command::RaiseLevel(RaiseLevel { to: GATES }));
+    let gated = |task: &str| {
+        let gate = JobGate::new(GateName::new("exports").unwrap(), GateKey::new("acme").unwrap());
+        let limits = Some(GateLimits { concurrency: Some(1), ..GateLimits::default() });
+        let mut spec = job(task);
+        spec.extension.gate = Some(Box::new(JobGate { limits, ..gate }));
+        spec
+    };
+    let (first, second) = (fixture.submit(gated("first")), fixture.submit(gated("second")));
+    assert_eq!(fixture.codes(second), ["no_tasktracker"]);
+    fixture.connect(4, "work");
+    fixture.dispatch();
+    let cause = &fixture.causes(second)[0];
+    assert_eq!((cause.code.as_str(), &cause.related_run_id), ("gate_concurrency", &first.to_string()));
+    assert!(cause.description.starts_with(r#"key "acme" of gate exports"#), "{cause:?}");
+    assert!(cause.remedy.contains("gate set exports -g trade --key acme --concurrency"), "{cause:?}");
+}
+
+#[test]
+fn debounced_run_is_explained() {
+    let mut fixture = Fixture::new();
+    fixture.apply(Command::RaiseLevel(RaiseLevel { to: GATES }));
+    let mut spec = job("reindex");
+    spec.extension.debounce = Some(Debounce::new(Millis::from_secs(5), None));
+    let run = fixture.submit(spec);
+    assert_eq!(fixture.codes(run), ["debounced"]);
 }
