@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raftsman::domain::RetryPolicy;
+use raftsman::client::Retry;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::RunState;
 use raftsman::protocol::pb::gate_service_client::GateServiceClient;

@@ -82,6 +82,9 @@ pub(crate) async fn emit(tracker: &JobTracker, request: pb::EmitRequest) -> Resu
             return Err(claim.rejection());
         }
     }
+    if command.steps.as_ref().is_some_and(|steps| steps.uses_gates()) {
+        require_level(tracker, level::GATES, "steps with gates")?;
+    }
     let done = propose_command(tracker, Command::Emit(command)).await?;
     let Reply::Emitted(items) = done.reply else { return Err(reply_error(&done)) };
     Ok(pb::EmitResponse { items })

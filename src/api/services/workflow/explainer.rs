@@ -201,11 +201,10 @@ impl<'a> Explainer<'a> {
         let remedy = format!("wait, or start a run now with `raftsman job trigger {}`", job.id);
         let options = &job.row.spec.extension;
         let Some(at) = periodic.next_scheduled_time() else {
-            return Ok(options.calendar.as_ref().map(|calendar| {
-                let description = format!(
-                    "the job has no planned time; if this lasts, its calendar {calendar} has no working day \
-                     that fits the schedule"
-                );
+            let idle = options.calendar.as_ref().filter(|_| periodic.extension.idle_until.is_some());
+            return Ok(idle.map(|calendar| {
+                let description =
+                    format!("its calendar {calendar} has no working day that fits its schedule");
                 cause(
                     "no_working_day",
                     description,
@@ -214,10 +213,10 @@ impl<'a> Explainer<'a> {
             }));
         };
         let next = format!("the job's next scheduled time is {at}");
-        Ok(Some(match options.spread {
-            Some(spread) => cause(
+        Ok(Some(match periodic.next_delayed_time().filter(|delayed| *delayed > at) {
+            Some(delayed) => cause(
                 "spread_delay",
-                format!("{next}, and its spread delays the start by up to {spread}"),
+                format!("{next}, and its spread delays the start until {delayed}"),
                 remedy,
             ),
             None => cause("not_due", next, remedy),
