@@ -1,11 +1,13 @@
 //! Tests the `raftsman` binary through its stdout, stderr and exit code. Each test starts its own
 //! `raftsman dev` on ports that the operating system assigns.
 
+mod calendar_commands;
 mod alarm_targets;
 mod arguments;
 mod backups;
 mod bulk;
 mod documented_commands;
+mod gate_commands;
 mod imports;
 mod job_files;
 mod job_metadata;

@@ -27,11 +27,13 @@ macro_rules! pages {
 const PAGES: &[Page] = pages! {
     "alarms" "operations/alarms" "alarm rules and how to respond to them"
     "backup" "operations/backup" "saving and restoring snapshots; recovering from lost or damaged disks"
+    "calendars" "guides/calendars" "holidays and working days for cron jobs"
     "changing-jobs" "guides/changing-jobs" "updating and replacing active jobs"
     "configuration" "reference/configuration" "JobTracker settings and cluster limits"
     "cron" "guides/cron" "expressions, time zones and daylight saving"
     "errors" "reference/errors" "error reasons, their meanings and fixes"
     "feedback" "guides/feedback" "delivering run results to JobClients"
+    "gates" "guides/gates" "concurrency, order and rate limits by key; debounce"
     "guarantees" "reference/guarantees" "delivery and durability guarantees, and their limits"
     "job-files" "guides/job-files" "schedules in YAML or JSON files: apply, diff and export"
     "jobs" "guides/jobs" "submitting, scheduling and stopping jobs; missed runs; exit codes"

@@ -26,7 +26,18 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman job steps --task-id nightly-close", CLOSE),
     ("raftsman job explain --task-id nightly-close", CLOSE),
     ("raftsman job approve --task-id deploy", DEPLOY),
+    ("raftsman gate show exports", "raftsman gate set exports -g trade --concurrency 4"),
+    ("raftsman gate release orders", "raftsman gate set orders -g trade --ordered --on-failure halt"),
+    ("raftsman gate delete", "raftsman gate set old-exports -g trade"),
+    ("raftsman calendar set office --holidays", "echo '2031-10-01,National Day' > holidays.csv"),
+    ("raftsman calendar set cn --ics", ICS),
+    ("raftsman calendar show office", "raftsman calendar set office --weekend sat,sun"),
+    ("raftsman calendar delete", "raftsman calendar set old-office --weekend sat,sun"),
 ];
+
+/// Writes an iCalendar file with one holiday and one make-up working day.
+const ICS: &str = "printf '%s\\n' BEGIN:VCALENDAR BEGIN:VEVENT 'DTSTART;VALUE=DATE:20311001' SUMMARY:国庆节 END:VEVENT \
+                   BEGIN:VEVENT 'DTSTART;VALUE=DATE:20311011' SUMMARY:补班 END:VEVENT END:VCALENDAR > 2031.ics";
 
 /// Writes a workflow that needs no TaskTracker to a file, and runs it to its end.
 const CLOSE: &str = "echo '{task_id: nightly-close, node_group: finance, steps: [{name: settle, delay: 1ms}]}' > close.yaml && \

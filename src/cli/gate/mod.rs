@@ -15,6 +15,7 @@ use super::common::json::{JsonObject, to_json};
 use super::common::output::{Row, Shape, column, print_stderr};
 use super::job::NODE_GROUP_DEFAULT;
 use crate::client::{ClientError, JobClient};
+use crate::protocol::gate::uses_gate_fields;
 use crate::protocol::pb;
 
 /// The feature level of gates, debounce, calendars, start times, end times and spread.
@@ -75,24 +76,10 @@ struct GateRef {
 
 /// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`].
 pub(super) async fn require_job_support(client: &JobClient, job: &pb::Job) -> CommandResult {
-    if !uses_level_10_fields(job) {
+    if !uses_gate_fields(job) {
         return Ok(());
     }
     Ok(client.require_feature_level(GATES_LEVEL, JOB_FIELDS).await?)
-}
-
-fn uses_level_10_fields(job: &pb::Job) -> bool {
-    fn has_gate(step: &pb::Step) -> bool {
-        step.gate.is_some() || step.steps.iter().any(has_gate)
-    }
-    let has_calendar = |cron: &pb::CronSchedule| !cron.calendar.is_empty() || cron.shift.is_some_and(|it| it != 0);
-    job.gate.is_some()
-        || job.debounce.is_some()
-        || job.start_time.is_some()
-        || job.end_time.is_some()
-        || job.spread.is_some()
-        || matches!(&job.schedule, Some(pb::job::Schedule::Cron(cron)) if has_calendar(cron))
-        || job.steps.iter().any(has_gate)
 }
 
 impl GateCommand {
@@ -115,7 +102,8 @@ async fn release(global: &GlobalOptions, gate: &GateRef, key: &str) -> CommandRe
         key: key.into(),
         idempotency: new_idempotency(),
     };
-    let response = client.call(request, async |via, request| gates(via).release_gate_key(request).await).await?;
+    let response =
+        client.call(request, async |via, request| gates(via).release_gate_key(request).await).await?;
     if !response.changed {
         print_stderr(format_args!("key {key:?} of gate {} is not halted; nothing changed", gate.name));
     }

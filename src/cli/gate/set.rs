@@ -14,7 +14,8 @@ use crate::domain::Rate;
 use crate::protocol::{Reason, pb};
 
 /// The flags that apply only to a whole gate.
-const GATE_ONLY: [&str; 6] = ["total_concurrency", "total_rate", "total_burst", "hold", "ordered", "on_failure"];
+const GATE_ONLY: [&str; 6] =
+    ["total_concurrency", "total_rate", "total_burst", "hold", "ordered", "on_failure"];
 
 /// Create a gate, or change its limits or those of one key
 ///
@@ -109,7 +110,9 @@ enum Field {
 
 /// Parses a rate, and returns it in the spelling that the cluster stores.
 pub(in crate::cli) fn rate(text: &str) -> Result<String, String> {
-    text.parse::<Rate>().map(|rate| rate.to_string()).map_err(|invalid| format!("the rate {}", invalid.problem))
+    text.parse::<Rate>()
+        .map(|rate| rate.to_string())
+        .map_err(|invalid| format!("the rate {}", invalid.problem))
 }
 
 impl Set {
@@ -190,7 +193,8 @@ impl Set {
             limits: Some(limits),
             idempotency: new_idempotency(),
         };
-        let response = client.call(request, async |via, request| gates(via).set_gate_key(request).await).await?;
+        let response =
+            client.call(request, async |via, request| gates(via).set_gate_key(request).await).await?;
         let summary = summary.as_deref().unwrap_or("no override");
         print_stderr(format_args!("key {key:?} of gate {}: {summary}", self.gate.name));
         self.gate.print_outcome(global, outcome_of(response.changed), to_json(&response).with("key", key))
@@ -229,7 +233,9 @@ impl Set {
         pb::KeyLimits {
             concurrency: self.concurrency.or(current.concurrency.filter(|_| self.keeps(Field::Concurrency))),
             rate: self.merged_rate(self.rate.as_deref(), current.rate, Field::Rate),
-            burst: self.burst.or(current.burst.filter(|_| self.keeps(Field::Burst) && self.keeps(Field::Rate))),
+            burst: self
+                .burst
+                .or(current.burst.filter(|_| self.keeps(Field::Burst) && self.keeps(Field::Rate))),
             weight: self.weight.or(current.weight.filter(|_| self.keeps(Field::Weight))),
         }
     }

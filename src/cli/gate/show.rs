@@ -72,7 +72,8 @@ const KEY_COLUMNS: [Column; 8] = [
 impl List {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = connect(global).await?;
-        let request = pb::ListGatesRequest { node_group: self.node_group.unwrap_or_default(), consistency: 0 };
+        let request =
+            pb::ListGatesRequest { node_group: self.node_group.unwrap_or_default(), consistency: 0 };
         let listed = client.read(request, async |via, request| gates(via).list_gates(request).await).await?;
         let rows: Vec<_> = listed.gates.iter().map(gate_row).collect();
         Ok(global.output().print(Shape::Many, &GATE_COLUMNS, &rows)?)

@@ -32,8 +32,9 @@ pub(super) struct TimingFlags {
 impl TimingFlags {
     /// Returns `job` with the start, end and spread of these flags. Times without an offset are read in `zone`.
     pub(super) fn applied_to(&self, job: pb::Job, zone: Option<&str>) -> Result<pb::Job, Failure> {
-        let resolve =
-            |time: Option<TypedTime>, flag| time.map(|time| time.resolve(flag, zone).map(timestamp)).transpose();
+        let resolve = |time: Option<TypedTime>, flag| {
+            time.map(|time| time.resolve(flag, zone).map(timestamp)).transpose()
+        };
         Ok(pb::Job {
             start_time: resolve(self.start, "--start")?,
             end_time: resolve(self.end, "--end")?,
@@ -44,8 +45,11 @@ impl TimingFlags {
 
     /// Returns the update mask paths of the fields that `applied_to` sets.
     pub(super) fn paths(&self) -> Vec<String> {
-        let paths =
-            [("start_time", self.start.is_some()), ("end_time", self.end.is_some()), ("spread", self.spread.is_some())];
+        let paths = [
+            ("start_time", self.start.is_some()),
+            ("end_time", self.end.is_some()),
+            ("spread", self.spread.is_some()),
+        ];
         paths.into_iter().filter(|(_, is_given)| *is_given).map(|(path, _)| path.to_owned()).collect()
     }
 

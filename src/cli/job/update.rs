@@ -10,8 +10,8 @@ use super::super::common::json::{enum_name, job_state, to_json};
 use super::super::common::output::{Row, Shape, column};
 use super::super::common::time_args::TypedTime;
 use super::super::cron::{Dst, explain};
-use super::super::job_files::parse_steps;
 use super::super::gate::{GATES_LEVEL, JOB_FIELDS};
+use super::super::job_files::parse_steps;
 use super::gate_flags::GateFlags;
 use super::metadata_flags::MetadataFlags;
 use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_param};
@@ -24,7 +24,8 @@ use crate::protocol::{duration, pb, timestamp};
 use bytes::Bytes;
 
 /// The update mask paths that need [`GATES_LEVEL`], even if they only clear their fields.
-const GATES_LEVEL_PATHS: [&str; 6] = ["gate", "cron.calendar", "cron.shift", "start_time", "end_time", "spread"];
+const GATES_LEVEL_PATHS: [&str; 6] =
+    ["gate", "cron.calendar", "cron.shift", "start_time", "end_time", "spread"];
 
 /// Update an active job, creating a new revision
 ///
@@ -293,8 +294,13 @@ impl Update {
         let job = self.timing.applied_to(pb::Job::default(), self.tz.as_deref())?;
         let is_for_window = self.timing.has_time_without_offset() && self.cron.is_none();
         let cron_zone = self.tz.filter(|_| first.is_none() && at.is_none() && !is_for_window);
-        if (self.timing.calendar.is_some() || self.timing.shift.is_some()) && (self.count.is_some() || first.is_some()) {
-            return Err(Failure::usage("--calendar", "applies only to cron jobs; remove --count and --first"));
+        if (self.timing.calendar.is_some() || self.timing.shift.is_some())
+            && (self.count.is_some() || first.is_some())
+        {
+            return Err(Failure::usage(
+                "--calendar",
+                "applies only to cron jobs; remove --count and --first",
+            ));
         }
         if cron_zone.is_some() && (self.every.is_some() || self.count.is_some()) {
             return Err(Failure::usage("--tz", "needs --first on a repeat job: an interval has no zone"));
