@@ -49,6 +49,9 @@ export const displayMessage = (message = '') => message.split(': ').map((clause)
   return old ? serverText(`line.${clause}`, REWORDED_MESSAGES[old] + clause.slice(old.length)) : clause
 }).join(': ')
 
+/** Translates a warning or the reason for an exclusion in a cron preview. @param {string} english */
+export const previewText = (english) => locale.value.server?.previewText(english) ?? english
+
 /** Describes a cluster limit. @param {{name: string, meaning: string}} limit */
 export const limitDescription = ({ name, meaning }) => serverText(`limit.${name}`, LIMIT_DESCRIPTIONS[name] ?? meaning)
 

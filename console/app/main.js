@@ -19,6 +19,10 @@ const PAGES = [
   ['/jobs/', () => import('../pages/job-detail.js'), '/jobs'],
   ['/jobs', () => import('../pages/jobs.js')],
   ['/schedules', () => import('../pages/schedules.js')],
+  ['/calendars/', () => import('../pages/calendar-detail.js'), '/calendars'],
+  ['/calendars', () => import('../pages/calendars.js')],
+  ['/gates/', () => import('../pages/gate-detail.js'), '/gates'],
+  ['/gates', () => import('../pages/gates.js')],
   ['/groups', () => import('../pages/node-groups.js')],
   ['/tasktrackers', () => import('../pages/tasktrackers.js')],
   ['/logs', () => import('../pages/logs.js')],
@@ -30,7 +34,7 @@ const PAGES = [
   ['/cluster', () => import('../pages/cluster.js')],
 ]
 const OVERVIEW = /** @type {typeof PAGES[0]} */ (['/', () => import('../pages/overview.js')])
-const MENU = /** @type {const} */ (['overview', 'jobs', 'schedules', 'groups', 'tasktrackers', 'logs', 'monitor', 'feedback', 'alarms', 'audit', 'access', 'cluster'])
+const MENU = /** @type {const} */ (['overview', 'jobs', 'schedules', 'calendars', 'gates', 'groups', 'tasktrackers', 'logs', 'monitor', 'feedback', 'alarms', 'audit', 'access', 'cluster'])
 
 const urlOf = (/** @type {string} */ name) => (name === 'overview' ? '/' : name === 'new' ? '/jobs/new' : `/${name}`)
 

@@ -11,6 +11,8 @@ const ICON_PATHS = {
   overview: 'M4 13h6V4H4zM14 20h6V4h-6zM4 20h6v-3H4z',
   jobs: 'M4 6h16M4 12h16M4 18h10',
   schedules: 'M12 12m-8 0a8 8 0 1 0 16 0 8 8 0 1 0-16 0M12 8v4l3 2',
+  calendars: 'M4 6h16v14H4zM4 11h16M8 4v4M16 4v4',
+  gates: 'M5 4v16M19 4v16M5 8h14M5 16h14M5 16l14-8',
   groups: 'M12 4 4 8l8 4 8-4zM4 12l8 4 8-4M4 16l8 4 8-4',
   tasktrackers: 'M5 5h14v6H5zM5 14h14v6H5zM8 8h.01M8 17h.01',
   logs: 'M6 4h12v16H6zM9 8h6M9 12h6M9 16h3',
@@ -76,8 +78,8 @@ export const alarmValue = ({ unit }, value = 0) => (unit === 'percent' ? `${valu
 /** Returns an alarm's message in the user's language. @param {any} alarm */
 export function alarmText(alarm) {
   const { rule, subject, text } = alarm
-  // Two rules each cover a second condition that needs its own message.
-  const variant = rule === 'clock_skew' && subject === 'cluster time' ? '.cluster' : rule === 'token_expiry' && !alarm.value ? '.expired' : ''
+  // Three rules each cover a second condition that needs its own message.
+  const variant = rule === 'clock_skew' && subject === 'cluster time' ? '.cluster' : ['token_expiry', 'calendar_expiry'].includes(rule) && !alarm.value ? '.expired' : ''
   // One alarm stands for all jobs for which a rule has no room.
   const key = subject === 'other jobs' && /^(job_|run_failures)/.test(rule) ? 'other_jobs' : rule + variant
   return serverText(`alarm.${key}`, text, { subject, group: alarm.job?.node_group, kind: alarm.job?.kind, value: alarmValue(alarm, alarm.value), threshold: alarmValue(alarm, alarm.threshold) })

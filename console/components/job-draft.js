@@ -3,8 +3,9 @@
 import { newIdempotencyKey } from '../app/api.js'
 import { jobtrackers } from '../app/live.js'
 import { currentUrl } from '../app/route.js'
-import { parseDuration, toLocalInput } from '../app/format.js'
+import { parseDuration, toLocalInput, toTimestamp } from '../app/format.js'
 import { editableAmount } from '../app/units.js'
+import { modeOf, parseGateLimits } from './gate.js'
 import { parseParamLines } from './job-payload.js'
 
 /** @typedef {{spec: any, payload: string | undefined}} Stored an existing job's spec, and its payload if that is text */
@@ -17,6 +18,9 @@ import { parseParamLines } from './job-payload.js'
  *   description: string, owner: string, tags: string,
  *   sharding: string, shards: string, parallel: string, tolerate: string, labels: string, sticky_key: string,
  *   on_failure: boolean, on_recovery: boolean, failures_in_a_row: string, running_longer_than: string, no_success_for: string,
+ *   calendar: string, shift: string, start: string, end: string, spread: string, debounce: string, debounce_max: string,
+ *   gate: string, gate_key: string, declares_gate: boolean, gate_mode: string, gate_concurrency: string, gate_total_concurrency: string,
+ *   gate_rate: string, gate_burst: string, gate_total_rate: string, gate_total_burst: string,
  *   stored?: Stored}} Draft `stored` is the job that is being edited or cloned
  */
 
@@ -33,7 +37,19 @@ export const emptyDraft = () => ({
   description: '', owner: '', tags: '',
   sharding: '', shards: '4', parallel: '', tolerate: '', labels: '', sticky_key: '',
   on_failure: true, on_recovery: true, failures_in_a_row: '', running_longer_than: '', no_success_for: '',
+  calendar: '', shift: '', start: '', end: '', spread: '', debounce: '', debounce_max: '',
+  ...gateDraft(),
 })
+
+/** @param {any} [gate] the gate of a job */
+function gateDraft({ name = '', key = '', limits } = {}) {
+  const text = (/** @type {string} */ limit) => String(limits?.[limit] ?? '')
+  return {
+    gate: name, gate_key: key, declares_gate: Boolean(limits), gate_mode: modeOf(limits ?? {}),
+    gate_concurrency: text('concurrency'), gate_total_concurrency: text('total_concurrency'),
+    gate_rate: text('rate'), gate_burst: text('burst'), gate_total_rate: text('total_rate'), gate_total_burst: text('total_burst'),
+  }
+}
 
 /** @param {string | undefined} text a duration of the API */
 const editableDuration = (text) => (text ? editableAmount(parseDuration(text), 'MILLISECONDS') : '')
@@ -84,6 +100,14 @@ export function draftOf(stored) {
     failures_in_a_row: notify.failures_in_a_row > 1 ? String(notify.failures_in_a_row) : '',
     running_longer_than: editableDuration(notify.running_longer_than),
     no_success_for: editableDuration(notify.no_success_for),
+    calendar: spec.cron?.calendar ?? '',
+    shift: String(spec.cron?.shift || ''),
+    start: spec.start_time ? toLocalInput(spec.start_time) : '',
+    end: spec.end_time ? toLocalInput(spec.end_time) : '',
+    spread: editableDuration(spec.spread),
+    debounce: editableDuration(spec.debounce?.delay),
+    debounce_max: editableDuration(spec.debounce?.max_wait),
+    ...gateDraft(spec.gate),
     stored,
   }
 }
@@ -116,6 +140,13 @@ const notifyPolicy = (draft, periodic) => ({
   ...(periodic && draft.no_success_for && { no_success_for: draft.no_success_for.trim() }),
 })
 
+/** @param {Draft} draft */
+const gateOf = (draft) => ({
+  name: draft.gate.trim(),
+  ...(draft.gate_key && { key: draft.gate_key }),
+  ...(draft.declares_gate && { limits: parseGateLimits(draft.gate_mode, (name) => String(draft[/** @type {keyof Draft} */ (`gate_${name}`)])) }),
+})
+
 /** Converts the form's fields to an API job. Empty fields are omitted. @param {Draft} draft */
 function formFields(draft) {
   const periodic = draft.when === 'cron' || draft.when === 'repeat'
@@ -128,6 +159,12 @@ function formFields(draft) {
   if (draft.when === 'delay') job.trigger_delay = draft.delay.trim()
   if (draft.when === 'cron') job.cron = { expression: draft.expression.trim(), time_zone: draft.time_zone.trim(), ...(draft.dst && { dst: draft.dst }) }
   if (draft.when === 'repeat') job.repeat = { interval: draft.interval.trim(), ...(draft.count && { count: Number(draft.count) }), ...(draft.first && { first_time: new Date(draft.first).toISOString() }) }
+  if (job.cron && draft.calendar.trim()) Object.assign(job.cron, { calendar: draft.calendar.trim() }, Number(draft.shift) ? { shift: Number(draft.shift) } : {})
+  if (periodic && draft.start) job.start_time = toTimestamp(draft.start)
+  if (periodic && draft.end) job.end_time = toTimestamp(draft.end)
+  if (periodic && draft.spread) job.spread = draft.spread.trim()
+  if (draft.when === 'now' && draft.debounce) job.debounce = { delay: draft.debounce.trim(), ...(draft.debounce_max && { max_wait: draft.debounce_max.trim() }) }
+  if (draft.gate.trim()) job.gate = gateOf(draft)
   if (draft.priority !== '') job.priority = Number(draft.priority)
   if (Number(draft.retries) || draft.stored) job.retry = { retries_max: Number(draft.retries), ...(draft.backoff === 'exponential' ? { exponential: { initial: draft.pause } } : { fixed: draft.pause }) }
   if (draft.run_timeout) job.run_timeout = draft.run_timeout.trim()

@@ -67,7 +67,7 @@ export const Toasts = () => html`<div class="toasts" role="status" aria-live="po
 
 /**
  * @typedef {{name: string, label: string, value?: string, type?: string, hint?: string, required?: boolean, pattern?: string, lengthMax?: number,
- *   options?: [string, string][]}} Field `type` is the type of an input, or `textarea`
+ *   options?: [string, string][], checked?: boolean}} Field `type` is the type of an input, or `textarea`
  * @typedef {{title: string, text?: any, body?: any, fields?: Field[] | ((values: Record<string, string>) => Field[]), action: string,
  *   cancelLabel?: string, destructive?: boolean, preview?: (values: Record<string, string>) => any,
  *   save?: (values: Record<string, string>) => Promise<unknown>}} Dialog
@@ -98,8 +98,8 @@ export const nameField = () => ({ name: 'by', label: t('your.name'), value: save
 export const reasonField = () => ({ name: 'reason', label: t('reason'), hint: t('reason.hint') })
 
 /** @param {{field: Field}} props */
-function DialogField({ field: { name, label, value = '', type = 'text', hint, required, pattern, lengthMax = 256, options } }) {
-  if (type === 'checkbox') return html`<label class="check"><input type="checkbox" name=${name} /> ${label}</label>`
+function DialogField({ field: { name, label, value = '', type = 'text', hint, required, pattern, lengthMax = 256, options, checked } }) {
+  if (type === 'checkbox') return html`<label class="check"><input type="checkbox" name=${name} defaultChecked=${checked} /> ${label}</label>`
   const input = options
     ? html`<select name=${name} defaultValue=${value}>${options.map(([item, text]) => html`<option value=${item} selected=${item === value}>${text}</option>`)}</select>`
     : type === 'textarea'

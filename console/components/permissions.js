@@ -21,11 +21,11 @@ export function missingClusterAccess() {
 
 /**
  * A button that requires a permission. Without it, the button stays visible and focusable, and explains why it is disabled on hover, tap or
- * key press.
- * @param {{needs: Permission, type?: 'button' | 'submit', onClick?: () => unknown, children?: any, [attribute: string]: any}} props
+ * key press. A `clusterWide` button also requires an unrestricted token.
+ * @param {{needs: Permission, clusterWide?: boolean, type?: 'button' | 'submit', onClick?: () => unknown, children?: any, [attribute: string]: any}} props
  */
-export function Button({ needs, type = 'button', onClick, children, ...rest }) {
-  const reason = missingPermission(needs)
+export function Button({ needs, clusterWide, type = 'button', onClick, children, ...rest }) {
+  const reason = missingPermission(needs) || (clusterWide ? missingClusterAccess() : '')
   const explain = (/** @type {Event} */ event) => {
     event.preventDefault()
     notify('warn', reason)

@@ -69,6 +69,7 @@ export function StepDetails({ runId, via, status, canRetry }) {
       [t('tolerate'), step.tolerate === -1 ? t('all') : step.tolerate || ''],
       [t('delay'), step.delay && duration(parseDuration(step.delay))],
       [t('labels'), Labels(step)],
+      [t('gate'), step.gate && [step.gate.name, step.gate.key_from_item ? t('gate.key.from.item') : step.gate.key].filter(Boolean).join(' · ')],
       [t('step.nested'), step.steps?.map((/** @type {any} */ nested) => nested.name).join(', ')],
       [t('started'), status.start_time && dateTime(status.start_time)],
       [t('finished.at'), status.end_time && dateTime(status.end_time)],

@@ -13,6 +13,13 @@ export default {
   'wait.KIND_NOT_TAKEN': '节点组 {group} 中没有支持类别 {kind} 的 TaskTracker',
   'wait.DRAINED': '节点组 {group} 中可执行此任务的 TaskTracker 均已停止派发',
   'wait.SLOTS_BUSY': '节点组 {group} 的 {slots} 个槽位已占用 {busy} 个，有 {ready} 个实例待执行',
+  'wait.gate_missing': '闸门 {gate} 不存在',
+  'wait.gate_halted': '闸门 {gate} 的键 {key} 因实例失败已中止',
+  'wait.gate_order': '闸门 {gate} 的键 {key} 按顺序执行，前面的实例尚未结束',
+  'wait.gate_concurrency': '闸门 {gate} 的键 {key} 已达并发上限',
+  'wait.gate_total_concurrency': '闸门 {gate} 已达总并发上限',
+  'wait.gate_rate': '闸门 {gate} 的键 {key} 已达速率上限',
+  'wait.gate_total_rate': '闸门 {gate} 已达总速率上限',
 
   // Alarms, by rule
   'alarm.no_tasktracker': '节点组 {subject} 有 {value} 个实例待执行，但没有在线的 TaskTracker；请启动或重新连接 TaskTracker',
@@ -32,6 +39,8 @@ export default {
   'alarm.feedback_backlog': 'JobClient 组 {subject} 未送达的反馈已达上限的 {value}（阈值 {threshold}）；请检查该组的 JobClient 和死信',
   'alarm.token_expiry': '令牌 {subject} 将在 {value} 后过期；请更换后将其吊销',
   'alarm.token_expiry.expired': '令牌 {subject} 已过期；请更换后将其吊销',
+  'alarm.calendar_expiry': '日历 {subject} 将在 {value} 后到期，之后仅按周末规则调度；请使用 raftsman calendar set 添加后续节假日',
+  'alarm.calendar_expiry.expired': '日历 {subject} 已到期，目前仅按周末规则调度；请使用 raftsman calendar set 添加后续节假日',
   'alarm.job_failed': '任务 {subject} 已连续失败 {value} 次；请查看该实例的日志',
   'alarm.run_failures': '节点组 {group} 中类别为 {kind} 的一次性任务有 {value} 个实例因同类错误失败；请查看任务日志',
   'alarm.job_slow': '任务 {subject} 已执行 {value}（阈值 {threshold}）；请查看该实例的日志',
@@ -125,6 +134,10 @@ export default {
   'error.NODE_BEHIND': '有 JobTracker 的日志尚未同步完成',
   'error.MAJORITY_AT_RISK': '此变更会使集群失去多数派',
   'error.WORKFLOW_REJECTED': '该操作不适用于此工作流',
+  'error.GATE_NOT_FOUND': '闸门不存在',
+  'error.GATE_CONFLICT': '该操作与闸门的当前状态冲突',
+  'error.CALENDAR_NOT_FOUND': '日历不存在',
+  'error.CALENDAR_CONFLICT': '该操作与日历的当前状态冲突',
   'error.EXECUTION_UNKNOWN': '该执行已结束、已被回收，或属于其他 TaskTracker',
   'error.INTERNAL': 'Raftsman 内部错误',
 
@@ -144,6 +157,14 @@ export default {
   'cause.sticky_owner_busy': '粘性键对应的 TaskTracker 繁忙',
   'cause.pinned_tasktracker_offline': '指定的 TaskTracker 已离线',
   'cause.pinned_tasktracker_busy': '指定的 TaskTracker 繁忙',
+  'cause.gate_missing': '闸门不存在',
+  'cause.gate_halted': '键已中止',
+  'cause.gate_order': '等待同一键之前的实例',
+  'cause.gate_concurrency': '已达每键并发上限',
+  'cause.gate_total_concurrency': '已达闸门总并发上限',
+  'cause.gate_rate': '已达每键速率上限',
+  'cause.gate_total_rate': '已达闸门总速率上限',
+  'cause.debounced': '防抖等待中',
   'cause.predecessors': '等待前置步骤',
   'cause.parallel_limit': '已达并行上限',
   'cause.nested_steps': '等待嵌套步骤',
@@ -278,6 +299,17 @@ const FIELD_ERRORS = [
   ['is after the year 9999; give a time from 1970 to 9999', '时间不能晚于 9999 年'],
 ]
 
+/** The warnings of a cron preview and the reasons for its exclusions, in the same form. @type {[string, string][]} */
+const PREVIEW_TEXTS = [
+  ['weekend', '周末'],
+  ['shift: {count} working days', '偏移 {count} 个工作日'],
+  ['holiday', '节假日'],
+  ['holiday: {name}', '节假日：{name}'],
+  ["the expression's days of the week hide make-up working days such as {date}; match every day, and let the calendar leave out the weekends", '表达式的星期字段会漏掉 {date} 等调休上班日；请改为匹配每一天，由日历排除周末'],
+  ['the calendar covers dates until {date}, and later ones follow only its weekend rule; add the holidays of the next year', '日历仅覆盖至 {date}，之后的日期只按周末规则处理；请添加下一年的节假日'],
+  ['the calendar has no working day for this expression; a job waits until the calendar changes', '日历中没有符合此表达式的工作日；任务将等待日历变更'],
+]
+
 const PLACEHOLDER = /\{(\w+)\}/g
 
 /** @param {[string, string][]} errors */
@@ -289,6 +321,10 @@ const compile = (errors) => errors.map(([english, chinese]) => {
 
 const CRON_PATTERNS = compile(CRON_ERRORS)
 const FIELD_PATTERNS = compile(FIELD_ERRORS)
+const PREVIEW_PATTERNS = compile(PREVIEW_TEXTS)
+
+/** Translates a text of a cron preview, or returns undefined. @param {string} english */
+export const previewText = (english) => translate(PREVIEW_PATTERNS, english)
 
 /** Translates the error about a job's field, or returns undefined. @param {string} field @param {string} english */
 export const fieldError = (field, english) => translate(/\bcron\./.test(field) ? CRON_PATTERNS : FIELD_PATTERNS, english)

@@ -9,6 +9,7 @@ import { AlarmTargets } from '../components/alarm-targets.js'
 import { alarmText, alarmValue, Card, EmptyState, Heading, LoadError, StateBadge, Table, Time } from '../components/common.js'
 import { Button } from '../components/permissions.js'
 import { confirm, nameField, perform } from '../components/notifications.js'
+import { calendarUrl } from '../components/schedule.js'
 
 /** @param {string} rule @param {string} [subject] */
 async function silence(rule, subject = '') {
@@ -26,6 +27,7 @@ async function unsilence({ rule, subject = '' }) {
 function describe(alarm) {
   const { job, rule, subject, local_to } = alarm
   const text = plainText(alarmText(alarm))
+  if (rule === 'calendar_expiry') return html`<a class="row" href=${calendarUrl(subject)}>${subject}</a> · ${enumLabel('rule', rule)}<p>${text}</p><span class="muted">${rule}</span>`
   if (!job) return html`<b>${subject}</b> ${text}<br /><span class="muted">${rule}${local_to && ` · ${t('local.to', { name: local_to })}`}</span>`
   const error = plainText(job.error)
   // The English text quotes the error on one line. Translations do not.

@@ -6,16 +6,20 @@ import { queryParam } from '../app/route.js'
 import { toTimestamp } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Card, EmptyState, Filter, Heading, LoadError, Pager, Table, Time } from '../components/common.js'
+import { gateUrl } from '../components/gate.js'
+import { calendarUrl } from '../components/schedule.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
 
 /** Audit actions are named after CLI commands, such as `job cancel`. The filter selects by the first word. */
-const ACTION_GROUPS = ['job', 'apply', 'group', 'tasktracker', 'feedback', 'alarm', 'auth', 'cluster', 'node', 'snapshot']
+const ACTION_GROUPS = ['job', 'apply', 'group', 'gate', 'calendar', 'tasktracker', 'feedback', 'alarm', 'auth', 'cluster', 'node', 'snapshot']
 
 /** @param {any} record */
 const actorOf = (record) => (record.token_id ? record.by : enumLabel('audit', record.by))
 
 /** @param {any} record */
-function target({ what: action, target, task_id }) {
+function target({ what: action, target, task_id, node_group }) {
+  if (action.startsWith('gate ')) return html`<a href=${gateUrl(node_group, target)}>${target}</a>`
+  if (action.startsWith('calendar ')) return html`<a href=${calendarUrl(target)}>${target}</a>`
   const job = action.startsWith('job ') && target.split('/')[0]
   return html`${job ? html`<a href=${`/jobs/${job}`}>${task_id || target}</a>` : target} ${job && task_id && html`<span class="muted id">${target}</span>`}`
 }

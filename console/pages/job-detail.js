@@ -10,13 +10,14 @@ import { ActionButton, suspendOrResume, wouldOverlap } from '../components/job-a
 import { BackfillButton } from '../components/backfill.js'
 import { Card, Code, EmptyState, Heading, Labels, LoadError, Properties, StateBadge, Time } from '../components/common.js'
 import { Explanation, withCommands } from '../components/explanation.js'
+import { describeLimits, GateLink, RunLinks } from '../components/gate.js'
 import { INLINE_PAYLOAD_BYTES_MAX, OverrideButton, PayloadCard } from '../components/job-payload.js'
 import { LogDownload } from '../components/log-download.js'
 import { LogTail } from '../components/log-tail.js'
 import { RevisionHistory } from '../components/revisions.js'
 import { DurationTrend, LastFailure, RunStrip } from '../components/run-summary.js'
 import { hasEnded, isUnresolved, RunTimeline } from '../components/run-timeline.js'
-import { Occurrences, previewCron, Schedule, waitReason } from '../components/schedule.js'
+import { calendarUrl, Occurrences, previewCron, Schedule, waitReason } from '../components/schedule.js'
 import { describeFanOut } from '../components/step-details.js'
 import { ExpiredWorkflow, ParentLinks, Workflow } from '../components/workflow.js'
 
@@ -56,8 +57,8 @@ export default function Job() {
     [apiPath, queryParam('page'), open],
     1000,
   )
-  const cron = data?.job.spec.cron
-  const next = usePolling(async (signal) => (cron ? previewCron(cron, signal, 5) : null), [cron?.expression, cron?.time_zone], 30_000).data
+  const { cron, start_time, end_time } = data?.job.spec ?? {}
+  const next = usePolling(async (signal) => (cron ? previewCron({ cron, start_time, end_time }, signal, 5) : null), [JSON.stringify(cron), start_time, end_time], 30_000).data
   if (!data) {
     const notFound = error?.status === 404
     if (notFound && via) return html`<${Heading} title=${id} /><${ExpiredWorkflow} jobId=${id} via=${via} />`
@@ -97,7 +98,7 @@ export default function Job() {
     ${spec.description && html`<p class="description">${spec.description}</p>`}
     ${failing && job.summary.last_failure && html`<p class="banner bad"><${LastFailure} summary=${job.summary} /></p>`}
     ${open && data.goneRun === open && html`<p class="banner warn">${t('run.gone', { id: open })}</p>`}
-    ${job.why_waiting && html`<p class="banner ${job.state === 'READY' ? 'warn' : ''}"><b>${t('wait.reason')}</b> ${withCommands(waitReason(job))}</p>`}
+    ${job.why_waiting && html`<p class="banner ${job.state === 'READY' ? 'warn' : ''}"><b>${t('wait.reason')}</b> ${job.waiting?.gate ? html`<${GateWait} job=${job} />` : withCommands(waitReason(job))}</p>`}
     ${job.cancel_requested && html`<p class="banner warn">${t('cancel.requested')}</p>`}
     ${(isWorkflow(spec) || (openRun ?? job.run)?.has_steps) && html`<${Workflow} key=${shownId} id=${shownId} />`}
     <div class="columns job">
@@ -119,6 +120,13 @@ export default function Job() {
           <${Properties} items=${[
             [t('recent.runs'), job.summary && html`<${RunStrip} summary=${job.summary} /><${DurationTrend} summary=${job.summary} />`],
             [t('last.success'), job.summary?.last_success_time && dateTime(job.summary.last_success_time)],
+            [t('calendar'), cron?.calendar && html`<a href=${calendarUrl(cron.calendar)}>${cron.calendar}</a>`],
+            [t('shift'), Boolean(cron?.shift) && t(cron.shift > 0 ? 'shift.after' : 'shift.before', { count: Math.abs(cron.shift) })],
+            [t('window.start'), start_time && dateTime(start_time)],
+            [t('window.end'), end_time && dateTime(end_time)],
+            [t('spread'), spec.spread && duration(parseDuration(spec.spread))],
+            [t('debounce'), spec.debounce && duration(parseDuration(spec.debounce.delay))],
+            [t('debounce.max'), spec.debounce?.max_wait && duration(parseDuration(spec.debounce.max_wait))],
             [t('no.overlap'), periodic && t(spec.rely_on_previous_cycle === false ? 'no' : 'yes')],
             [t('misfire'), periodic && spec.misfire && (spec.misfire.catch_up ? t('misfire.catch_up', { count: spec.misfire.catch_up }) : t(spec.misfire.skip ? 'misfire.skip' : 'misfire.once'))],
             [t('deadline'), spec.start_deadline && duration(parseDuration(spec.start_deadline))],
@@ -134,6 +142,8 @@ export default function Job() {
             [t('sharding'), describeFanOut(spec)],
             [t('labels'), Labels(spec)],
             [t('sticky.key'), spec.sticky_key],
+            [t('gate'), spec.gate && html`<${GateLink} group=${spec.node_group} gate=${spec.gate} />`],
+            [t('gate.declared'), spec.gate?.limits && describeLimits(spec.gate.limits)],
             [t('job.set'), job.job_set],
             [t('notify'), notifyConditions(spec.notify)],
             [t('priority'), spec.priority ?? 100],
@@ -151,6 +161,10 @@ export default function Job() {
       </div>
     </div>`
 }
+
+/** Why a gate holds the job back, with links to the gate and to the runs that are in the way. @param {{job: any}} props */
+const GateWait = ({ job }) => html`${waitReason(job)}<br />${t('gate')}: <${GateLink} group=${job.spec.node_group} gate=${job.waiting.gate} />
+  ${job.waiting.gate.run_ids?.length > 0 && html` <${RunLinks} ids=${job.waiting.gate.run_ids} />`}`
 
 /** @param {{counts?: Record<string, number>}} props */
 const Counts = ({ counts = {} }) => html`<span class="counts">${Object.entries(counts)

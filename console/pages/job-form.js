@@ -7,6 +7,7 @@ import { allowedGroups, currentUrl, defaultGroup, isRestricted, navigate, queryP
 import { enumLabel, errorText, t, violationText } from '../app/i18n.js'
 import { Card, Code, Heading, LoadError } from '../components/common.js'
 import { CronBuilder } from '../components/cron-builder.js'
+import { limitInput, limitsOfMode, modeOptions } from '../components/gate.js'
 import { Button } from '../components/permissions.js'
 import { changesOf, draftOf, editedFields, emptyDraft, hasBinaryPayload, isTooLargeForUrl, jobOf, loadDraft, newIdentity, rebase, saveDraft, SHARDINGS } from '../components/job-draft.js'
 import { payloadOf } from '../components/job-payload.js'
@@ -89,14 +90,21 @@ function Form({ view }) {
   const steps = draft.stored?.spec.steps ?? []
   const noTrackerWarning = steps.length ? '' : known && draft.node_group && !trackers.length ? t('no.tasktracker.online', { group: draft.node_group }) : known && draft.kind && !acceptsAnyKind && !kinds.includes(draft.kind) ? t('no.tasktracker.for.kind', { kind: draft.kind }) : ''
 
-  const cron = draft.when === 'cron' && { expression: draft.expression, time_zone: draft.time_zone, dst: draft.dst }
+  // Suggestions are optional, so a failure to load them is not reported.
+  const isCron = draft.when === 'cron'
+  const calendars = usePolling(async (signal) => (isCron ? (await read('/v1/calendars', {}, signal)).calendars : []), [isCron], 0).data ?? []
+  const gates = usePolling(async (signal) => (await read('/v1/gates', { node_group }, signal)).gates, [node_group], 0).data ?? []
+
+  const taskId = draft.task_id.trim() || `${draft.kind || 'job'}-${identity.name}`
+  const job = jobOf({ ...draft, task_id: taskId })
+  const { cron, start_time, end_time } = job
   const next = usePolling(async (signal) => {
-    if (!cron || cron.expression.trim() === '') return null
+    if (!cron || cron.expression === '') return null
     // Debounce: further typing aborts this request before it is sent.
     await new Promise((resolve) => setTimeout(resolve, 120))
     signal.throwIfAborted()
-    return previewCron(cron, signal)
-  }, [JSON.stringify(cron)], 0)
+    return previewCron(job, signal)
+  }, [JSON.stringify(cron), start_time, end_time], 0)
 
   /**
    * Updates and saves the draft. A changed draft is a different job, so it gets a new idempotency key.
@@ -113,8 +121,6 @@ function Form({ view }) {
     setSaved(undefined)
     setFailure(null)
   }
-  const taskId = draft.task_id.trim() || `${draft.kind || 'job'}-${identity.name}`
-  const job = jobOf({ ...draft, task_id: taskId })
   /** @param {keyof typeof draft} name */
   const bind = (name) => ({ name, value: draft[name], onInput: (/** @type {any} */ event) => change({ ...draft, [name]: event.target.type === 'checkbox' ? event.target.checked : event.target.value }) })
   /** Returns the API's validation errors for a field. @param {string} name */
@@ -161,7 +167,7 @@ function Form({ view }) {
       }
       if (response && response.outcome === 'REVISION_CONFLICT') await showConflict().catch((error) => notify('bad', `${enumLabel('outcome.update', response.outcome)}\n${errorDetails(error)}`))
     } else {
-      const body = { ...job, on_conflict: draft.on_conflict }
+      const body = { ...job, on_conflict: job.debounce ? 'REPLACE' : draft.on_conflict }
       saveDraft(view, { typed: editedFields(initial, draft), once: identity })
       const response = await perform(t('submit'), () => write('/v1/jobs', body, 'POST', identity.key).catch(onRejected), (response) => ({ tone: response.outcome === 'EXISTS' ? 'warn' : 'good', text: html`<b>${taskId}</b> ${enumLabel('outcome.submit', response.outcome)}` }))
       if (response) {
@@ -196,10 +202,13 @@ function Form({ view }) {
           <datalist id="kinds">${kinds.map((kind) => html`<option value=${kind} />`)}</datalist>
           <datalist id="groups">${groups.map((/** @type {string} */ group) => html`<option value=${group} />`)}</datalist>
           ${field('payload', t('payload'), html`<textarea ...${bind('payload')} rows="5" spellcheck=${false} placeholder=${draft.kind === 'sh' ? 'echo hello' : '{"id": 7}'}></textarea>`, jsonWarning(draft.payload) || t(hasBinaryPayload(draft) ? 'payload.binary' : 'payload.hint'))}
-          ${field('task_id', t('task.id'), html`<input ...${bind('task_id')} maxlength="64" placeholder=${editing ? '' : t('task.auto')} disabled=${editing} autocomplete="off" spellcheck=${false} />`, t('task.hint'))}
+          ${field('task_id', t('task.id'), html`<input ...${bind('task_id')} maxlength="64" required=${Boolean(job.debounce)} placeholder=${editing || job.debounce ? '' : t('task.auto')} disabled=${editing} autocomplete="off" spellcheck=${false} />`, t('task.hint'))}
         <//>
         <${Card} title=${t('form.schedule')}>
           <div class="segments" role="group" aria-label=${t('form.schedule')}>${SCHEDULE_TYPES.map((when) => html`<button type="button" disabled=${editing && when !== draft.when} aria-pressed=${draft.when === when ? 'true' : 'false'} onClick=${() => change({ ...draft, when })}>${t(`when.${when}`)}</button>`)}</div>
+          ${draft.when === 'now' && (!editing || draft.debounce) && html`<div class="fields">
+            ${field('debounce.delay', t('debounce'), html`<input pattern=${DURATION_PATTERN} ...${bind('debounce')} disabled=${editing} placeholder=${t('none')} />`, t(editing ? 'debounce.fixed' : 'debounce.hint'))}
+            ${draft.debounce && field('debounce.max_wait', t('debounce.max'), html`<input pattern=${DURATION_PATTERN} ...${bind('debounce_max')} disabled=${editing} />`, t('debounce.max.hint'))}</div>`}
           ${draft.when === 'at' && field('trigger_time', t('run.at'), html`<input type="datetime-local" step="1" required ...${bind('at')} />`)}
           ${draft.when === 'delay' && field('trigger_delay', t('delay'), html`<input required pattern=${DURATION_PATTERN} ...${bind('delay')} />`, t('duration.hint'))}
           ${draft.when === 'cron' && html`
@@ -210,11 +219,34 @@ function Form({ view }) {
             <datalist id="zones">${ZONES.map((zone) => html`<option value=${zone} />`)}</datalist>
             <${CronBuilder} expression=${draft.expression} onChange=${(/** @type {string} */ expression) => change({ ...draft, expression })} />
             <p class="presets">${PRESETS.map(([name, expression]) => html`<button type="button" class="ghost" onClick=${() => change({ ...draft, expression })}>${t(`preset.${name}`)}</button>`)}</p>
+            <div class="fields">
+              ${field('cron.calendar', t('calendar'), html`<input ...${bind('calendar')} maxlength="64" list="calendars" placeholder=${t('none')} autocomplete="off" spellcheck=${false} />`, t('calendar.hint'))}
+              ${draft.calendar.trim() && field('cron.shift', t('shift'), html`<input type="number" min="-31" max="31" ...${bind('shift')} placeholder=${t('none')} />`, t('shift.hint'))}
+            </div>
+            <datalist id="calendars">${calendars.map((/** @type {any} */ calendar) => html`<option value=${calendar.name} />`)}</datalist>
             <div id="occurrences" aria-live="polite">${next.error ? html`<${LoadError} error=${next.error.violations?.[0] ? { message: violationText(next.error.violations[0]), reason: '' } : next.error} />` : next.data && html`<${Occurrences} preview=${next.data} />`}</div>`}
           ${draft.when === 'repeat' && html`<div class="fields">
             ${field('repeat.interval', t('interval'), html`<input required pattern=${DURATION_PATTERN} ...${bind('interval')} />`, t('duration.hint'))}
             ${field('repeat.count', t('run.count'), html`<input type="number" min="1" ...${bind('count')} placeholder=${t('unlimited')} />`)}
             ${field('repeat.first_time', t('first.run'), html`<input type="datetime-local" step="1" ...${bind('first')} />`)}</div>`}
+          ${periodic && html`<div class="fields">
+            ${field('start_time', t('window.start'), html`<input type="datetime-local" step="1" ...${bind('start')} />`)}
+            ${field('end_time', t('window.end'), html`<input type="datetime-local" step="1" ...${bind('end')} />`)}
+            ${field('spread', t('spread'), html`<input pattern=${DURATION_PATTERN} ...${bind('spread')} placeholder=${t('none')} />`, t('spread.hint'))}</div>`}
+        <//>
+        <${Card} title=${t('form.flow')}>
+          <div class="fields">
+            ${field('gate.name', t('gate'), html`<input ...${bind('gate')} maxlength="64" list="gates" placeholder=${t('none')} autocomplete="off" spellcheck=${false} />`, t('gate.hint'))}
+            ${job.gate && field('gate.key', t('gate.key'), html`<input ...${bind('gate_key')} maxlength="256" autocomplete="off" spellcheck=${false} />`, t('gate.key.hint'))}
+          </div>
+          <datalist id="gates">${gates.filter((/** @type {any} */ gate) => gate.node_group === job.node_group).map((/** @type {any} */ gate) => html`<option value=${gate.name} />`)}</datalist>
+          ${job.gate && html`<label class="check"><input type="checkbox" name="declares_gate" checked=${draft.declares_gate} onChange=${bind('declares_gate').onInput} /> ${t('gate.declare')}</label>`}
+          ${job.gate && draft.declares_gate && html`
+            ${field('gate.limits.hold', t('gate.mode'), html`<select ...${bind('gate_mode')}>${modeOptions().map(([mode, text]) => html`<option value=${mode} selected=${draft.gate_mode === mode}>${text}</option>`)}</select>`, t('gate.declare.hint'))}
+            <div class="fields">${limitsOfMode(draft.gate_mode).map((name) => {
+              const { label, pattern, hint } = limitInput(name)
+              return field(`gate.limits.${name}`, label, html`<input pattern=${pattern} ...${bind(`gate_${name}`)} autocomplete="off" />`, hint)
+            })}</div>`}
         <//>
         <${Card} title=${t('form.routing')}>
           ${!steps.length && html`<div class="fields">
@@ -263,7 +295,7 @@ function Form({ view }) {
           ${field('params', t('params'), html`<textarea ...${bind('params')} rows="2" spellcheck=${false} placeholder="name=value"></textarea>`, t('params.hint'))}
           <div class="fields">
             ${field('submit_node_group', t('feedback.group'), html`<input ...${bind('feedback')} maxlength="64" placeholder=${t('none')} />`, t('feedback.hint'))}
-            ${!editing && field('on_conflict', t('conflict'), html`<select ...${bind('on_conflict')}>${/** @type {const} */ (['REJECT', 'IGNORE', 'REPLACE']).map((item) => html`<option value=${item} selected=${draft.on_conflict === item}>${t(`conflict.${item}`)}</option>`)}</select>`)}
+            ${!editing && !job.debounce && field('on_conflict', t('conflict'), html`<select ...${bind('on_conflict')}>${/** @type {const} */ (['REJECT', 'IGNORE', 'REPLACE']).map((item) => html`<option value=${item} selected=${draft.on_conflict === item}>${t(`conflict.${item}`)}</option>`)}</select>`)}
           </div>
         </details><//>
       </div>
