@@ -69,7 +69,7 @@ function Day({ calendar, item, weekday, isToday }) {
   const type = listed ? (day.working ? 'make-up' : 'holiday') : day.working ? 'working' : 'weekend'
   return html`<li class=${type} aria-current=${isToday ? 'date' : undefined}>
     <div class="day-head">
-      <${Button} needs="OPERATE" clusterWide=${true} class="ghost" aria-label=${t('calendar.mark', { date: day.date })} onClick=${() => markDay(calendar, item)}><time datetime=${day.date}>${Number(day.date.slice(8))}</time><//>
+      <${Button} needs="OPERATE" clusterWide=${true} class="ghost" aria-label=${t('calendar.mark', { date: day.date })} onClick=${() => markDay(calendar, item)}><time datetime=${day.date}>${day.date.slice(8)}</time><//>
       <span class="weekday">${weekdayName(weekday)}</span>
       ${type !== 'working' && html`<span class="day-type">${t(`calendar.${type}`)}</span>`}
     </div>

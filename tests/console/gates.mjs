@@ -128,7 +128,7 @@ visit('a viewer cannot change gates, and an operator of one group cannot change 
   await login(await secretOf({ name: 'reader', role: 'VIEWER' }))
   for (const name of ['Edit limits', 'Delete gate', 'Override acme']) assert.equal(await isDenied(name), true, name)
 
-  await reloads('Log out')
+  await reloads('Log out reader')
   await login(await secretOf({ name: 'shop-operator', role: 'OPERATOR', node_groups: ['shop'] }))
   await click('Edit limits')
   await agree('Save')
