@@ -1,11 +1,11 @@
 //! Tests the `raftsman` binary through its stdout, stderr and exit code. Each test starts its own
 //! `raftsman dev` on ports that the operating system assigns.
 
-mod calendar_commands;
 mod alarm_targets;
 mod arguments;
 mod backups;
 mod bulk;
+mod calendar_commands;
 mod documented_commands;
 mod gate_commands;
 mod imports;

@@ -154,7 +154,9 @@ impl Restore {
             Phase::Begin => {
                 let indexes = machine.tables.indexes();
                 let ready = indexes.workflows().ready().chain(indexes.gates().ready_workflows());
-                Phase::Workflows(ready.chain(indexes.workflows().parents().values().flatten().copied()).collect())
+                Phase::Workflows(
+                    ready.chain(indexes.workflows().parents().values().flatten().copied()).collect(),
+                )
             }
             Phase::Workflows(mut left) if !left.is_empty() => {
                 let runs = left.split_off(left.len().saturating_sub(DUE_PER_ENTRY_MAX));
@@ -192,11 +194,14 @@ impl Restore {
                 if budget.turns() == 0 { Phase::Calendars } else { Phase::Parents }
             }
             Phase::Calendars => {
-                let jobs: Vec<JobId> = machine.tables.indexes().calendars().outdated().take(DUE_PER_ENTRY_MAX).collect();
+                let jobs: Vec<JobId> =
+                    machine.tables.indexes().calendars().outdated().take(DUE_PER_ENTRY_MAX).collect();
                 if jobs.is_empty() {
                     Phase::Due
                 } else {
-                    machine.apply_unlogged(at, |change| jobs.iter().try_for_each(|job| follow_calendar(change, *job)))?;
+                    machine.apply_unlogged(at, |change| {
+                        jobs.iter().try_for_each(|job| follow_calendar(change, *job))
+                    })?;
                     Phase::Calendars
                 }
             }
@@ -289,7 +294,9 @@ fn skip_missed_occurrences(change: &mut Change<'_>, id: JobId) -> Result<(), Bas
     row.discard_look_ahead();
     match row.recurrence {
         Recurrence::Planned { ended, .. } => row.resumed = Some(missed_until).filter(|_| !ended),
-        Recurrence::Grid { .. } => occurrences::skip_suspended(change, id, &job.spec, &mut row, missed_until)?,
+        Recurrence::Grid { .. } => {
+            occurrences::skip_suspended(change, id, &job.spec, &mut row, missed_until)?
+        }
         Recurrence::Stopped { .. } => {}
     }
     end::store_or_end_recurrence(change, id, row)

@@ -131,7 +131,11 @@ mod tests {
     #[test]
     fn job_json_includes_its_run_and_omits_absent_fields() {
         let at = Some(crate::protocol::timestamp(Timestamp::from_millis(1_933_135_628_009)));
-        let cron = pb::CronSchedule { expression: "0 * * * *".into(), time_zone: "UTC".into(), ..Default::default() };
+        let cron = pb::CronSchedule {
+            expression: "0 * * * *".into(),
+            time_zone: "UTC".into(),
+            ..Default::default()
+        };
         let stored = pb::StoredJob {
             job_id: "42.0".into(),
             spec: Some(pb::Job {

@@ -107,7 +107,12 @@ fn gated_export() -> pb::Job {
         node_group: NODE_GROUP_DEFAULT.into(),
         kind: "sh".into(),
         payload: "sleep 5; echo exported".into(),
-        gate: Some(pb::JobGate { name: "demo-exports".into(), key: "acme".into(), limits, key_from_item: false }),
+        gate: Some(pb::JobGate {
+            name: "demo-exports".into(),
+            key: "acme".into(),
+            limits,
+            key_from_item: false,
+        }),
         ..Default::default()
     }
 }

@@ -179,7 +179,8 @@ fn short_form(field: &FieldDescriptor, node: &Node) -> Option<(FieldDescriptor, 
         }
         ("tolerate", ALL) => Some((field.clone(), Value::I32(TOLERATE_ALL))),
         ("shift", text) => {
-            let digits = text.strip_prefix('+').filter(|rest| !rest.starts_with('-') && is_json_number(rest))?;
+            let digits =
+                text.strip_prefix('+').filter(|rest| !rest.starts_with('-') && is_json_number(rest))?;
             Some((field.clone(), Value::I32(digits.parse().ok()?)))
         }
         ("after", name) => Some((field.clone(), Value::List(vec![Value::String(name.to_owned())]))),

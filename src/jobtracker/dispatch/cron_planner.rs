@@ -35,7 +35,9 @@ impl UnplannedJob {
     /// # Errors
     /// Fails if the disk fails.
     pub fn read(tables: &Tables, id: JobId) -> Result<Option<UnplannedJob>, BaseError> {
-        let (Some(job), Some(mut row)) = (tables.job_row(id)?, tables.periodic_row(id)?) else { return Ok(None) };
+        let (Some(job), Some(mut row)) = (tables.job_row(id)?, tables.periodic_row(id)?) else {
+            return Ok(None);
+        };
         let calendar = tables.indexes().calendars().of(&row).cloned();
         if let Some(calendar) = &calendar {
             Arc::make_mut(&mut row).follow(calendar);
@@ -108,7 +110,10 @@ fn empty_plan(job: JobId, row: &PeriodicRow) -> JobPlan {
         skipped: None,
         scheduled_times: Vec::new(),
         ended: false,
-        extension: Sparse::from(PlanExtension { calendar_revision: row.extension.calendar_revision, idle_until: None }),
+        extension: Sparse::from(PlanExtension {
+            calendar_revision: row.extension.calendar_revision,
+            idle_until: None,
+        }),
     }
 }
 
@@ -203,7 +208,10 @@ mod tests {
 
     #[test]
     fn look_ahead_holds_the_longest_spread() {
-        assert_eq!(crate::calendar::SPREAD_OCCURRENCES_MAX, crate::state_machine::schema::limits::PLAN_DELAYED_MAX);
+        assert_eq!(
+            crate::calendar::SPREAD_OCCURRENCES_MAX,
+            crate::state_machine::schema::limits::PLAN_DELAYED_MAX
+        );
     }
 
     #[test]

@@ -18,8 +18,8 @@ use bytes::Bytes;
 
 use super::coverage::{EventCounts, RareEvent};
 use crate::domain::{
-    Action, CalendarName, ClientId, ExecutionId, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Parent, RequestId,
-    RunId, SessionId, Timestamp, WorkCalendar,
+    Action, CalendarName, ClientId, ExecutionId, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Parent,
+    RequestId, RunId, SessionId, Timestamp, WorkCalendar,
 };
 use crate::state_machine::schema::command::{OfflineReason, ReclaimReason, RequestKey};
 use crate::state_machine::{Applied, Command, LogEntry, Reply};

@@ -77,7 +77,9 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::TrackerOffline(offline) => tracker_offline::apply(change, offline),
         // `StateMachine::apply` runs all rounds of a dispatch. One that arrives here was wrapped, and gets a single round.
         Command::Dispatch(it) => dispatch::apply_round(change, it, None).map(|round| round.reply),
-        Command::DispatchOnly(it) => dispatch::apply_round(change, &it.dispatch, Some(it.class)).map(|round| round.reply),
+        Command::DispatchOnly(it) => {
+            dispatch::apply_round(change, &it.dispatch, Some(it.class)).map(|round| round.reply)
+        }
         Command::Return(returned) => return_::apply(change, returned),
         Command::Complete(complete) => complete::apply(change, complete),
         Command::Reclaim(reclaim) => reclaim::apply(change, reclaim),

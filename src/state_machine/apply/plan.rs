@@ -40,7 +40,8 @@ fn apply_job_plan(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseE
     if outdated || !is_plannable(&row) || !is_in_order(plan) {
         return Ok(false);
     }
-    let is_misfire = |range: SkippedRange| change.now().since(range.last + row.extension.delay) > spec.misfire_after;
+    let is_misfire =
+        |range: SkippedRange| change.now().since(range.last + row.extension.delay) > spec.misfire_after;
     if !plan.skipped.is_none_or(is_misfire) {
         return Ok(false);
     }
@@ -60,7 +61,8 @@ fn apply_job_plan(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseE
         ahead.extend(plan.scheduled_times.iter().take(room));
         (*ended, *stalled) = (plan.ended && plan.scheduled_times.len() <= room, false);
         if let Some(fields) = row.extension.allocated_mut() {
-            fields.idle_until = plan.extension.idle_until.filter(|_| !*ended && plan.scheduled_times.len() <= room);
+            fields.idle_until =
+                plan.extension.idle_until.filter(|_| !*ended && plan.scheduled_times.len() <= room);
         }
     }
     end::store_or_end_recurrence(change, plan.job, row)?;

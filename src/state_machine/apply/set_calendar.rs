@@ -17,7 +17,9 @@ pub(super) fn apply(change: &mut Change<'_>, command: &SetCalendar) -> Result<Re
     let (existing, a_job) = (calendars.get(name), calendars.jobs(name).next());
     let revision = existing.map_or(0, |row| row.revision);
     if let Some(expected) = command.expected_revision.filter(|expected| *expected != revision) {
-        return Ok(conflict(format!("calendar {name} has revision {revision}, not {expected}; read it again and retry")));
+        return Ok(conflict(format!(
+            "calendar {name} has revision {revision}, not {expected}; read it again and retry"
+        )));
     }
     match (&command.calendar, existing, a_job) {
         (None, None, _) => return Ok(Reply::Rejected(Rejection::UnknownCalendar(name.clone()))),
@@ -30,10 +32,13 @@ pub(super) fn apply(change: &mut Change<'_>, command: &SetCalendar) -> Result<Re
         (None, Some(_), None) => change.delete(Key::Calendar(name.clone()))?,
         (Some(calendar), Some(row), _) if row.calendar == *calendar => return Ok(Reply::Changed(false)),
         (Some(_), None, _) if calendars.all().len() >= CALENDARS_MAX => {
-            return Ok(conflict(format!("the cluster already has the maximum of {CALENDARS_MAX} calendars; delete one")));
+            return Ok(conflict(format!(
+                "the cluster already has the maximum of {CALENDARS_MAX} calendars; delete one"
+            )));
         }
         (Some(calendar), ..) => {
-            let row = CalendarRow { revision: revision + 1, updated: change.now(), calendar: Arc::clone(calendar) };
+            let row =
+                CalendarRow { revision: revision + 1, updated: change.now(), calendar: Arc::clone(calendar) };
             change.put_untyped(Key::Calendar(name.clone()), Row::Calendar(Arc::new(row)))?;
             if let Some(job) = a_job {
                 change.effect(Effect::NeedsPlan(job));

@@ -16,7 +16,9 @@ use crate::domain::{
 };
 use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::{self, is_active};
-use crate::state_machine::lifecycle::{end, gates, occurrences, revision, revision_history, start, suspension};
+use crate::state_machine::lifecycle::{
+    end, gates, occurrences, revision, revision_history, start, suspension,
+};
 use crate::state_machine::schema::command::Update;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::key::Key;
@@ -114,7 +116,8 @@ pub(super) fn settle_due_occurrences(
 fn has_same_times(old: &JobSpec, new: &JobSpec) -> bool {
     let (a, b) = (&old.extension, &new.extension);
     old.schedule == new.schedule
-        && (&a.calendar, a.shift, a.start, a.end, a.spread) == (&b.calendar, b.shift, b.start, b.end, b.spread)
+        && (&a.calendar, a.shift, a.start, a.end, a.spread)
+            == (&b.calendar, b.shift, b.start, b.end, b.spread)
 }
 
 /// Moves the job, its recurrence and its runs that are not executing to the next revision.

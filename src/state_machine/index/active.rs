@@ -489,7 +489,11 @@ impl Indexes {
                 None => self.dead_runs.remove(group, *ended, *run),
             },
             Key::Gate(group, name) => {
-                self.gates.update_gate(group, name, if let Some(Row::Gate(row)) = new { Some(row) } else { None });
+                self.gates.update_gate(
+                    group,
+                    name,
+                    if let Some(Row::Gate(row)) = new { Some(row) } else { None },
+                );
             }
             Key::GateKey(id) => {
                 self.gates.update_key(id, if let Some(Row::GateKey(row)) = new { Some(row) } else { None });

@@ -3,7 +3,7 @@
 pub(crate) mod active;
 pub(crate) mod calendars;
 pub(crate) mod dead_runs;
-pub mod gates;
+pub(crate) mod gates;
 pub(crate) mod pins;
 mod ready;
 pub(crate) mod retained_runs;

@@ -24,7 +24,9 @@ pub(super) fn runs_match_their_gates(tables: &Tables, rows: &AllRows, violations
                 "it has not begun, but its gate or key differs from that of its job"
             }
             (Some(_), None) => "it has begun, but its gate does not exist",
-            (Some(gate), Some(row)) if row.limits.ordered && !begun.insert((&live.node_group, &gate.name, &gate.key)) => {
+            (Some(gate), Some(row))
+                if row.limits.ordered && !begun.insert((&live.node_group, &gate.name, &gate.key)) =>
+            {
                 "another run of its ordered key has begun too"
             }
             _ => continue,

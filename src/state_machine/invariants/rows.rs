@@ -5,14 +5,14 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::{Violation, workflows};
-use crate::domain::{CalendarName, 
-    AlarmRule, AlarmSubject, ClientId, Identity, JobId, JobSpec, Labels, NodeGroup, Position, RequestId,
-    RunId, TaskId, Timestamp, TokenId,
+use crate::domain::{
+    AlarmRule, AlarmSubject, CalendarName, ClientId, Identity, JobId, JobSpec, Labels, NodeGroup, Position,
+    RequestId, RunId, TaskId, Timestamp, TokenId,
 };
 use crate::state_machine::schema::alarm::AlarmRow;
+use crate::state_machine::schema::calendar::CalendarRow;
 use crate::state_machine::schema::finished_index;
 use crate::state_machine::schema::job_set::SetMemberRow;
-use crate::state_machine::schema::calendar::CalendarRow;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::revision::RevisionRow;
 use crate::state_machine::schema::row::{

@@ -56,7 +56,9 @@ pub(super) fn plans_follow_their_calendars(tables: &Tables, rows: &AllRows, viol
             _ if row.extension.calendar != job.spec.extension.calendar => "its plan follows another calendar",
             Some(None) => "its calendar does not exist",
             Some(Some(calendar)) if planned_with > calendar.revision => "its plan is ahead of its calendar",
-            Some(Some(calendar)) if planned_with < calendar.revision && !row.suspended && !queued.contains(id) => {
+            Some(Some(calendar))
+                if planned_with < calendar.revision && !row.suspended && !queued.contains(id) =>
+            {
                 "its plan follows an old revision of its calendar and is not queued for replanning"
             }
             Some(Some(_)) | None => continue,

@@ -36,7 +36,7 @@ fn skip_reason(change: &Change<'_>, run: RunId, live: &ActiveRun) -> Result<Opti
         return Ok(Some(SkipReason::DeadlinePassed));
     }
     let spec = change.spec_of(run.job, live.revision)?;
-    let misfired =
-        now.since(live.due + live.extension.delay) > spec.misfire_after && occurrences::misfires_to_run(spec.misfire) == 0;
+    let misfired = now.since(live.due + live.extension.delay) > spec.misfire_after
+        && occurrences::misfires_to_run(spec.misfire) == 0;
     Ok(misfired.then_some(SkipReason::Misfired))
 }

@@ -219,10 +219,9 @@ impl Settler {
                 let is_complete = *ended || self.row.extension.idle_until.is_some();
                 MissedCount { count: count as u64, may_have_more: count == ahead.len() && !is_complete }
             }
-            Recurrence::Grid { .. } => MissedCount {
-                count: count_intervals(&self.row, limit),
-                may_have_more: false,
-            },
+            Recurrence::Grid { .. } => {
+                MissedCount { count: count_intervals(&self.row, limit), may_have_more: false }
+            }
             Recurrence::Stopped { .. } => MissedCount { count: 0, may_have_more: false },
         }
     }

@@ -68,5 +68,8 @@ pub(crate) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
     live.kind = spec.kind.clone();
     live.priority = spec.priority;
     live.feedback_to = spec.feedback_group().cloned();
-    live.start_by = spec.start_deadline.filter(|_| !live.manual).map(|deadline| live.due + live.extension.delay + deadline);
+    live.start_by = spec
+        .start_deadline
+        .filter(|_| !live.manual)
+        .map(|deadline| live.due + live.extension.delay + deadline);
 }

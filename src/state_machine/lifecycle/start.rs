@@ -73,13 +73,24 @@ pub(crate) fn start_schedule(
             Recurrence::Grid { next, interval: repeat.interval, remaining: repeat.count }
         }
     };
-    let row = PeriodicRow { extension: periodic_extension(change, id, spec), ..new_periodic_row(now, spec, recurrence, from) };
+    let row = PeriodicRow {
+        extension: periodic_extension(change, id, spec),
+        ..new_periodic_row(now, spec, recurrence, from)
+    };
     // The end may have passed since the job was validated.
-    if row.extension.end.is_some() { end::store_or_end_recurrence(change, id, row) } else { change.put_periodic(id, row) }
+    if row.extension.end.is_some() {
+        end::store_or_end_recurrence(change, id, row)
+    } else {
+        change.put_periodic(id, row)
+    }
 }
 
 /// Returns what the periodic row of a new schedule copies from the job.
-pub(crate) fn periodic_extension(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Sparse<PeriodicExtension> {
+pub(crate) fn periodic_extension(
+    change: &Change<'_>,
+    id: JobId,
+    spec: &JobSpec,
+) -> Sparse<PeriodicExtension> {
     let Some(fields) = spec.extension.allocated() else { return Sparse::default() };
     let calendar = fields.calendar.as_ref().and_then(|name| change.indexes().calendars().get(name));
     // The hash is part of the replicated state, so it must never change.
@@ -172,7 +183,13 @@ pub(crate) fn new_run(
             .allocated()
             .map(|fields| {
                 let (is_workflow, route) = (spec.is_workflow(), fields.route.clone());
-                ActiveRunExtension { is_workflow, route, gate: gates::of_spec(spec), ..ActiveRunExtension::default() }.into()
+                ActiveRunExtension {
+                    is_workflow,
+                    route,
+                    gate: gates::of_spec(spec),
+                    ..ActiveRunExtension::default()
+                }
+                .into()
             })
             .unwrap_or_default(),
     }

@@ -149,10 +149,8 @@ impl Command {
         let audit_if = |is_used: bool| if is_used { AUDIT } else { FIRST };
         let of_fields = match self {
             Command::Submit(submit) => {
-                let levels = submit
-                    .jobs
-                    .iter()
-                    .map(|job| audit_if(job.uses_level_4_fields()).max(job.level()));
+                let levels =
+                    submit.jobs.iter().map(|job| audit_if(job.uses_level_4_fields()).max(job.level()));
                 levels.max().unwrap_or(FIRST)
             }
             Command::Update(Update { patch: Some(patch), .. }) => {
@@ -173,9 +171,7 @@ impl Command {
                 RetryTarget::Unresolved(_) => EXTENSIONS,
                 RetryTarget::Run(_) | RetryTarget::LastDead(_) => FIRST,
             },
-            Command::ApplyJobs(apply) => {
-                apply.jobs.iter().map(|job| job.spec.level()).max().unwrap_or(FIRST)
-            }
+            Command::ApplyJobs(apply) => apply.jobs.iter().map(|job| job.spec.level()).max().unwrap_or(FIRST),
             Command::SetJobAlarms(set) => {
                 set.changes.iter().map(|(change, _)| level_of_rule(change.rule)).max().unwrap_or(FIRST)
             }

@@ -96,7 +96,8 @@ impl PeriodicRow {
         let is_idle = self.extension.idle_until.take().is_some();
         if *ended || is_idle || ahead.back().is_some_and(|last| *last > changed) {
             let complete_until = self.extension.complete_until;
-            self.extension.complete_until = if missed_changes > 1 { changed } else { complete_until.max(changed) };
+            self.extension.complete_until =
+                if missed_changes > 1 { changed } else { complete_until.max(changed) };
         }
         ahead.retain(|scheduled| *scheduled <= changed);
         (*ended, *stalled) = (false, false);

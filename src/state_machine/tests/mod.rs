@@ -4,6 +4,7 @@
 mod alarm_model;
 mod arbitrary;
 mod bounds;
+mod calendars;
 mod counters;
 mod determinism;
 mod filtered_listing;

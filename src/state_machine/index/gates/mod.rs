@@ -12,7 +12,7 @@ mod dispatch;
 mod gate;
 mod key;
 mod lane;
-pub mod view;
+pub(crate) mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

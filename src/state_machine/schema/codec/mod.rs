@@ -25,7 +25,8 @@ use super::key::tag;
 use super::reply::Reply;
 use super::revision::RevisionRow;
 use super::row::{
-    ActiveRun, PeriodicRow, ActiveRunHead, ActiveState, AddedToMeta, HistoryRow, JobFields, JobHead, MetaRow, Row,
+    ActiveRun, ActiveRunHead, ActiveState, AddedToMeta, HistoryRow, JobFields, JobHead, MetaRow, PeriodicRow,
+    Row,
 };
 use super::workflow::{ChildRow, WorkflowRow};
 use crate::domain::{Actor, Item, JobId, NodeGroup, Timestamp, Workflow};
