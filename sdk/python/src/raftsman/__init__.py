@@ -6,6 +6,7 @@ RAFTSMAN_CERT_FILE, RAFTSMAN_KEY_FILE, and RAFTSMAN_TOKEN_FILE or RAFTSMAN_TOKEN
 
 from ._access import Access
 from .aio import AsyncJobClient, AsyncJobHandle
+from .calendars import Calendar, Calendars
 from .client import JobClient, JobHandle, JobInfo, JobResult, LogLine
 from .context import Failed, JobContext, Killed, Later, Stopped, current_job
 from .errors import (
@@ -22,6 +23,7 @@ from .errors import (
     UnreadableValue,
 )
 from .feedback import Feedback, Listener
+from .gates import Gate, GateKeyStatus, Gates, GateStatus, GateWait, KeyLimits
 from .items import Input, Item
 from .options import Job, JobOptions
 from .progress import Backfill, Cause, Child, Explanation, StepStatus
@@ -40,6 +42,8 @@ __all__ = [
     "AsyncJobClient",
     "AsyncJobHandle",
     "Backfill",
+    "Calendar",
+    "Calendars",
     "Cause",
     "Child",
     "Conflict",
@@ -47,6 +51,11 @@ __all__ = [
     "Explanation",
     "Failed",
     "Feedback",
+    "Gate",
+    "GateKeyStatus",
+    "GateStatus",
+    "GateWait",
+    "Gates",
     "Input",
     "Item",
     "Job",
@@ -57,6 +66,7 @@ __all__ = [
     "JobInfo",
     "JobOptions",
     "JobResult",
+    "KeyLimits",
     "Killed",
     "Later",
     "Listener",

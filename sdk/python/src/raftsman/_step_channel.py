@@ -8,8 +8,9 @@ import threading
 from typing import Any
 
 from . import _serialization
+from ._levels import GATES_LEVEL, level_error, read_level, uses_gate_fields
 from ._transport import RequestAborted, Transport, path
-from .errors import NotApplied, RaftsmanError, UnreadableValue
+from .errors import NotAllowed, NotApplied, RaftsmanError, UnreadableValue
 from .items import Input, Item
 
 #: The cluster's limits for one `Emit` call. The size counts payloads and keys.
@@ -69,6 +70,8 @@ class StepChannel:
                 raise self.failure
             try:
                 while self._unsent:
+                    if uses_gate_fields(self._unsent[0]):
+                        self._require_gate_support()
                     self._call("emit", self._unsent[0])
                     self._unsent.popleft()
             except (RaftsmanError, RequestAborted) as error:
@@ -85,11 +88,22 @@ class StepChannel:
             self._unsent.append({"first": self._first, "items": self._batch})
             self._batch, self._batch_bytes, self._first = [], 0, self._first + len(self._batch)
 
+    def _require_gate_support(self) -> None:
+        try:
+            level = read_level(self._request)
+        except NotAllowed:
+            # A TaskTracker's token may not read the level. The JobTracker still rejects a gate that it does not support.
+            return
+        if level < GATES_LEVEL:
+            raise level_error("steps with gates")
+
     def _call(self, route: str, fields: dict[str, Any]) -> Any:
-        body = {**self._execution_fields, **fields}
+        return self._request("POST", path(route), {**self._execution_fields, **fields})
+
+    def _request(self, method: str, target: str, body: dict[str, Any] | None) -> Any:
         while True:
             try:
-                return self._transport.call("POST", path(route), body, timeout=None, abort=self._stop).value
+                return self._transport.call(method, target, body, timeout=None, abort=self._stop).value
             except NotApplied:
                 if self._stop.wait(_RETRY_DELAY):
                     raise RequestAborted from None

@@ -11,10 +11,14 @@ from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
 from . import _aliases, _redirect, _serialization
 from ._access import Access
+from ._levels import GATE_FIELDS, GATES_LEVEL, level_error, read_level, uses_gate_fields
 from ._time_format import format_timestamp, parse_timestamp
 from ._transport import ATTEMPT_TIMEOUT, Cancellation, Transport, path, query
+from .calendars import Calendars
 from .errors import Conflict, JobFailed, NotAllowed, NotApplied, NotFinished, Rejected, UnreadableValue, batch_rejection
 from .feedback import Feedback, Listener
+from .gates import Gates
+from .job_info import JobInfo as JobInfo  # noqa: PLC0414 (the released location of the class)
 from .options import Job, JobOptions, Kind, encode_options, resolve_kind, write_payload
 from .progress import Backfill, Child, Explanation, StepStatus
 from .steps import StepRef, Steps, step_name, step_names
@@ -78,7 +82,7 @@ class JobClient:
         self.node_group = node_group
         self.identity = identity or f"client-{uuid.uuid4().hex[:16]}"
         self.request_timeout = request_timeout
-        self._supports_workflows = False
+        self._level = 0
 
     @property
     def patience(self) -> float:
@@ -141,6 +145,14 @@ class JobClient:
         parameters = {name: _query_value(value) for name, value in filters.items()}
         yield from map(JobInfo.of, self._pages(path("jobs"), "jobs", **{"page_size": 200, **parameters}))
 
+    def gates(self, node_group: str | None = None) -> Gates:
+        """Returns the gates of a node group, by default the client's: `client.gates().release("ledger", "acme")`."""
+        return Gates(self, node_group or self.node_group)
+
+    def calendars(self) -> Calendars:
+        """Returns the cluster's business calendars: `client.calendars().set("office", holidays=[date(2031, 1, 1)])`."""
+        return Calendars(self)
+
     def listen(self, group: str, handler: Callable[[Feedback], Any], *, concurrency: int = 8) -> Listener:
         """Calls `handler` in background threads with the result of each run whose job was submitted with `feedback=group`.
 
@@ -176,24 +188,27 @@ class JobClient:
             # A scoped token may not read the level. An older JobTracker still rejects the unknown field.
             return
         if level < _OVERRIDES_LEVEL:
-            raise _level_error("run overrides")
+            raise level_error("run overrides")
 
     def _require_workflow_support(self) -> None:
         """During an upgrade, a JobTracker may forward a workflow to an older leader, which would store it as a plain job."""
-        if self._supports_workflows:
-            return
-        try:
-            response = self._read("cluster")
-        except NotAllowed:
-            # A scoped token may not read the cluster, but it learns the level when it opens a client session.
-            response = self._request("POST", path("clients"), {"identity": "python-sdk"})
-        if response.get("feature_level", 0) < _WORKFLOWS_LEVEL:
-            raise _level_error("workflows and routing")
-        self._supports_workflows = True
+        self._require_level(_WORKFLOWS_LEVEL, "workflows and routing")
+
+    def _require_gate_support(self) -> None:
+        self._require_level(GATES_LEVEL, "gates, debounce, calendars, start and end times, and spread")
+
+    def _require_level(self, level: int, feature: str) -> None:
+        """The level never decreases, so it is read again only while it is too low."""
+        if self._level < level:
+            self._level = max(self._level, read_level(self._request))
+        if self._level < level:
+            raise level_error(feature)
 
     def _encode_options(self, options: JobOptions) -> dict[str, Any]:
         fields = encode_options(options)
-        if any(name in fields for name in _WORKFLOW_FIELDS):
+        if uses_gate_fields(fields):
+            self._require_gate_support()
+        elif any(name in fields for name in _WORKFLOW_FIELDS):
             self._require_workflow_support()
         return fields
 
@@ -201,6 +216,9 @@ class JobClient:
         return JobHandle(self, result["job_id"], result["outcome"], result["revision"], result.get("unchanged", False))
 
     def _encode_job(self, job: Job) -> dict[str, Any]:
+        if job.options.get("debounce") is not None and not job.options.get("task_id"):
+            text = "debounce merges the submits that have the same task id; pass task_id=..."
+            raise Rejected(text, reason="INVALID_ARGUMENT", fields={"task_id": "is required with debounce"})
         function_options: JobOptions
         if isinstance(job.kind, Steps):
             kind, function_options = "workflow", {"steps": job.kind}
@@ -208,7 +226,10 @@ class JobClient:
             kind, function_options = resolve_kind(job.kind)
         defaults: JobOptions = {"node_group": self.node_group, "task_id": uuid.uuid4().hex, **function_options}
         payload_fields = write_payload(job.payload, job.options.get("content_type"))
-        return {"kind": kind, **self._encode_options({**defaults, **job.options}), **payload_fields}
+        fields = self._encode_options({**defaults, **job.options})
+        # Only an update has something to remove, and an older JobTracker rejects these names even without a value.
+        fields = {name: value for name, value in fields.items() if value is not None or name not in GATE_FIELDS}
+        return {"kind": kind, **fields, **payload_fields}
 
     def _request(self, method: str, target: str, body: dict[str, Any] | None = None, **call_options: Any) -> dict[str, Any]:
         response: dict[str, Any] = self._transport.call(method, target, body, timeout=self.request_timeout, **call_options).value
@@ -229,31 +250,6 @@ class JobClient:
 
     def _mutate(self, *parts: str, body: dict[str, Any], request_id: str | None = None) -> dict[str, Any]:
         return self._request("POST", path(*parts), body, mutates=True, request_id=request_id or uuid.uuid4().hex)
-
-
-@dataclass(frozen=True)
-class JobInfo:
-    """The state of a job in the cluster. `all` holds the complete job as the HTTP API returns it."""
-
-    job_id: str
-    task_id: str
-    node_group: str
-    kind: str
-    state: str
-    revision: int
-    next_time: datetime | None
-    error: str
-    all: dict[str, Any] = field(repr=False)
-
-    @staticmethod
-    @_aliases.keyword_aliases(told="data")
-    def of(data: dict[str, Any]) -> JobInfo:
-        """Parses a `StoredJob` of the HTTP API."""
-        job, run = data["spec"], data.get("run", {})
-        return JobInfo(
-            data["job_id"], job["task_id"], job["node_group"], job["kind"], data["state"], data["revision"],
-            parse_timestamp(data.get("next_time")), run.get("error", ""), data,
-        )  # fmt: skip
 
 
 @dataclass(frozen=True)
@@ -510,7 +506,7 @@ class JobHandle:
         """Changes only the given settings: `job.update(cron="0 0 3 * * ?", priority=5)`.
 
         If `expected_revision` is not 0 and the job has another revision, nothing changes and the outcome is
-        `REVISION_CONFLICT`.
+        `REVISION_CONFLICT`. `None` removes a `gate`, `calendar`, `shift`, `start_time`, `end_time` or `spread`.
         """
         payload_fields = {} if payload is _UNCHANGED else write_payload(payload, options.get("content_type"))
         body = {
@@ -524,11 +520,6 @@ class JobHandle:
     def _perform(self, operation: str, reason: str) -> str:
         outcome: str = self.client._mutate("jobs", self.id, operation, body=_reason_field(reason))["outcome"]
         return outcome
-
-
-def _level_error(feature: str) -> Conflict:
-    fix = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`"
-    return Conflict(f"the cluster's feature level is too low for {feature}; {fix}", reason="NODE_BEHIND")
 
 
 def _reason_field(reason: str) -> dict[str, Any]:

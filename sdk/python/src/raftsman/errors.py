@@ -13,6 +13,8 @@ _HINTS = {
     "PERMISSION_DENIED": "ask an admin for a token with the required permission",
     "JOB_NOT_FOUND": "finished jobs are removed by age and by count; see `raftsman cluster limits`",
     "RUN_NOT_FOUND": "finished runs are removed by age and by count; see `raftsman cluster limits`",
+    "GATE_NOT_FOUND": "in Python, gate=Gate(name, ...) declares a gate and client.gates().set(...) creates one",
+    "CALENDAR_NOT_FOUND": "in Python, client.calendars().set(...) creates a calendar",
     "JOB_EXISTS": "cancel the existing job, use another task_id, or submit with on_conflict='REPLACE'",
     "REVISION_CONFLICT": "read the job again and retry with its current revision",
     "IDEMPOTENCY_MISMATCH": "use a new request_id for each distinct request",
@@ -60,7 +62,7 @@ class NotAllowed(Rejected):
 
 
 class NotFound(Rejected):
-    """The job, run or node group does not exist or has been purged."""
+    """The job, run, node group, gate or calendar does not exist or has been purged."""
 
 
 class Conflict(Rejected):
@@ -115,7 +117,11 @@ def rejection(reason: str, message: str, *, status: int = 400, fields: dict[str,
 
 
 #: HTTP statuses for the rejections of individual jobs in a batch, which carry only a reason.
-_STATUS = {"JOB_EXISTS": 409, "REVISION_CONFLICT": 409, "PERMISSION_DENIED": 403, "JOB_NOT_FOUND": 404}
+_STATUS = {
+    "PERMISSION_DENIED": 403,
+    **dict.fromkeys(("JOB_NOT_FOUND", "GATE_NOT_FOUND", "CALENDAR_NOT_FOUND"), 404),
+    **dict.fromkeys(("JOB_EXISTS", "REVISION_CONFLICT", "GATE_CONFLICT", "CALENDAR_CONFLICT"), 409),
+}
 
 
 def batch_rejection(details: dict[str, Any]) -> Rejected:

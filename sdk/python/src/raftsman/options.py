@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
 from . import _serialization
 from ._time_format import Duration, format_duration, format_timestamp
 from .errors import Rejected
+from .gates import Gate
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -108,6 +109,25 @@ class JobOptions(TypedDict, total=False):
     may_spawn: Sequence[SpawnTarget]
     """The kinds of the steps that the job may return. Defaults to the list of the registered function."""
 
+    gate: Gate | str | None
+    """A `Gate` to declare, or the name of an existing gate. Defaults to the gate of the registered function."""
+    gate_key: str
+    """The value to which the gate's limits per key apply, such as a customer id. Defaults to the empty key."""
+    debounce: Duration
+    """Merges submits with the same `task_id`, which is required, into one run that is due this long after the latest."""
+    debounce_max_wait: Duration
+    """A debounced run is due at most this long after its first submit. Defaults to ten times `debounce`."""
+    calendar: str | None
+    """The business calendar of `cron`. Occurrences on non-working days are left out, unless `shift` is set."""
+    shift: int | None
+    """Moves each occurrence to the Nth working day on or after its date, or on or before it if N is negative."""
+    start_time: datetime | None
+    """A periodic job has no occurrence before this time."""
+    end_time: datetime | None
+    """A periodic job has no occurrence at or after this time, and ends after its last run."""
+    spread: Duration | None
+    """Delays every occurrence of a periodic job by a fixed offset below this duration. At most 24 hours."""
+
 
 class Job:
     """A job that has not been submitted yet, for use with `JobClient.submit_many`."""
@@ -117,7 +137,7 @@ class Job:
 
 
 def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
-    """Returns the name of the kind. For a registered function, also returns its node group and `may_spawn` as options."""
+    """Returns the name of the kind. For a registered function, also returns its node group, `may_spawn` and gate as options."""
     if isinstance(kind, str):
         return kind, {}
     job = getattr(kind, "__raftsman_job__", None)
@@ -129,6 +149,8 @@ def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
     options: JobOptions = {"node_group": node_group}
     if may_spawn := getattr(kind, "__raftsman_may_spawn__", None):
         options["may_spawn"] = may_spawn
+    if gate := getattr(kind, "__raftsman_gate__", None):
+        options["gate"] = gate
     return name, options
 
 
@@ -153,6 +175,8 @@ def encode_options(options: JobOptions) -> dict[str, Any]:
         job["tags"] = sorted(job["tags"])  # A set has no order, and a resubmitted job must be identical in every process.
     job.update(_schedule(values))
     job.update(_workflow(values))
+    job.update(_gate(values))
+    job.update(_timing(values))
     if retry := _retry(values):
         job["retry"] = retry
     if notify := _notify(values):
@@ -175,6 +199,8 @@ def _schedule(values: dict[str, Any]) -> dict[str, Any]:
     if len(schedules) > 1:
         given = " and ".join(schedules)
         raise Rejected(f"a job has only one schedule; {given} cannot be combined", reason="INVALID_ARGUMENT")
+    if schedules and schedules != ["cron"] and (values.get("calendar") or values.get("shift")):
+        raise Rejected(f"calendar and shift apply only to cron, not to {schedules[0]}", reason="INVALID_ARGUMENT")
     if "at" in values:
         return {"trigger_time": format_timestamp(values["at"])}
     if "delay" in values:
@@ -183,10 +209,43 @@ def _schedule(values: dict[str, Any]) -> dict[str, Any]:
         return {
             "repeat": {"interval": format_duration(values["every"]), **({"count": values["count"]} if "count" in values else {})}
         }
-    if "cron" in values or "time_zone" in values:
-        names = (("cron", "expression"), ("time_zone", "time_zone"))
-        return {"cron": {field: values[option] for option, field in names if option in values}}
-    return {}
+    names = (("cron", "expression"), ("time_zone", "time_zone"), ("calendar", "calendar"), ("shift", "shift"))
+    cron = {field: values[option] for option, field in names if option in values}
+    if "calendar" in cron and not cron["calendar"]:
+        cron.setdefault("shift", None)  # A shift cannot outlive its calendar.
+    return {"cron": cron} if cron else {}
+
+
+def _gate(values: dict[str, Any]) -> dict[str, Any]:
+    fields = {"key": values["gate_key"]} if "gate_key" in values else {}
+    if "gate" not in values:
+        return {"gate": fields} if fields else {}
+    gate = values["gate"]
+    if isinstance(gate, Gate):
+        return {"gate": {"name": gate.name, **fields, "limits": gate._limits()}}
+    if isinstance(gate, str):
+        # Without the explicit null, an update would declare this gate with the limits of the job's previous gate.
+        return {"gate": {"name": gate, **fields, "limits": None}}
+    if gate is not None:
+        raise TypeError(f"{gate!r} is not a gate; pass a Gate or the name of one")
+    if fields:
+        raise Rejected("gate_key needs a gate, but gate is None", reason="INVALID_ARGUMENT")
+    return {"gate": None}
+
+
+def _timing(values: dict[str, Any]) -> dict[str, Any]:
+    formats: dict[str, Callable[[Any], str]] = {
+        "start_time": format_timestamp,
+        "end_time": format_timestamp,
+        "spread": format_duration,
+    }
+    fields: dict[str, Any] = {
+        name: None if values[name] is None else write(values[name]) for name, write in formats.items() if name in values
+    }
+    names = (("debounce", "delay"), ("debounce_max_wait", "max_wait"))
+    if debounce := {field: format_duration(values[option]) for option, field in names if values.get(option) is not None}:
+        fields["debounce"] = debounce
+    return fields
 
 
 def _workflow(values: dict[str, Any]) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
 from . import _serialization
 from ._time_format import Duration, format_duration
 from .errors import Rejected
+from .gates import Gate
 from .options import JobOptions, Kind, SpawnTarget, check_option_names, encode_options, resolve_kind, write_payload
 
 if TYPE_CHECKING:
@@ -40,6 +41,10 @@ class StepOptions(TypedDict, total=False):
     """Whether the key of each item, or otherwise the workflow's `sticky_key`, is the sticky key of the child."""
     need_feedback: bool
     """Whether each child sends feedback to the workflow's `feedback` group."""
+    gate: Gate | str | None
+    """Defaults to the function's gate, and then to the workflow's gate if that is held per execution in the same node group."""
+    gate_key_from_item: bool
+    """Whether the key of each item is the child's key at the gate."""
 
     node_group: str
     """Defaults to the node group of the function's TaskTracker, and for a kind to that of the workflow."""
@@ -57,6 +62,7 @@ class StepOptions(TypedDict, total=False):
     parallel: int
     tolerate: int | Literal["all"]
     labels: dict[str, str]
+    gate_key: str
     may_spawn: Sequence[SpawnTarget]
 
 
@@ -72,7 +78,11 @@ class Step:
         values: dict[str, Any] = dict(options)
         #: The step's name.
         self.name: str = values.pop("name", None) or _default_name(kind)
+        key_from_item = values.pop("gate_key_from_item", False)
         self._fields = {"name": self.name, **_encode_links(values), **_encode_work(kind, values)}
+        gate = self._fields.pop("gate", None) or {}
+        if gate or key_from_item:
+            self._fields["gate"] = {**gate, "key_from_item": True} if key_from_item else gate
         if payload is not _INHERITED:
             self._fields.update(write_payload(payload, options.get("content_type")))
         elif any(self._fields.get(source) for source in ("payload_from", "items_from", "each_item")):

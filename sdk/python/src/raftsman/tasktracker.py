@@ -22,6 +22,7 @@ from ._session import Session, generate_identity
 from ._signals import is_handled_by_application, on_shutdown_signal
 from ._transport import Transport
 from .errors import NotApplied
+from .gates import Gate
 from .options import SpawnTarget
 
 logger = logging.getLogger("raftsman")
@@ -112,7 +113,14 @@ class TaskTracker:
     def slots(self, concurrency: int) -> None:
         self.concurrency = concurrency
 
-    def job(self, kind: str | None = None, *, interrupt: bool = True, may_spawn: Sequence[SpawnTarget] = ()) -> Callable[[F], F]:
+    def job(
+        self,
+        kind: str | None = None,
+        *,
+        interrupt: bool = True,
+        may_spawn: Sequence[SpawnTarget] = (),
+        gate: Gate | str | None = None,
+    ) -> Callable[[F], F]:
         """Returns a decorator that registers a function for a job kind. Without a kind, it handles all unregistered kinds.
 
         The function may take the payload, a `JobContext` (or an unannotated parameter named `ctx`), both or neither. The
@@ -125,7 +133,8 @@ class TaskTracker:
         only `ctx.cancelled` is set.
 
         A function that returns `Steps` continues as a workflow. The steps must use the kinds in the job's `may_spawn`. The list
-        given here is the default when the function itself is submitted or made a step.
+        given here is the default when the function itself is submitted or made a step. So is `gate`, which does not apply to
+        jobs that are submitted by the name of their kind.
         """
 
         def register(call: F) -> F:
@@ -136,6 +145,7 @@ class TaskTracker:
                 with contextlib.suppress(AttributeError):  # A bound method does not accept attributes.
                     call.__raftsman_job__ = (kind, self.node_group)  # type: ignore[attr-defined]
                     call.__raftsman_may_spawn__ = may_spawn  # type: ignore[attr-defined]
+                    call.__raftsman_gate__ = gate  # type: ignore[attr-defined]
             return call
 
         return register

@@ -1,0 +1,104 @@
+"""Business calendars, which tell cron jobs the working days."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from datetime import date, datetime
+from typing import TYPE_CHECKING, Any
+
+from ._transport import path
+
+if TYPE_CHECKING:
+    from .client import JobClient
+
+
+@dataclass(frozen=True)
+class Calendar:
+    """A stored calendar. `all` holds the complete calendar as the HTTP API returns it.
+
+    `weekend` has ISO weekdays, from 1 (Monday) to 7 (Sunday). `holidays` and `workdays` map dates to their names, and only
+    `Calendars.get` fills them. After `covered_until`, only the weekend rule applies. `jobs` counts the active jobs that use it.
+    """
+
+    name: str
+    revision: int
+    weekend: list[int]
+    holidays: dict[date, str]
+    workdays: dict[date, str]
+    covered_until: date | None
+    jobs: int
+    all: dict[str, Any] = field(repr=False)
+
+    @staticmethod
+    def of(data: dict[str, Any]) -> Calendar:
+        """Parses a `Calendar` of the HTTP API."""
+        days, until = data.get("days", []), data.get("covered_until")
+        return Calendar(
+            name=data["name"],
+            revision=int(data.get("revision", 0)),
+            weekend=data.get("weekend", []),
+            holidays={date.fromisoformat(day["date"]): day.get("name", "") for day in days if not day.get("working")},
+            workdays={date.fromisoformat(day["date"]): day.get("name", "") for day in days if day.get("working")},
+            covered_until=date.fromisoformat(until) if until else None,
+            jobs=data.get("jobs", 0),
+            all=data,
+        )
+
+
+class Calendars:
+    """The cluster's calendars; see `JobClient.calendars`. Changes require an unscoped operator and feature level 10."""
+
+    def __init__(self, client: JobClient) -> None:
+        self._client = client
+
+    def list(self) -> list[Calendar]:
+        """Returns the calendars without their days, sorted by name."""
+        return [Calendar.of(data) for data in self._client._read("calendars").get("calendars", [])]
+
+    def get(self, name: str) -> Calendar:
+        """Returns a calendar with its days. Raises `NotFound` if it does not exist."""
+        return Calendar.of(self._client._read("calendars", name)["calendar"])
+
+    def set(
+        self,
+        name: str,
+        *,
+        holidays: Mapping[date, str] | Iterable[date] = (),
+        workdays: Mapping[date, str] | Iterable[date] = (),
+        weekend: Collection[int] = (6, 7),
+        covered_until: date | None = None,
+        expected_revision: int | None = None,
+    ) -> bool:
+        """Creates a calendar or replaces all its days, and returns whether that changed it.
+
+        `holidays` and the make-up `workdays` are dates, or map dates to names. `weekend` has ISO weekdays and may be empty.
+        `covered_until` defaults to the end of the year of the last date. Raises `Conflict` unless the calendar has
+        `expected_revision`, if that is given; 0 requires that the calendar does not exist.
+        """
+        body = {
+            "weekend": sorted(weekend),
+            "no_weekend": not weekend,
+            "days": [*_encode_days(holidays, working=False), *_encode_days(workdays, working=True)],
+            "covered_until": _format_date(covered_until) if covered_until else "",
+            "expected_revision": expected_revision,
+        }
+        self._client._require_gate_support()
+        return bool(self._client._mutate("calendars", name, body=body).get("changed"))
+
+    def delete(self, name: str) -> None:
+        """Deletes a calendar. Raises `Conflict` if an active job uses it."""
+        self._client._require_gate_support()
+        self._client._request("DELETE", path("calendars", name), mutates=True, request_id=uuid.uuid4().hex)
+
+
+def _encode_days(days: Mapping[date, str] | Iterable[date], *, working: bool) -> list[dict[str, Any]]:
+    names = days if isinstance(days, Mapping) else dict.fromkeys(days, "")
+    return [{"date": _format_date(day), "working": working, "name": name} for day, name in names.items()]
+
+
+def _format_date(day: date) -> str:
+    if not isinstance(day, date) or isinstance(day, datetime):
+        raise TypeError(f"{day!r} is not a day; use a datetime.date")
+    return day.isoformat()

@@ -1,0 +1,198 @@
+"""Gates, which limit the concurrency and the rate of runs per key: their definition, state and management."""
+
+from __future__ import annotations
+
+import dataclasses
+import uuid
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Literal
+
+from ._time_format import parse_timestamp
+from ._transport import path, query
+
+if TYPE_CHECKING:
+    from .client import JobClient
+
+
+@dataclass(frozen=True)
+class Gate:
+    """A gate's name and limits. As the `gate` of a job or step, it declares the gate.
+
+        client.submit(export, gate=Gate("exports", concurrency=4), gate_key="acme")
+
+    A declaration creates the gate or replaces all its limits, unless an operator has set them. To use an existing gate as
+    it is, pass its name instead. A gate without limits only shares the TaskTrackers fairly between its keys.
+    """
+
+    name: str
+    concurrency: int | None = None
+    """The maximum number of permits of one key."""
+    total_concurrency: int | None = None
+    """The maximum number of permits of all keys together. 0 pauses the gate."""
+    rate: str | None = None
+    """The maximum rate of starts of one key, such as `100/s`, `30/m` or `10/15s`. Retries count."""
+    burst: int | None = None
+    """How many starts of one key may happen at once. Defaults to 100 ms of `rate`, and at least 1."""
+    total_rate: str | None = None
+    """The maximum rate of starts of all keys together."""
+    total_burst: int | None = None
+    """The burst of `total_rate`."""
+    hold: Literal["EXECUTION", "RUN"] | None = None
+    """Whether a permit is held during each execution (the default), or until the run ends (the default if `ordered`)."""
+    ordered: bool = False
+    """Whether the runs of a key start one at a time, by due time and then id."""
+    halt_on_failure: bool = False
+    """Only with `ordered`: whether a failed run closes its key until the run is retried or the key is released."""
+
+    def _limits(self) -> dict[str, Any]:
+        values = dataclasses.asdict(self)
+        return {name: value for name, value in values.items() if name != "name" and value is not None and value is not False}
+
+    @staticmethod
+    def _of(name: str, limits: dict[str, Any]) -> Gate:
+        known = {item.name for item in dataclasses.fields(Gate)}
+        return Gate(name, **{key: value for key, value in limits.items() if key in known and _is_set(value)})
+
+
+@dataclass(frozen=True)
+class KeyLimits:
+    """The limits of one key that differ from those of its gate. `None` keeps the gate's value."""
+
+    concurrency: int | None = None
+    """The maximum number of permits. 0 pauses the key."""
+    rate: str | None = None
+    burst: int | None = None
+    weight: int | None = None
+    """The key's share of the permits when keys compete, from 1 (the default) to 1,000."""
+
+
+@dataclass(frozen=True)
+class GateWait:
+    """Why a gate holds a run back.
+
+    `code` is stable, such as `gate_concurrency`, `gate_rate` or `gate_halted`. `run_ids` has up to ten runs that hold the
+    permits, or the run that is ahead in the order or has halted the key.
+    """
+
+    name: str
+    key: str
+    code: str
+    run_ids: list[str]
+
+    @staticmethod
+    def of(data: dict[str, Any]) -> GateWait:
+        """Parses a `GateWait` of the HTTP API."""
+        return GateWait(data.get("name", ""), data.get("key", ""), data.get("code", ""), data.get("run_ids", []))
+
+
+@dataclass(frozen=True)
+class GateKeyStatus:
+    """The state of one key. `concurrency` is the limit that applies to it, and `limits` is its override."""
+
+    key: str
+    permits: int
+    concurrency: int | None
+    ready_runs: int
+    oldest_due_time: datetime | None
+    holder_run_ids: list[str]
+    halted_by_run_id: str
+    throttled_until: datetime | None
+    limits: KeyLimits | None
+
+    @staticmethod
+    def of(data: dict[str, Any]) -> GateKeyStatus:
+        """Parses a `GateKeyStatus` of the HTTP API."""
+        own = data.get("limits")
+        return GateKeyStatus(
+            key=data.get("key", ""),
+            permits=int(data.get("permits", 0)),
+            concurrency=data.get("concurrency"),
+            ready_runs=int(data.get("ready_runs", 0)),
+            oldest_due_time=parse_timestamp(data.get("oldest_due_time")),
+            holder_run_ids=data.get("holder_run_ids", []),
+            halted_by_run_id=data.get("halted_by_run_id", ""),
+            throttled_until=parse_timestamp(data.get("throttled_until_time")),
+            limits=own and KeyLimits(own.get("concurrency"), own.get("rate") or None, own.get("burst"), own.get("weight")),
+        )
+
+
+@dataclass(frozen=True)
+class GateStatus:
+    """A gate and its current use. `all` holds the complete gate as the HTTP API returns it.
+
+    `declared` is true if a job declared the limits, and false if an operator set them. `revision` is 0 if the gate was
+    deleted although runs wait for it. Only `Gates.get` fills the lists of keys.
+    """
+
+    node_group: str
+    gate: Gate
+    revision: int
+    declared: bool
+    permits: int
+    ready_runs: int
+    active_runs: int
+    active_keys: int
+    busiest_keys: list[GateKeyStatus]
+    most_delayed_keys: list[GateKeyStatus]
+    halted_keys: list[GateKeyStatus]
+    overridden_keys: list[GateKeyStatus]
+    all: dict[str, Any] = field(repr=False)
+
+    @staticmethod
+    def of(response: dict[str, Any]) -> GateStatus:
+        """Parses a `GetGateResponse` of the HTTP API."""
+        data = response["gate"]
+        counts = ("revision", "permits", "ready_runs", "active_runs", "active_keys")
+        key_lists = ("busiest_keys", "most_delayed_keys", "halted_keys", "overridden_keys")
+        values: dict[str, Any] = {name: int(data.get(name, 0)) for name in counts}
+        values.update({name: [GateKeyStatus.of(key) for key in response.get(name, [])] for name in key_lists})
+        gate = Gate._of(data["name"], data.get("limits") or {})
+        return GateStatus(node_group=data["node_group"], gate=gate, declared=data.get("declared", False), all=data, **values)
+
+
+class Gates:
+    """The gates of one node group; see `JobClient.gates`. Changes require the operator role and feature level 10."""
+
+    def __init__(self, client: JobClient, node_group: str) -> None:
+        self._client, self._path = client, ("groups", node_group, "gates")
+
+    def list(self) -> list[GateStatus]:
+        """Returns the gates, sorted by name."""
+        return [GateStatus.of({"gate": gate}) for gate in self._client._read(*self._path).get("gates", [])]
+
+    def get(self, name: str, *, keys_max: int = 10) -> GateStatus:
+        """Returns a gate with up to `keys_max` keys in each of its lists. Raises `NotFound` if it does not exist."""
+        return GateStatus.of(self._client._request("GET", path(*self._path, name) + query(keys_max=keys_max)))
+
+    def key(self, name: str, key: str) -> GateKeyStatus:
+        """Returns the state of one key."""
+        return GateKeyStatus.of(self._client._request("GET", path(*self._path, name) + query(key=key)).get("key") or {})
+
+    def set(self, gate: Gate, *, expected_revision: int | None = None) -> bool:
+        """Creates a gate or replaces all its limits, and returns whether that changed it. Jobs' declarations are then ignored.
+
+        Raises `Conflict` unless the gate has `expected_revision`, if that is given. 0 requires that the gate does not exist.
+        """
+        return self._change(gate.name, body={"limits": gate._limits(), "expected_revision": expected_revision})
+
+    def set_key(self, name: str, key: str, limits: KeyLimits | None) -> bool:
+        """Replaces the override of one key, or removes it if `limits` is `None`. Returns whether that changed it."""
+        return self._change(name, "override", body={"key": key, "limits": limits and dataclasses.asdict(limits)})
+
+    def release(self, name: str, key: str) -> bool:
+        """Reopens a key that a failed run has halted. Returns false if it was not halted."""
+        return self._change(name, "release", body={"key": key})
+
+    def delete(self, name: str) -> None:
+        """Deletes a gate and its overrides. Raises `Conflict` if it has active runs or halted keys."""
+        self._client._require_gate_support()
+        self._client._request("DELETE", path(*self._path, name), mutates=True, request_id=uuid.uuid4().hex)
+
+    def _change(self, *parts: str, body: dict[str, Any]) -> bool:
+        self._client._require_gate_support()
+        return bool(self._client._mutate(*self._path, *parts, body=body).get("changed"))
+
+
+def _is_set(value: Any) -> bool:
+    return value is not None and value != "" and not str(value).endswith("UNSPECIFIED")

@@ -1,0 +1,95 @@
+"""The state and settings of a job, as the cluster reports them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any
+
+from . import _aliases
+from ._time_format import parse_duration, parse_timestamp
+from .gates import Gate, GateWait
+
+
+@dataclass(frozen=True)
+class JobInfo:
+    """The state of a job in the cluster. `all` holds the complete job as the HTTP API returns it."""
+
+    job_id: str
+    task_id: str
+    node_group: str
+    kind: str
+    state: str
+    revision: int
+    next_time: datetime | None
+    error: str
+    all: dict[str, Any] = field(repr=False)
+
+    @staticmethod
+    @_aliases.keyword_aliases(told="data")
+    def of(data: dict[str, Any]) -> JobInfo:
+        """Parses a `StoredJob` of the HTTP API."""
+        job, run = data["spec"], data.get("run", {})
+        return JobInfo(
+            data["job_id"], job["task_id"], job["node_group"], job["kind"], data["state"], data["revision"],
+            parse_timestamp(data.get("next_time")), run.get("error", ""), data,
+        )  # fmt: skip
+
+    @property
+    def gate(self) -> Gate | str | None:
+        """The gate that the job declares, or the name of the gate if the job only refers to it."""
+        gate = self.all["spec"].get("gate")
+        if not gate:
+            return None
+        name: str = gate["name"]
+        return name if gate.get("limits") is None else Gate._of(name, gate["limits"])
+
+    @property
+    def gate_key(self) -> str:
+        """The job's key at its gate."""
+        return str((self.all["spec"].get("gate") or {}).get("key", ""))
+
+    @property
+    def gate_wait(self) -> GateWait | None:
+        """Why the gate holds the job back, or `None` if it does not."""
+        wait = (self.all.get("waiting") or {}).get("gate")
+        return GateWait.of(wait) if wait else None
+
+    @property
+    def debounce(self) -> float | None:
+        """The debounce delay in seconds."""
+        return _seconds((self.all["spec"].get("debounce") or {}).get("delay"))
+
+    @property
+    def debounce_max_wait(self) -> float | None:
+        """The longest time, in seconds, for which submits can postpone a run."""
+        return _seconds((self.all["spec"].get("debounce") or {}).get("max_wait"))
+
+    @property
+    def calendar(self) -> str | None:
+        """The name of the cron schedule's calendar."""
+        return (self.all["spec"].get("cron") or {}).get("calendar") or None
+
+    @property
+    def shift(self) -> int:
+        """The working day to which occurrences move, or 0."""
+        return (self.all["spec"].get("cron") or {}).get("shift") or 0
+
+    @property
+    def start_time(self) -> datetime | None:
+        """The start of the schedule (inclusive)."""
+        return parse_timestamp(self.all["spec"].get("start_time"))
+
+    @property
+    def end_time(self) -> datetime | None:
+        """The end of the schedule (exclusive)."""
+        return parse_timestamp(self.all["spec"].get("end_time"))
+
+    @property
+    def spread(self) -> float | None:
+        """The bound of the job's fixed delay, in seconds."""
+        return _seconds(self.all["spec"].get("spread"))
+
+
+def _seconds(duration: str | None) -> float | None:
+    return parse_duration(duration) if duration else None
