@@ -49,23 +49,23 @@ final class ApiClient implements Closeable {
                     sendForJson(mutatingRequest(method, path, body == null ? null : Json.write(body)));
             return Json.enumValue(Outcome.class, response, "outcome", Outcome.UNKNOWN);
         } catch (NotFoundException e) {
+            if (ErrorMapper.isMissingReference(e.reason())) {
+                // The job exists, so NOT_FOUND would mislead.
+                throw e;
+            }
             return Outcome.NOT_FOUND;
         }
     }
 
     /** Sends an arbitrary request and returns the unparsed response body. */
     String raw(String method, String path, String json) {
-        boolean isRead = method.equals("GET");
-        return send(
-                isRead
-                        ? new Request(
-                                method,
-                                path,
-                                null,
-                                () -> json,
-                                READ_TIMEOUT,
-                                MonotonicClock.deadlineAfter(requestTimeout))
-                        : mutatingRequest(method, path, json));
+        return method.equals("GET") ? rawUnkeyed(method, path, json) : send(mutatingRequest(method, path, json));
+    }
+
+    /** Sends a request that needs no idempotency key and returns the unparsed response body. */
+    String rawUnkeyed(String method, String path, String json) {
+        return send(new Request(
+                method, path, null, () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(requestTimeout)));
     }
 
     /** Sends a POST request with an idempotency key that the caller chose. */

@@ -16,6 +16,8 @@ final class ErrorMapper {
         HINTS.put(
                 "JOB_EXISTS",
                 "cancel the active job, use another task id, or submit with OnConflict.IGNORE or REPLACE");
+        HINTS.put("GATE_NOT_FOUND", "in Java, Job.gate(Gate) declares a gate and Gates.set creates one");
+        HINTS.put("CALENDAR_NOT_FOUND", "in Java, Calendars.set creates a calendar");
         HINTS.put("BUSY", "reduce the submit rate or retry later");
         HINTS.put("DISK_LOW", "free up disk space on the JobTrackers");
         HINTS.put("NOT_INITIALIZED", "run `raftsman cluster init` once");
@@ -88,8 +90,15 @@ final class ErrorMapper {
             fields.put(Json.text(field, "field", ""), Json.text(field, "problem", ""));
         }
         String reason = Json.text(rejection, "reason", "INTERNAL");
-        int status = reason.equals("JOB_EXISTS") ? 409 : reason.equals("BUSY") ? 429 : 400;
+        boolean isConflict =
+                reason.equals("JOB_EXISTS") || reason.equals("GATE_CONFLICT") || reason.equals("CALENDAR_CONFLICT");
+        int status = isConflict ? 409 : isMissingReference(reason) ? 404 : reason.equals("BUSY") ? 429 : 400;
         return of(status, reason, Json.text(rejection, "message", ""), fields, status == 429, false);
+    }
+
+    /** Returns whether the reason says that a gate or calendar does not exist. */
+    static boolean isMissingReference(String reason) {
+        return reason.equals("GATE_NOT_FOUND") || reason.equals("CALENDAR_NOT_FOUND");
     }
 
     private static RaftsmanException of(

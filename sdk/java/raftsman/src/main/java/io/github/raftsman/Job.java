@@ -92,7 +92,7 @@ public final class Job {
     }
 
     /** Returns a copy with one nested field set. */
-    private Job withNested(String outer, String inner, Object value) {
+    Job withNested(String outer, String inner, Object value) {
         Map<String, Object> copy = new LinkedHashMap<>(Json.object(spec, outer));
         copy.put(inner, value);
         return with(outer, copy);
@@ -225,7 +225,12 @@ public final class Job {
      * @return a modified copy
      */
     public Job cron(String expression) {
-        return unscheduled().withNested("cron", "expression", Objects.requireNonNull(expression, "expression"));
+        // The calendar and the shift have their own setters, so the order of the calls must not matter.
+        Map<String, Object> kept = new LinkedHashMap<>(Json.object(spec, "cron"));
+        kept.keySet().retainAll(Arrays.asList("calendar", "shift"));
+        return unscheduled()
+                .with("cron", kept)
+                .withNested("cron", "expression", Objects.requireNonNull(expression, "expression"));
     }
 
     /**
@@ -639,6 +644,121 @@ public final class Job {
     }
 
     /**
+     * Declares and uses a gate. It is created if it does not exist, and otherwise takes these limits unless an operator
+     * has set its limits. Requires feature level 10.
+     *
+     * @param gate the name and limits
+     * @return a modified copy
+     */
+    public Job gate(Gate gate) {
+        return withNested("gate", "name", gate.name()).withNested("gate", "limits", gate.json());
+    }
+
+    /**
+     * Uses an existing gate of the node group, with the limits that it has. Requires feature level 10.
+     *
+     * @param name the gate's name
+     * @return a modified copy
+     */
+    public Job gate(String name) {
+        // Without the explicit null, an update would declare this gate with the limits of the previous one.
+        return withNested("gate", "name", Objects.requireNonNull(name, "name")).withNested("gate", "limits", null);
+    }
+
+    /**
+     * Sets the value to which the gate's limits per key apply, such as a customer id. Default: the empty key.
+     *
+     * @param key at most 256 bytes of printable text
+     * @return a modified copy
+     */
+    public Job gateKey(String key) {
+        return withNested("gate", "key", Objects.requireNonNull(key, "key"));
+    }
+
+    /**
+     * Removes the gate and the key.
+     *
+     * @return a modified copy
+     */
+    public Job noGate() {
+        return with("gate", null);
+    }
+
+    /**
+     * Merges submits with the same {@linkplain #taskId(String) task id}, which must be set, into one run that has the
+     * newest payload. Only for jobs without a schedule. Requires feature level 10.
+     *
+     * @param delay the run is due this long after the latest submit, and at most ten times as long after the first
+     * @return a modified copy
+     */
+    public Job debounce(Duration delay) {
+        return without("debounce").withNested("debounce", "delay", Json.duration(delay));
+    }
+
+    /**
+     * Merges submits like {@link #debounce(Duration)}, with an explicit bound.
+     *
+     * @param delay the run is due this long after the latest submit
+     * @param maxWait the run is due at most this long after the first submit
+     * @return a modified copy
+     */
+    public Job debounce(Duration delay, Duration maxWait) {
+        return debounce(delay).withNested("debounce", "max_wait", Json.duration(maxWait));
+    }
+
+    /**
+     * Leaves out the occurrences of a cron job that fall on non-working days. Requires feature level 10.
+     *
+     * @param name the name of a business calendar, or null to remove the calendar and the shift
+     * @return a modified copy
+     */
+    public Job calendar(String name) {
+        Job changed = withNested("cron", "calendar", name);
+        return name == null ? changed.withNested("cron", "shift", null) : changed;
+    }
+
+    /**
+     * Moves each occurrence to a working day of the job's calendar instead of leaving it out.
+     *
+     * @param days N for the Nth working day on or after the date, -N for on or before it, or 0 for no shift; at most 31
+     * @return a modified copy
+     */
+    public Job shift(int days) {
+        return withNested("cron", "shift", days);
+    }
+
+    /**
+     * Sets the time before which a cron or repeat job has no occurrence. Requires feature level 10.
+     *
+     * @param start the time, or null for none
+     * @return a modified copy
+     */
+    public Job startTime(Instant start) {
+        return with("start_time", start == null ? null : Json.time(start));
+    }
+
+    /**
+     * Sets the time from which a cron or repeat job has no occurrence. Requires feature level 10.
+     *
+     * @param end the time, or null for none
+     * @return a modified copy
+     */
+    public Job endTime(Instant end) {
+        return with("end_time", end == null ? null : Json.time(end));
+    }
+
+    /**
+     * Delays every occurrence of a cron or repeat job by a fixed offset that is derived from the job id. Requires
+     * feature level 10.
+     *
+     * @param bound the offset is below this duration; at most 24 hours, or null for no offset
+     * @return a modified copy
+     */
+    public Job spread(Duration bound) {
+        return with("spread", bound == null ? null : Json.duration(bound));
+    }
+
+    /**
      * Attaches a W3C trace context, which is passed to the runner.
      *
      * @param traceparent the value of the {@code traceparent} header
@@ -739,6 +859,98 @@ public final class Job {
      */
     public List<String> tags() {
         return Json.strings(spec, "tags");
+    }
+
+    /**
+     * Returns the name of the job's gate.
+     *
+     * @return the name, or null if the job has no gate
+     */
+    public String gateName() {
+        return Json.text(Json.object(spec, "gate"), "name", null);
+    }
+
+    /**
+     * Returns the job's key at its gate.
+     *
+     * @return the key, or an empty string if none was set
+     */
+    public String gateKey() {
+        return Json.text(Json.object(spec, "gate"), "key", "");
+    }
+
+    /**
+     * Returns the gate that the job declares.
+     *
+     * @return the gate, or null if the job has none or only refers to one
+     */
+    public Gate declaredGate() {
+        Map<String, Object> gate = Json.object(spec, "gate");
+        return gate.get("limits") == null ? null : Gate.ofJson(gate);
+    }
+
+    /**
+     * Returns the debounce delay.
+     *
+     * @return the delay, or null if none was set
+     */
+    public Duration debounce() {
+        return Json.duration(Json.object(spec, "debounce"), "delay");
+    }
+
+    /**
+     * Returns how long submits can postpone a debounced run.
+     *
+     * @return the bound, or null if none was set
+     */
+    public Duration debounceMaxWait() {
+        return Json.duration(Json.object(spec, "debounce"), "max_wait");
+    }
+
+    /**
+     * Returns the business calendar of the cron schedule.
+     *
+     * @return its name, or null if none was set
+     */
+    public String calendar() {
+        String name = Json.text(Json.object(spec, "cron"), "calendar", "");
+        return name.isEmpty() ? null : name;
+    }
+
+    /**
+     * Returns the working day to which occurrences move.
+     *
+     * @return the shift, or 0 if none was set
+     */
+    public int shift() {
+        return (int) Json.number(Json.object(spec, "cron"), "shift", 0);
+    }
+
+    /**
+     * Returns the inclusive start of the schedule.
+     *
+     * @return the time, or null for none
+     */
+    public Instant startTime() {
+        return Json.instant(spec, "start_time");
+    }
+
+    /**
+     * Returns the exclusive end of the schedule.
+     *
+     * @return the time, or null for none
+     */
+    public Instant endTime() {
+        return Json.instant(spec, "end_time");
+    }
+
+    /**
+     * Returns the bound of the job's fixed delay.
+     *
+     * @return the bound, or null if none was set
+     */
+    public Duration spread() {
+        return Json.duration(spec, "spread");
     }
 
     /**

@@ -30,7 +30,7 @@ public final class JobClient implements AutoCloseable {
     private final Set<Subscription> subscriptions =
             Collections.newSetFromMap(new ConcurrentHashMap<Subscription, Boolean>());
 
-    private volatile boolean supportsWorkflows;
+    private volatile long knownLevel;
 
     private JobClient(Builder builder) {
         this.access = builder.access;
@@ -77,7 +77,7 @@ public final class JobClient implements AutoCloseable {
      *     {@link OnConflict#REJECT}
      */
     public SubmittedJob submit(Job job) {
-        requireSupport(job);
+        checkSubmit(job);
         Map<String, Object> response =
                 api.post("/v1/jobs", job.withDefaults(nodeGroup).json());
         return toSubmittedJob(response, null);
@@ -118,7 +118,7 @@ public final class JobClient implements AutoCloseable {
      * @throws RaftsmanException if the first request fails as a whole
      */
     public List<SubmittedJob> submitAll(Collection<Job> jobs, String requestId) {
-        jobs.forEach(this::requireSupport);
+        jobs.forEach(this::checkSubmit);
         List<SubmittedJob> submitted = new ArrayList<>();
         for (List<Map<String, Object>> batch : Batches.of(jobs, nodeGroup)) {
             String key = submitted.isEmpty() ? requestId : requestId + '-' + submitted.size();
@@ -187,6 +187,25 @@ public final class JobClient implements AutoCloseable {
             token = Json.text(page, "next_page_token", "");
         } while (!token.isEmpty());
         return jobs;
+    }
+
+    /**
+     * Returns the gates of a node group. No request is sent.
+     *
+     * @param nodeGroup the group's name
+     * @return a handle for reading and changing them
+     */
+    public Gates gates(String nodeGroup) {
+        return new Gates(this, Objects.requireNonNull(nodeGroup, "nodeGroup"));
+    }
+
+    /**
+     * Returns the cluster's business calendars. No request is sent.
+     *
+     * @return a handle for reading and changing them
+     */
+    public Calendars calendars() {
+        return new Calendars(this);
     }
 
     /**
@@ -295,38 +314,46 @@ public final class JobClient implements AutoCloseable {
             return;
         }
         if (level < OVERRIDES_LEVEL) {
-            throw levelError("run overrides");
+            throw FeatureLevels.tooLowFor("run overrides");
         }
     }
 
     void requireSupport(Job job) {
-        if (job.usesWorkflowFields()) {
+        if (FeatureLevels.usesGateFields(job.json())) {
+            requireGateSupport();
+        } else if (job.usesWorkflowFields()) {
             requireWorkflowSupport();
         }
     }
 
-    /** During an upgrade, a JobTracker may forward a workflow to an older leader, which would store a plain job. */
-    void requireWorkflowSupport() {
-        if (supportsWorkflows) {
-            return;
+    private void checkSubmit(Job job) {
+        if (job.json().get("debounce") != null && job.taskId() == null) {
+            throw new InvalidRequestException(
+                    "INVALID_ARGUMENT",
+                    "debounce merges the submits that have the same task id; set one with taskId",
+                    Collections.singletonMap("task_id", "is required with debounce"));
         }
-        Map<String, Object> response;
-        try {
-            response = api.get("/v1/cluster");
-        } catch (AccessException scopedToken) {
-            // A scoped token may not read the cluster, but it learns the level when it opens a client session.
-            response = api.post("/v1/clients", Collections.singletonMap("identity", "java-sdk"), null);
-        }
-        if (Json.number(response, "feature_level", 0) < WORKFLOWS_LEVEL) {
-            throw levelError("workflows and routing");
-        }
-        supportsWorkflows = true;
+        requireSupport(job);
     }
 
-    private static ConflictException levelError(String feature) {
-        String text = "the cluster's feature level is too low for " + feature + "; upgrade all JobTrackers, then run"
-                + " `raftsman cluster finish-upgrade`";
-        return new ConflictException("NODE_BEHIND", text, false, false, null);
+    void requireWorkflowSupport() {
+        requireLevel(WORKFLOWS_LEVEL, "workflows and routing");
+    }
+
+    void requireGateSupport() {
+        requireLevel(FeatureLevels.GATES, "gates, debounce, calendars, start and end times, and spread");
+    }
+
+    /** The level never decreases, so it is read again only while it is too low. */
+    private void requireLevel(int required, String feature) {
+        if (knownLevel >= required) {
+            return;
+        }
+        long level = FeatureLevels.read((path, body) -> api.rawUnkeyed(body == null ? "GET" : "POST", path, body));
+        knownLevel = level;
+        if (level < required) {
+            throw FeatureLevels.tooLowFor(feature);
+        }
     }
 
     ApiClient api() {

@@ -254,6 +254,7 @@ public class JobHandle {
      * @param changes the fields to change, set on {@link Job#changes}
      * @param reason a note for the job log, or null
      * @return UPDATED, ALREADY_FINISHED, KEY_TAKEN or NOT_FOUND
+     * @throws NotFoundException if the changes name a gate or calendar that does not exist
      */
     public Outcome update(Job changes, String reason) {
         Map<String, Object> body = reasonBody(reason);

@@ -69,6 +69,16 @@ public final class JobStatus {
     }
 
     /**
+     * Returns why a gate holds the job back.
+     *
+     * @return the cause, or null if no gate holds it back
+     */
+    public GateWait gateWait() {
+        Map<String, Object> wait = Json.object(Json.object(stored, "waiting"), "gate");
+        return wait.isEmpty() ? null : new GateWait(wait);
+    }
+
+    /**
      * Returns the id of the active run or, if there is none, of the most recent run.
      *
      * @return an id such as {@code 42.0/3}, or an empty string before the first run

@@ -123,6 +123,22 @@ final class Json {
         return value == null ? defaultValue : Long.parseUnsignedLong(value.toString());
     }
 
+    /** Returns an integer field, or null if it is absent. */
+    static Integer optionalInt(Map<String, Object> json, String field) {
+        return json.get(field) == null ? null : Integer.valueOf((int) number(json, field, 0));
+    }
+
+    /** Returns a copy without the values that the cluster writes for unset strings, flags and enums. */
+    static Map<String, Object> withoutUnset(Map<String, Object> json) {
+        Map<String, Object> copy = new LinkedHashMap<>(json);
+        copy.values()
+                .removeIf(value -> value == null
+                        || "".equals(value)
+                        || Boolean.FALSE.equals(value)
+                        || value.toString().endsWith("UNSPECIFIED"));
+        return copy;
+    }
+
     /** Returns an enum field, or {@code unknown} if this version does not recognize the name. */
     static <E extends Enum<E>> E enumValue(Class<E> type, Map<String, Object> json, String field, E unknown) {
         String name = text(json, field, "");

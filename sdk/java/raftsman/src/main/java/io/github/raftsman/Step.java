@@ -377,6 +377,46 @@ public final class Step {
         return new Step(fields.onFailure(rule));
     }
 
+    /**
+     * Declares and uses a gate. It is created if it does not exist, and otherwise takes these limits unless an operator
+     * has set its limits. Requires feature level 10.
+     *
+     * @param gate the name and limits
+     * @return a modified copy
+     */
+    public Step gate(Gate gate) {
+        return new Step(fields.gate(gate));
+    }
+
+    /**
+     * Uses an existing gate of the node group, with the limits that it has. Requires feature level 10.
+     *
+     * @param name the gate's name
+     * @return a modified copy
+     */
+    public Step gate(String name) {
+        return new Step(fields.gate(name));
+    }
+
+    /**
+     * Sets the value to which the gate's limits per key apply, such as a customer id. Default: the empty key.
+     *
+     * @param key at most 256 bytes of printable text
+     * @return a modified copy
+     */
+    public Step gateKey(String key) {
+        return new Step(fields.gateKey(key));
+    }
+
+    /**
+     * Uses the key of each item as the child's key at the gate.
+     *
+     * @return a modified copy
+     */
+    public Step gateKeyFromItem() {
+        return new Step(fields.withNested("gate", "key_from_item", true));
+    }
+
     Map<String, Object> json() {
         return fields.json();
     }

@@ -59,6 +59,7 @@ final class StepChannel {
             try {
                 sendBatch();
                 if (!result.stepFields().isEmpty()) {
+                    requireSupport(result.stepFields());
                     emit(result.stepFields());
                 }
             } catch (RuntimeException e) {
@@ -85,7 +86,7 @@ final class StepChannel {
         body.put("step", step);
         body.put("page_size", PAGE_SIZE);
         body.put("page_token", token);
-        return Json.read(call("/v1/inputs", body));
+        return Json.read(call("/v1/inputs", Json.write(body)));
     }
 
     private static Item toItem(Object value) {
@@ -118,12 +119,27 @@ final class StepChannel {
         Map<String, Object> body = new LinkedHashMap<>(executionFields);
         body.put("first", committedItems);
         body.putAll(fields);
-        call("/v1/emit", body);
+        call("/v1/emit", Json.write(body));
     }
 
-    /** Makes at least one attempt, so that a runner can still succeed during its grace period. */
-    private String call(String path, Map<String, Object> body) {
-        String json = Json.write(body);
+    private void requireSupport(Map<String, Object> stepFields) {
+        if (!FeatureLevels.usesGateFields(stepFields)) {
+            return;
+        }
+        long level;
+        try {
+            level = FeatureLevels.read(this::call);
+        } catch (AccessException taskTrackerToken) {
+            // Such a token may not read the level. The JobTracker still rejects a gate that it does not support.
+            return;
+        }
+        if (level < FeatureLevels.GATES) {
+            throw FeatureLevels.tooLowFor("steps with gates");
+        }
+    }
+
+    /** Makes at least one attempt, so that a runner can still succeed during its grace period. No body means GET. */
+    private String call(String path, String json) {
         boolean[] isRetry = new boolean[1];
         Supplier<String> attempt = () -> {
             String reason = isRetry[0] ? cancelReason.get() : null;
@@ -134,6 +150,6 @@ final class StepChannel {
             return json;
         };
         long never = MonotonicClock.deadlineAfter(Duration.ofDays(36_500));
-        return api.send(new ApiClient.Request("POST", path, null, attempt, READ_TIMEOUT, never));
+        return api.send(new ApiClient.Request(json == null ? "GET" : "POST", path, null, attempt, READ_TIMEOUT, never));
     }
 }

@@ -1,0 +1,52 @@
+package io.github.raftsman;
+
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import java.util.function.BinaryOperator;
+
+/** During an upgrade, a JobTracker may forward a request to an older leader, which would ignore newer fields. */
+final class FeatureLevels {
+    /** The feature level that introduced gates, debouncing, calendars, start and end times, and spread. */
+    static final int GATES = 10;
+
+    private static final List<String> GATE_FIELDS =
+            Arrays.asList("gate", "debounce", "start_time", "end_time", "spread");
+
+    private FeatureLevels() {}
+
+    /** Returns whether a job or step, or a step nested in it, requires {@link #GATES}. */
+    static boolean usesGateFields(Map<String, Object> job) {
+        for (String field : GATE_FIELDS) {
+            if (job.get(field) != null) {
+                return true;
+            }
+        }
+        Map<String, Object> cron = Json.object(job, "cron");
+        return !Json.text(cron, "calendar", "").isEmpty()
+                || Json.number(cron, "shift", 0) != 0
+                || Json.objects(job, "steps").stream().anyMatch(FeatureLevels::usesGateFields);
+    }
+
+    /**
+     * Reads the cluster's feature level. {@code request} takes a path and a body, which is null for a GET request.
+     *
+     * @throws AccessException if the token can neither read the cluster nor submit jobs
+     */
+    static long read(BinaryOperator<String> request) {
+        String response;
+        try {
+            response = request.apply("/v1/cluster", null);
+        } catch (AccessException scopedToken) {
+            // A scoped token may not read the cluster, but it learns the level when it opens a client session.
+            response = request.apply("/v1/clients", "{\"identity\":\"java-sdk\"}");
+        }
+        return Json.number(Json.read(response), "feature_level", 0);
+    }
+
+    static ConflictException tooLowFor(String feature) {
+        String text = "the cluster's feature level is too low for " + feature + "; upgrade all JobTrackers, then run"
+                + " `raftsman cluster finish-upgrade`";
+        return new ConflictException("NODE_BEHIND", text, false, false, null);
+    }
+}
