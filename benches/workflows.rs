@@ -15,21 +15,17 @@ use std::collections::BTreeMap;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use harness::load::{CALLERS, Load};
-use harness::usage::cpu_us;
-use harness::{BenchCluster, client_addresses, option, pause};
+use harness::job_cost::{GROUP, SLOTS, job_us, jobtrackers_cpu_us, median, start_with};
+use harness::load::Load;
+use harness::{BenchCluster, option};
 use raftsman::client::Step;
 use raftsman::domain::{Item, Position};
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::tasktracker::RawRun;
-use raftsman::{JobContext, JobResult, RawRunner, TaskTracker};
+use raftsman::{JobContext, JobResult, RawRunner};
 use serde_json::{Value, json};
-use tokio_util::task::AbortOnDropHandle;
 
-const GROUP: &str = "bench";
-/// The slots of the TaskTracker and the parallelism of a fan-out. It equals the number of concurrent plain submits.
-const SLOTS: u32 = CALLERS as u32;
 /// A million items of this size fit into the 256 MiB of one workflow.
 const PAYLOAD_BYTES: usize = 100;
 const CHAIN_STEPS: usize = 10;
@@ -91,21 +87,14 @@ async fn baseline_job_us(baseline: &str, jobs: u64) -> anyhow::Result<Option<f64
 
 /// Returns the JobTrackers' CPU time per plain job, from its submit to its committed result.
 async fn plain_job_us(build: &str, jobs: u64) -> anyhow::Result<f64> {
-    let (cluster, _tracker) = start(build).await?;
+    let (cluster, _tracker) = start_with(build, Runner).await?;
     let load = Load::on(&cluster.client, GROUP).with_payloads_of(option("--payload-bytes", PAYLOAD_BYTES)?);
-    let (succeeded_before, cpu_before) = (succeeded(&cluster).await?, jobtrackers_cpu_us(&cluster)?);
-    for submitted in load.submit_all(CALLERS, jobs).join_all().await {
-        submitted?;
-    }
-    while succeeded(&cluster).await? < succeeded_before + load.made() {
-        pause(100).await;
-    }
-    Ok((jobtrackers_cpu_us(&cluster)? - cpu_before) as f64 / load.made() as f64)
+    job_us(&cluster, &load, jobs).await
 }
 
 /// Returns the JobTrackers' CPU time per child of a fan-out, including its item and the reading of its result.
 async fn child_us(build: &str, children: u64) -> anyhow::Result<f64> {
-    let (cluster, _tracker) = start(build).await?;
+    let (cluster, _tracker) = start_with(build, Runner).await?;
     let bytes = option("--payload-bytes", PAYLOAD_BYTES)?;
     let steps = vec![
         Step::new("list", "emit").param("count", children.to_string()).param("bytes", bytes.to_string()),
@@ -122,7 +111,7 @@ async fn child_us(build: &str, children: u64) -> anyhow::Result<f64> {
 /// Returns, for each link of a chain, the index of the entry that dispatches a step minus the index of the entry with
 /// the previous step's result.
 async fn entries_between_steps(build: &str) -> anyhow::Result<Vec<u64>> {
-    let (cluster, _tracker) = start(build).await?;
+    let (cluster, _tracker) = start_with(build, Runner).await?;
     let step = |number: usize| match Step::new(format!("s{number}"), "noop") {
         first if number == 0 => first,
         next => next.after(format!("s{}", number - 1)),
@@ -162,38 +151,6 @@ async fn result_indexes(cluster: &BenchCluster) -> anyhow::Result<BTreeMap<u64, 
         }
     }
     Ok(indexes)
-}
-
-/// Starts a cluster and a TaskTracker in this process, and waits until a first job has succeeded.
-async fn start(build: &str) -> anyhow::Result<(BenchCluster, AbortOnDropHandle<()>)> {
-    let cluster = BenchCluster::of_build(build).await?;
-    let builder = TaskTracker::builder(GROUP)
-        .addresses(client_addresses(&cluster.jobtrackers))
-        .identity("w1")
-        .concurrency(SLOTS)
-        .register_any(Runner);
-    let tracker = AbortOnDropHandle::new(tokio::spawn(async move {
-        builder.run_until(std::future::pending()).await.expect("the TaskTracker keeps running");
-    }));
-    cluster.client.submit_raw("noop", "").node_group(GROUP).await?.wait(None).await?;
-    Ok((cluster, tracker))
-}
-
-async fn succeeded(cluster: &BenchCluster) -> anyhow::Result<u64> {
-    let counts = cluster.client.count_jobs(GROUP).await?.total.unwrap_or_default();
-    anyhow::ensure!(counts.failed + counts.dead == 0, "some jobs did not succeed: {counts:?}");
-    Ok(counts.succeeded)
-}
-
-fn jobtrackers_cpu_us(cluster: &BenchCluster) -> anyhow::Result<u64> {
-    cluster.jobtrackers.iter().map(|node| cpu_us(node.process.pid())).sum()
-}
-
-fn median(values: &[f64]) -> Option<f64> {
-    let mut sorted = values.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    let upper = sorted.get(sorted.len() / 2)?;
-    Some((sorted[(sorted.len() - 1) / 2] + upper) / 2.0)
 }
 
 /// `emit` emits incompressible items, `count` returns the number of its successful inputs, and `noop` does nothing.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raftsman::JobClient;
+use raftsman::client::Submit;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -32,6 +33,7 @@ pub(crate) struct Load {
     client: JobClient,
     groups: Arc<[String]>,
     payload_bytes: usize,
+    options: fn(Submit, u64) -> Submit,
     next: Arc<AtomicU64>,
 }
 
@@ -43,11 +45,22 @@ impl Load {
     /// One group after the other.
     pub(crate) fn over(client: &JobClient, groups: Vec<String>) -> Load {
         let next = Arc::new(AtomicU64::new(0));
-        Load { client: client.clone(), groups: groups.into(), payload_bytes: PAYLOAD_BYTES, next }
+        Load {
+            client: client.clone(),
+            groups: groups.into(),
+            payload_bytes: PAYLOAD_BYTES,
+            options: |job, _| job,
+            next,
+        }
     }
 
     pub(crate) fn with_payloads_of(self, payload_bytes: usize) -> Load {
         Load { payload_bytes, ..self }
+    }
+
+    /// `options` completes each submit, given the job's number.
+    pub(crate) fn with_options(self, options: fn(Submit, u64) -> Submit) -> Load {
+        Load { options, ..self }
     }
 
     /// How many jobs have a number.
@@ -61,7 +74,7 @@ impl Load {
         let submit = self.client.submit_raw("noop", payload_of(job, self.payload_bytes));
         let group = &self.groups[job as usize % self.groups.len()];
         // They sort as they were made, like those that the SDK makes.
-        let answer = submit.node_group(group).task_id(format!("{job:09}")).await;
+        let answer = (self.options)(submit, job).node_group(group).task_id(format!("{job:09}")).await;
         let acked = answer.map(|_| monotonic_ns()).map_err(|error| error.to_string());
         Submitted { job, at_ns, acked }
     }

@@ -5,6 +5,7 @@
 pub(crate) mod clock;
 pub(crate) mod console_pages;
 pub(crate) mod disk_probe;
+pub(crate) mod job_cost;
 pub(crate) mod job_starts;
 pub(crate) mod leader_faults;
 pub(crate) mod load;

@@ -134,6 +134,7 @@ def work(raftsman, into, address, running):
         ["--every", "1s", "--payload", "exit 3"],
         ["--payload", "exit 1", "--retries", "9"],
         ["--payload", "true", "-g", "nobody"],
+        ["--payload", "true", "--gate", "exports", "--gate-total-concurrency", "1"],
     ):
         running.run([raftsman, "job", "submit", "sh", *reach, *job])
     token = (into / "admin-token").read_text()

@@ -44,11 +44,12 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "components/time-filter.js"
     "components/backfill.js" "components/explanation.js" "components/step-actions.js"
     "components/step-details.js" "components/step-graph.js" "components/step-progress.js"
-    "components/workflow.js"
+    "components/workflow.js" "components/calendar.js" "components/gate.js" "components/gate-actions.js"
     "locales/en.js" "locales/zh-server-messages.js" "locales/zh.js"
     "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js"
     "pages/job-detail.js" "pages/job-form.js" "pages/jobs.js" "pages/logs.js" "pages/monitoring.js"
     "pages/node-groups.js" "pages/overview.js" "pages/schedules.js" "pages/tasktrackers.js"
+    "pages/calendar-detail.js" "pages/calendars.js" "pages/gate-detail.js" "pages/gates.js"
     "vendor/README.md" "vendor/dagre.js" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js"
     "vendor/signals-core.js" "vendor/signals.js"
 };

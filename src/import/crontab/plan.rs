@@ -12,8 +12,8 @@ use crate::domain::{DstRule, Millis, MisfirePolicy, Schedule, Timestamp};
 use crate::import::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, cron, description};
 use crate::protocol::{duration, pb};
 
-/// The largest `RANDOM_DELAY` that cronie accepts, which is also the largest spread.
-const RANDOM_DELAY_MINUTES_MAX: u64 = 24 * 60;
+/// The largest `RANDOM_DELAY` that is a valid spread for every line, including one that runs each minute.
+const RANDOM_DELAY_MINUTES_MAX: u64 = 60;
 
 /// The import settings that a crontab does not contain.
 #[derive(Clone, Debug)]
