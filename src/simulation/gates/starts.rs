@@ -129,7 +129,8 @@ impl StartChecker {
         let before = std::mem::take(&mut self.runs);
         let mut ids: Vec<RunId> = before.keys().copied().collect();
         for job in &self.active_jobs {
-            let end = tables.job_row(*job).expect("memory").map_or(0, |row| row.next_number);
+            let of_job = tables.job_row(*job).expect("memory").map_or(0, |row| row.next_number);
+            let end = tables.periodic_row(*job).expect("memory").map_or(of_job, |row| row.next_number);
             let first = self.next_numbers.insert(*job, end).unwrap_or(0);
             ids.extend((first..end).map(|number| RunId { job: *job, number }));
         }

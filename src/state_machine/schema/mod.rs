@@ -4,21 +4,19 @@
 
 pub mod alarm;
 pub mod audit;
-pub mod calendar;
 pub mod codec;
 pub mod command;
 pub mod command_table;
 pub(crate) mod effect;
 pub mod extension;
 pub(crate) mod finished_index;
-pub mod gate;
+mod flow_control;
 pub mod guard;
 pub mod job_alarm;
 pub mod job_set;
 pub(crate) mod key;
 pub mod level;
 pub mod limits;
-mod periodic;
 pub mod reply;
 pub mod revision;
 pub mod row;
@@ -27,3 +25,5 @@ pub mod stats;
 pub mod target;
 pub mod token;
 pub mod workflow;
+
+pub use flow_control::{calendar, gate};

@@ -128,6 +128,7 @@ fn operation_id(rule: &Rule) -> String {
             Segment::Variable(field) if field.starts_with("task.") => Some("Task"),
             Segment::Variable(field) if field.ends_with("run_id") => Some("Run"),
             Segment::Variable(field) if field.ends_with("job_id") => Some("Job"),
+            Segment::Variable(field) if field == "node_group" => Some("Group"),
             Segment::Variable(_) | Segment::Literal(_) => None,
         });
         named.unwrap_or_default()

@@ -33,7 +33,7 @@ fn set(weekend: Option<u8>, expected_revision: Option<u64>) -> Command {
 }
 
 fn cron_job() -> JobSpec {
-    let mut spec = plain_job("cron");
+    let mut spec = JobSpec { rely_on_previous_cycle: false, ..plain_job("cron") };
     spec.schedule = Schedule::Cron(CronSchedule {
         expression: "* * * * * ?".into(),
         time_zone: "UTC".into(),
@@ -45,7 +45,7 @@ fn cron_job() -> JobSpec {
 
 fn repeat_job(interval_s: u64) -> JobSpec {
     let repeat = RepeatSchedule { interval: Millis::from_secs(interval_s), count: None, first: None };
-    JobSpec { schedule: Schedule::Repeat(repeat), ..plain_job("repeat") }
+    JobSpec { schedule: Schedule::Repeat(repeat), rely_on_previous_cycle: false, ..plain_job("repeat") }
 }
 
 fn plan(

@@ -4,12 +4,12 @@
 
 use std::fmt;
 
-use super::calendar::CalendarRow;
-use super::command::JobPlan;
-use super::limits::{PLAN_AHEAD_MIN, PLAN_DELAYED_MAX};
-use super::row::{PeriodicRow, Recurrence};
 use crate::domain::extension::Extension as _;
 use crate::domain::{Millis, Timestamp};
+use crate::state_machine::schema::calendar::CalendarRow;
+use crate::state_machine::schema::command::JobPlan;
+use crate::state_machine::schema::limits::{PLAN_AHEAD_MIN, PLAN_DELAYED_MAX};
+use crate::state_machine::schema::row::{PeriodicRow, Recurrence};
 
 impl PeriodicRow {
     /// When a `Tick` next has work for the job: its next occurrence, unless the plan is stalled, or the end of its wait

@@ -10,7 +10,7 @@ use std::str::FromStr;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use super::FieldError;
+use crate::domain::FieldError;
 
 /// The limits of calendars, and of the other options of periodic jobs.
 pub mod limits {

@@ -8,8 +8,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smol_str::SmolStr;
 
-use super::names::NameVisitor;
-use super::{FieldError, GateName, Millis};
+use crate::domain::names::NameVisitor;
+use crate::domain::{FieldError, GateName, Millis};
 
 /// The limits of gates.
 pub mod limits {
@@ -239,7 +239,7 @@ impl Rate {
 impl Debounce {
     /// Creates a debounce whose maximum wait defaults to ten times the delay.
     pub fn new(delay: Millis, max_wait: Option<Millis>) -> Debounce {
-        let default = delay.get().saturating_mul(10).min(super::limits::SPAN_MS_MAX);
+        let default = delay.get().saturating_mul(10).min(crate::domain::limits::SPAN_MS_MAX);
         Debounce { delay, max_wait: max_wait.unwrap_or(Millis::new(default)) }
     }
 }

@@ -1,0 +1,6 @@
+//! The job options that control when runs start: gates, debouncing, calendars, start and end times, and spread.
+
+mod check;
+pub mod gate;
+mod repeat_grid;
+pub mod work_calendar;

@@ -1,0 +1,5 @@
+//! The rows and commands of gates and calendars, and the timing of periodic jobs.
+
+pub mod calendar;
+pub mod gate;
+mod periodic;
