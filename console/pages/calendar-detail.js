@@ -81,4 +81,4 @@ function Day({ calendar, item, weekday, isToday }) {
 
 /** The time is local to the job, like the date on which it is shown. @param {any} runs */
 const dayRuns = ({ job_id, task, count, first }) =>
-  html`<a key=${job_id} href=${`/jobs/${job_id}`} title=${`${task.node_group} / ${task.task_id}\n${first.local_time}`}>${first.local_time.slice(11, 16)} ${task.task_id}${count > 1 && ` × ${number(count)}`}</a>`
+  html`<a key=${job_id} href=${`/jobs/${job_id}`} title=${`${task.node_group} / ${task.task_id}\n${first.local_time}`}>${first.local_time.match(/\d\d:\d\d/)?.[0]} ${task.task_id}${count > 1 && ` × ${number(count)}`}</a>`

@@ -109,7 +109,7 @@ scenario('the form submits a debounced job with a gate, and an edit keeps the ot
   await page.waitForURL(/\/jobs\/\d/)
   const id = page.url().split('/').at(-1)
   const before = await specOf(call, id)
-  assert.deepEqual([before.debounce, before.gate.limits.total_rate, before.gate.limits.total_burst], [{ delay: '1h', max_wait: '2h' }, '5/s', 3])
+  assert.deepEqual([before.debounce, before.gate.limits.total_rate, before.gate.limits.total_burst], [{ delay: '3600s', max_wait: '7200s' }, '5/s', 3])
 
   await click('Edit')
   await page.getByLabel('Key', { exact: true }).fill(KEY)
