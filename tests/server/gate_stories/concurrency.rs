@@ -178,6 +178,6 @@ pub(super) async fn whole_workflows_can_be_limited(story: &Story<'_>) {
     assert!(peak(&spans) <= 2, "{spans:?}");
 
     let inner = pb::Step { gate: Some(per_run.clone()), ..work("inner").into() };
-    let error = workflow(vec![inner]).await.err().expect("the step would wait for its own workflow");
+    let error = workflow(vec![inner]).await.expect_err("the step would wait for its own workflow");
     assert_eq!(error.reason(), Some(Reason::GateConflict), "{error}");
 }

@@ -30,8 +30,10 @@ impl Scenario {
         match (operation_code, run) {
             (0..=3, _) | (_, None) => {
                 let (key, position) = (KEYS[choice % KEYS.len()], self.runs.len());
-                let mut spec =
-                    JobSpec { priority: i32::from(choice % 5 == 0), ..gated(&format!("{key}{position}")) };
+                let mut spec = JobSpec {
+                    priority: i32::from(choice.is_multiple_of(5)),
+                    ..gated(&format!("{key}{position}"))
+                };
                 spec.retry.retries_max = 1;
                 self.runs.insert(self.it.submit(spec), (key, position));
             }
@@ -42,7 +44,7 @@ impl Scenario {
                 self.it.complete(&push, actions[usize::from(operation_code - 7)]);
             }
             (10, Some(run)) => {
-                drop(self.it.run(if choice % 2 == 0 { cancel(run.job) } else { terminate(run) }))
+                drop(self.it.run(if choice.is_multiple_of(2) { cancel(run.job) } else { terminate(run) }))
             }
             (11, Some(run)) => drop(self.it.run(Command::Suspend(operation(run.job)))),
             (12, Some(run)) => drop(self.it.run(Command::Resume(operation(run.job)))),
