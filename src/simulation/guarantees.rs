@@ -424,7 +424,10 @@ fn check_calendar_occurrences(
         matching.into_iter().partition(|time| history.is_working_time(name, &zone, *time));
     rare.push((RareEvent::CalendarOccurrences, expected.len() as u64));
     rare.push((RareEvent::CalendarExclusions, excluded.len() as u64));
-    check_coverage(&expected, &recorded)
+    check_coverage(&expected, &recorded).map_err(|failure| {
+        let edits: Vec<String> = history.calendar_edits(name).map(|at| at.to_string()).collect();
+        format!("{failure}; the job was processed until {until}, and its calendar changed at {edits:?}")
+    })
 }
 
 /// Checks that, of the occurrences that were missed before the same tick, no more ran than the misfire policy

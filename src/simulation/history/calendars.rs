@@ -15,6 +15,14 @@ impl History {
         }
     }
 
+    /// The times at which the calendar changed.
+    pub(in crate::simulation) fn calendar_edits(
+        &self,
+        name: &CalendarName,
+    ) -> impl Iterator<Item = Timestamp> {
+        self.calendars.get(name).into_iter().flatten().map(|(since, _)| *since)
+    }
+
     /// Returns whether `time` is on a working day of the last revision that was set before it.
     pub(in crate::simulation) fn is_working_time(
         &self,

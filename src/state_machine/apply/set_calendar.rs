@@ -37,8 +37,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &SetCalendar) -> Result<Re
             )));
         }
         (Some(calendar), ..) => {
-            let row =
-                CalendarRow { revision: revision + 1, updated: change.now(), calendar: Arc::clone(calendar) };
+            let row = CalendarRow::next(existing.map(Arc::as_ref), change.now(), Arc::clone(calendar));
             change.put_untyped(Key::Calendar(name.clone()), Row::Calendar(Arc::new(row)))?;
             if let Some(job) = a_job {
                 change.effect(Effect::NeedsPlan(job));

@@ -12,6 +12,37 @@ pub struct CalendarRow {
     pub revision: u64,
     pub updated: Timestamp,
     pub calendar: Arc<WorkCalendar>,
+    /// The times of the changes before `updated`, newest first, and at most [`EARLIER_UPDATES_MAX`].
+    pub earlier_updates: Vec<Timestamp>,
+}
+
+/// A job is replanned within moments of a change, so it rarely misses more than a few changes.
+const EARLIER_UPDATES_MAX: usize = 64;
+
+impl CalendarRow {
+    /// Returns the revision that follows `old`, or the first one.
+    pub(crate) fn next(
+        old: Option<&CalendarRow>,
+        now: Timestamp,
+        calendar: Arc<WorkCalendar>,
+    ) -> CalendarRow {
+        let earlier_updates = old.iter().flat_map(|old| old.updates()).take(EARLIER_UPDATES_MAX).collect();
+        CalendarRow {
+            revision: old.map_or(1, |old| old.revision + 1),
+            updated: now,
+            calendar,
+            earlier_updates,
+        }
+    }
+
+    /// The time at which an earlier revision was replaced, if that is still known.
+    pub(crate) fn replaced_at(&self, revision: u64) -> Option<Timestamp> {
+        self.updates().nth(usize::try_from(self.revision.checked_sub(revision + 1)?).ok()?)
+    }
+
+    fn updates(&self) -> impl Iterator<Item = Timestamp> {
+        std::iter::once(self.updated).chain(self.earlier_updates.iter().copied())
+    }
 }
 
 /// Creates, replaces or deletes a calendar. The reply is `Changed`, or a rejection.

@@ -87,17 +87,17 @@ impl PeriodicRow {
         if missed_changes == 0 {
             return;
         }
-        // Only the time of the last change is known, so after several of them no planned occurrence can be trusted.
-        let changed = match ahead.front() {
-            Some(first) if missed_changes > 1 => calendar.updated.min(*first - Millis::new(1)),
-            Some(_) | None => calendar.updated,
-        };
+        // The plan holds until its revision was replaced. If that time is unknown, none of it can be trusted.
+        let replaced = calendar.replaced_at(self.extension.calendar_revision);
+        let changed = replaced.unwrap_or_else(|| {
+            ahead.front().map_or(calendar.updated, |first| calendar.updated.min(*first - Millis::new(1)))
+        });
         // A new working day in the past must not produce occurrences, as far as the old plan reached.
         let is_idle = self.extension.idle_until.take().is_some();
         if *ended || is_idle || ahead.back().is_some_and(|last| *last > changed) {
             let complete_until = self.extension.complete_until;
             self.extension.complete_until =
-                if missed_changes > 1 { changed } else { complete_until.max(changed) };
+                if replaced.is_none() { changed } else { complete_until.max(changed) };
         }
         ahead.retain(|scheduled| *scheduled <= changed);
         (*ended, *stalled) = (false, false);
