@@ -55,7 +55,7 @@ pub(super) fn check(history: &mut History, machine: &StateMachine) -> Result<(),
             let triggered =
                 runs.keys().any(|number| history.was_triggered(RunId { job: *id, number: *number }));
             let checked = match revision.spec.extension.calendar {
-                Some(_) => check_calendar_occurrences(history, revision, &runs, &mut rare),
+                Some(_) => check_calendar_occurrences(history, (*id, revision), &runs, &mut rare),
                 None => check_occurrences(*id, revision, &runs, triggered, &mut rare),
             };
             checked
@@ -401,10 +401,10 @@ fn check_occurrences(
     Ok(())
 }
 
-/// Checks that the run history has exactly the occurrences that the calendar allowed when they were due.
+/// Checks that the run history has exactly the occurrences that the calendar allows.
 fn check_calendar_occurrences(
     history: &History,
-    revision: &Revision,
+    (id, revision): (JobId, &Revision),
     runs: &Runs,
     rare: &mut Vec<(RareEvent, u64)>,
 ) -> Result<(), CheckFailure> {
@@ -421,7 +421,7 @@ fn check_calendar_occurrences(
         PreparedCron::new(cron).map_err(|invalid| format!("{invalid:?}"))?.anchored_at(revision.from);
     let matching = prepared.occurrences_between(revision.from, end, 100_000);
     let (expected, excluded): (Vec<Timestamp>, Vec<Timestamp>) =
-        matching.into_iter().partition(|time| history.is_working_time(name, &zone, *time));
+        matching.into_iter().partition(|time| history.is_working_time((id, revision), &zone, *time));
     rare.push((RareEvent::CalendarOccurrences, expected.len() as u64));
     rare.push((RareEvent::CalendarExclusions, excluded.len() as u64));
     check_coverage(&expected, &recorded).map_err(|failure| {

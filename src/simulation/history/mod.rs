@@ -97,6 +97,8 @@ pub(super) struct History {
     pub(super) jobs: BTreeMap<JobId, Vec<Revision>>,
     /// The revisions of each calendar, with the times at which they were set.
     pub(super) calendars: BTreeMap<CalendarName, Vec<(Timestamp, Arc<WorkCalendar>)>>,
+    /// The accepted plans of each revision of a calendar job, in log order.
+    planned_periods: BTreeMap<(JobId, u32), Vec<calendars::PlannedPeriod>>,
     /// The children of workflows that were dispatched.
     pub(super) children: BTreeMap<RunId, Parent>,
     outputs: BTreeMap<ExecutionId, outputs::Output>,
@@ -231,8 +233,9 @@ impl History {
                 }
                 Ok(())
             }
-            (Command::Plan(plan), _) => {
+            (Command::Plan(plan), reply) => {
                 self.planned(plan);
+                self.record_planned_periods(plan, reply);
                 Ok(())
             }
             (Command::SetCalendar(set), Reply::Changed(true)) => {
