@@ -8,6 +8,7 @@ pub(crate) mod log_entry_json;
 pub(crate) mod log_export;
 pub(crate) mod log_gate_json;
 pub(crate) mod log_job_set_json;
+mod log_reply_json;
 pub(crate) mod log_stats_json;
 pub(crate) mod log_workflow_json;
 pub(crate) mod save_snapshot;

@@ -12,6 +12,7 @@ pub(crate) mod selection_service;
 pub(crate) mod service;
 pub(crate) mod trace_context;
 pub(crate) mod update;
+mod update_mask;
 pub(crate) mod views;
 pub(crate) mod wait_reasons;
 pub(crate) mod workflow_retry;

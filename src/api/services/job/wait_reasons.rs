@@ -262,15 +262,21 @@ fn suspended(view: &JobView, active: Option<&ActiveState>, since: Timestamp) -> 
 
 /// Returns the reason for a recurring job that has no active run.
 fn between_runs(view: &JobView) -> Option<WaitExplanation> {
-    Some(match view.periodic.as_ref()?.next_scheduled_time() {
-        Some(at) => {
-            WaitExplanation::new(pb::WaitReason::NextInstant, format!("its next instant is {at}")).until(at)
-        }
-        None => WaitExplanation::new(
-            pb::WaitReason::Planning,
-            "its next scheduled times are being planned".to_owned(),
-        ),
-    })
+    let periodic = view.periodic.as_deref()?;
+    let (Some(at), Some(start)) = (periodic.next_scheduled_time(), periodic.next_delayed_time()) else {
+        let idle = periodic.extension.calendar.as_ref().filter(|_| periodic.extension.idle_until.is_some());
+        let sentence = idle.map_or_else(
+            || "its next scheduled times are being planned".to_owned(),
+            |calendar| format!("its calendar {calendar} has no working day that fits its schedule"),
+        );
+        return Some(WaitExplanation::new(pb::WaitReason::Planning, sentence));
+    };
+    let delay =
+        if start > at { format!(", and its spread delays the start until {start}") } else { String::new() };
+    Some(
+        WaitExplanation::new(pb::WaitReason::NextInstant, format!("its next instant is {at}{delay}"))
+            .until(start),
+    )
 }
 
 fn paused(rows: &Rows<'_>, group: &NodeGroup) -> Result<Option<WaitExplanation>, BaseError> {

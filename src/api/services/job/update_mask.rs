@@ -1,0 +1,504 @@
+//! Converts the field mask and the new values of an update into a patch, and validates the resulting job.
+
+use std::collections::BTreeSet;
+
+use tonic::Status;
+
+use super::service::{check_cron, normalize_cron};
+use crate::api::common::handler_support::invalid_argument;
+use crate::domain::extension::PatchExtension;
+use crate::domain::{FieldError, JobPatch, JobSpec, JobType, PatchError, Schedule, SchedulePatch, Timestamp};
+use crate::protocol::{parse_job, pb};
+
+/// The paths that a mask may name.
+const PATHS: &[&str] = &[
+    "node_group",
+    "kind",
+    "content_type",
+    "payload",
+    "params",
+    "secret_params",
+    "priority",
+    "trigger_time",
+    "trigger_delay",
+    "cron",
+    "cron.expression",
+    "cron.time_zone",
+    "cron.dst",
+    "repeat",
+    "repeat.interval",
+    "repeat.count",
+    "repeat.first_time",
+    "retry",
+    "retry.retries_max",
+    "retry.fixed",
+    "retry.exponential",
+    "run_timeout",
+    "start_deadline",
+    "rely_on_previous_cycle",
+    "misfire",
+    "misfire_after",
+    "need_feedback",
+    "submit_node_group",
+    "description",
+    "owner",
+    "tags",
+    "notify",
+    "notify.on_failure",
+    "notify.failures_in_a_row",
+    "notify.on_recovery",
+    "notify.running_longer_than",
+    "notify.no_success_for",
+];
+
+/// The paths that need feature level 9. Each of `shards`, `auto_shards` and `broadcast` replaces the job's sharding.
+pub(super) const WORKFLOW_PATHS: &[&str] = &[
+    "steps",
+    "on_failure",
+    "shards",
+    "auto_shards",
+    "broadcast",
+    "parallel",
+    "tolerate",
+    "labels",
+    "sticky_key",
+    "may_spawn",
+];
+
+/// The paths that need feature level 10. The path `cron` also covers the calendar and the shift.
+const GATE_PATHS: &[&str] = &[
+    "gate",
+    "gate.name",
+    "gate.key",
+    "gate.limits",
+    "gate.key_from_item",
+    "cron.calendar",
+    "cron.shift",
+    "start_time",
+    "end_time",
+    "spread",
+];
+
+/// Paths that cannot change. A mask may name them with their current value, so that a job can be read and sent back.
+const FIXED_PATHS: &[&str] = &[
+    "task_id",
+    "on_conflict",
+    "real_time",
+    "trace",
+    "trace.traceparent",
+    "trace.tracestate",
+    "debounce",
+    "debounce.delay",
+    "debounce.max_wait",
+];
+
+pub(super) const TYPE_ADVICE: &str = "to change a job's type, submit it again with on_conflict REPLACE";
+
+pub(super) fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
+    let updatable = || [PATHS, WORKFLOW_PATHS, GATE_PATHS].concat().join(", ");
+    let unknown = |path: &String| {
+        let problem = format!("is not an updatable field; the updatable fields are {}", updatable());
+        FieldError::new(format!("update_mask.{path:.64}"), problem)
+    };
+    let is_unknown = |path: &&String| {
+        [PATHS, WORKFLOW_PATHS, GATE_PATHS, FIXED_PATHS].iter().all(|known| !known.contains(&path.as_str()))
+    };
+    // Each violation lists all paths, so their number is bounded.
+    let wrong_paths: Vec<FieldError> =
+        named.iter().filter(is_unknown).take(PATHS.len()).map(unknown).collect();
+    if !wrong_paths.is_empty() {
+        return Err(invalid_argument(wrong_paths));
+    }
+    if named.is_empty() {
+        let problem = format!("is empty; name at least one of {}", updatable());
+        return Err(invalid_argument(vec![FieldError::new("update_mask", problem)]));
+    }
+    Ok(named.into_iter().collect())
+}
+
+/// Validates the updated job and returns the patch for the named fields.
+pub(super) fn patch(
+    current: &JobSpec,
+    values: pb::Job,
+    paths: &BTreeSet<String>,
+    now: Timestamp,
+) -> Result<JobPatch, Vec<FieldError>> {
+    let mut merged = pb::Job::from(current.clone());
+    if !paths.contains("steps") && !paths.contains("on_failure") {
+        // The steps of a backfill cannot be parsed again, so unchanged steps are checked in their stored form below.
+        (merged.steps, merged.on_failure) = (Vec::new(), 0);
+    }
+    let mut found: Vec<FieldError> = paths
+        .iter()
+        .filter_map(|path| overlay(&mut merged, &values, path, current.job_type()).err())
+        .collect();
+    let touches_cron = paths.iter().any(|path| path.starts_with("cron"));
+    if found.is_empty()
+        && let (Some(pb::job::Schedule::Cron(cron)), Schedule::Cron(has)) =
+            (&mut merged.schedule, &current.schedule)
+        && touches_cron
+        && !cron.expression.trim().is_empty()
+    {
+        let checked = normalize_cron(cron, Some(has)).and_then(|()| check_cron(cron.clone(), now));
+        found.extend(checked.err().into_iter().flatten());
+    }
+    let mut patch = match parse_job(merged, now) {
+        Ok(spec) if found.is_empty() => patch_of_paths(&spec, paths),
+        parsed => return Err(found.into_iter().chain(parsed.err().into_iter().flatten()).collect()),
+    };
+    let Some(workflow) = &current.extension.workflow else { return Ok(patch) };
+    if workflow.steps.is_empty() {
+        // The child of a step that only waits shows no steps. Sending that back must not make it executable.
+        patch.extension.workflow.take_if(|new| new.is_none());
+    }
+    match patch.applied_to(current) {
+        Err(PatchError::Wrong(violations)) => Err(violations),
+        Ok(_) | Err(PatchError::TypeDiffers) => Ok(patch),
+    }
+}
+
+/// Copies one field of `values` into the job.
+fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -> Result<(), FieldError> {
+    if FIXED_PATHS.contains(&path) {
+        return check_unchanged(job, values, path);
+    }
+    let missing = || {
+        FieldError::new(
+            format!("job.{path}"),
+            "is named in update_mask but missing; set it or remove it from the mask",
+        )
+    };
+    let wanted = match path.split('.').next().unwrap_or_default() {
+        "trigger_time" | "trigger_delay" => Some(JobType::TriggerTime),
+        "cron" => Some(JobType::Cron),
+        "repeat" => Some(JobType::Repeat),
+        _ => None,
+    };
+    if let Some(wanted) = wanted.filter(|wanted| *wanted != job_type) {
+        let problem = format!("applies to {wanted} jobs, but this is a {job_type} job; {TYPE_ADVICE}");
+        return Err(FieldError::new(format!("update_mask.{path}"), problem));
+    }
+    let notify = values.notify.unwrap_or_default();
+    let gate = values.gate.clone().unwrap_or_default();
+    match path {
+        "node_group" => job.node_group.clone_from(&values.node_group),
+        "kind" => job.kind.clone_from(&values.kind),
+        "content_type" => job.content_type.clone_from(&values.content_type),
+        "payload" => job.payload = values.payload.clone(),
+        "params" => job.params.clone_from(&values.params),
+        "secret_params" => job.secret_params.clone_from(&values.secret_params),
+        "priority" => job.priority = values.priority,
+        "retry" => job.retry.clone_from(&values.retry),
+        "retry.retries_max" => {
+            job.retry.get_or_insert_default().retries_max =
+                values.retry.as_ref().map_or(0, |retry| retry.retries_max);
+        }
+        "retry.fixed" | "retry.exponential" => {
+            job.retry.get_or_insert_default().backoff = values.retry.as_ref().and_then(|it| it.backoff);
+        }
+        "run_timeout" => job.run_timeout = values.run_timeout,
+        "start_deadline" => job.start_deadline = values.start_deadline,
+        "rely_on_previous_cycle" => job.rely_on_previous_cycle = values.rely_on_previous_cycle,
+        "misfire" => job.misfire = values.misfire,
+        "misfire_after" => job.misfire_after = values.misfire_after,
+        "need_feedback" => job.need_feedback = values.need_feedback,
+        "submit_node_group" => job.submit_node_group.clone_from(&values.submit_node_group),
+        "description" => job.description.clone_from(&values.description),
+        "owner" => job.owner.clone_from(&values.owner),
+        "tags" => job.tags.clone_from(&values.tags),
+        "notify" => job.notify = values.notify,
+        "notify.on_failure" => job.notify.get_or_insert_default().on_failure = notify.on_failure,
+        "notify.failures_in_a_row" => {
+            job.notify.get_or_insert_default().failures_in_a_row = notify.failures_in_a_row
+        }
+        "notify.on_recovery" => job.notify.get_or_insert_default().on_recovery = notify.on_recovery,
+        "notify.running_longer_than" => {
+            job.notify.get_or_insert_default().running_longer_than = notify.running_longer_than
+        }
+        "notify.no_success_for" => job.notify.get_or_insert_default().no_success_for = notify.no_success_for,
+        "steps" => job.steps.clone_from(&values.steps),
+        "on_failure" => job.on_failure = values.on_failure,
+        "shards" | "auto_shards" | "broadcast" => job.sharding = values.sharding,
+        "parallel" => job.parallel = values.parallel,
+        "tolerate" => job.tolerate = values.tolerate,
+        "labels" => job.labels.clone_from(&values.labels),
+        "sticky_key" => job.sticky_key.clone_from(&values.sticky_key),
+        "may_spawn" => job.may_spawn.clone_from(&values.may_spawn),
+        "gate" => job.gate.clone_from(&values.gate),
+        "gate.name" => job.gate.get_or_insert_default().name = gate.name,
+        "gate.key" => job.gate.get_or_insert_default().key = gate.key,
+        "gate.limits" => job.gate.get_or_insert_default().limits = gate.limits,
+        "gate.key_from_item" => job.gate.get_or_insert_default().key_from_item = gate.key_from_item,
+        "start_time" => job.start_time = values.start_time,
+        "end_time" => job.end_time = values.end_time,
+        "spread" => job.spread = values.spread,
+        _ => return overlay_schedule(job, values, path).ok_or_else(missing),
+    }
+    Ok(())
+}
+
+fn check_unchanged(job: &pb::Job, values: &pb::Job, path: &str) -> Result<(), FieldError> {
+    let submit_only = "applies only to the submit and cannot be changed later; remove it from the mask";
+    let is_real_time = matches!(job.schedule, Some(pb::job::Schedule::RealTime(_)));
+    let (is_unchanged, problem) = match path {
+        "task_id" => (
+            values.task_id == job.task_id,
+            "identifies the job and cannot be changed; submit a new job instead".into(),
+        ),
+        "real_time" => (is_real_time, format!("would change the type of the job; {TYPE_ADVICE}")),
+        "on_conflict" => (values.on_conflict == job.on_conflict, submit_only.into()),
+        "debounce" | "debounce.delay" | "debounce.max_wait" => (
+            values.debounce == job.debounce,
+            "cannot be updated; submit the job again with the new value".into(),
+        ),
+        _ => (values.trace == job.trace, submit_only.into()),
+    };
+    if is_unchanged { Ok(()) } else { Err(FieldError::new(format!("update_mask.{path}"), problem)) }
+}
+
+/// Copies one schedule field. Returns `None` if `values` lacks that kind of schedule.
+fn overlay_schedule(job: &mut pb::Job, values: &pb::Job, path: &str) -> Option<()> {
+    use pb::job::Schedule as S;
+    let given = values.schedule.as_ref()?;
+    match (path, given, job.schedule.as_mut()?) {
+        ("trigger_time", S::TriggerTime(_), at) | ("trigger_delay", S::TriggerDelay(_), at) => {
+            at.clone_from(given);
+        }
+        ("cron", S::Cron(_), at) | ("repeat", S::Repeat(_), at) => at.clone_from(given),
+        ("cron.expression", S::Cron(new), S::Cron(old)) => old.expression.clone_from(&new.expression),
+        ("cron.time_zone", S::Cron(new), S::Cron(old)) => old.time_zone.clone_from(&new.time_zone),
+        ("cron.dst", S::Cron(new), S::Cron(old)) => old.dst = new.dst,
+        ("cron.calendar", S::Cron(new), S::Cron(old)) => old.calendar.clone_from(&new.calendar),
+        ("cron.shift", S::Cron(new), S::Cron(old)) => old.shift = new.shift,
+        ("repeat.interval", S::Repeat(new), S::Repeat(old)) => old.interval = new.interval,
+        ("repeat.count", S::Repeat(new), S::Repeat(old)) => old.count = new.count,
+        ("repeat.first_time", S::Repeat(new), S::Repeat(old)) => old.first_time = new.first_time,
+        _ => return None,
+    }
+    Some(())
+}
+
+/// Builds a patch from the named fields of a valid job.
+fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
+    let has = |path: &str| paths.contains(path);
+    let part = |whole: &str, part: &str| has(whole) || paths.contains(&format!("{whole}.{part}"));
+    let touches = |whole: &str| paths.iter().any(|path| path.split('.').next() == Some(whole));
+    let schedule = match &spec.schedule {
+        Schedule::TriggerTime(at) if has("trigger_time") || has("trigger_delay") => {
+            Some(SchedulePatch::TriggerTime(*at))
+        }
+        Schedule::Cron(cron) if touches("cron") => Some(SchedulePatch::Cron {
+            expression: part("cron", "expression").then(|| cron.expression.clone()),
+            time_zone: part("cron", "time_zone").then(|| cron.time_zone.clone()),
+            dst: part("cron", "dst").then_some(cron.dst),
+        }),
+        Schedule::Repeat(repeat) if touches("repeat") => Some(SchedulePatch::Repeat {
+            interval: part("repeat", "interval").then_some(repeat.interval),
+            count: part("repeat", "count").then_some(repeat.count),
+            first: part("repeat", "first_time").then_some(repeat.first),
+        }),
+        Schedule::RealTime | Schedule::TriggerTime(_) | Schedule::Cron(_) | Schedule::Repeat(_) => None,
+    };
+    let route = spec.extension.route.as_deref().cloned().unwrap_or_default();
+    let touches_sharding =
+        ["shards", "auto_shards", "broadcast", "parallel", "tolerate"].into_iter().any(has);
+    JobPatch {
+        node_group: has("node_group").then(|| spec.node_group.clone()),
+        kind: has("kind").then(|| spec.kind.clone()),
+        content_type: has("content_type").then(|| spec.content_type.clone()),
+        payload: has("payload").then(|| spec.payload.clone()),
+        params: has("params").then(|| spec.params.clone()),
+        secret_params: has("secret_params").then(|| spec.secret_params.clone()),
+        priority: has("priority").then_some(spec.priority),
+        schedule,
+        retries_max: part("retry", "retries_max").then_some(spec.retry.retries_max),
+        backoff: (has("retry") || has("retry.fixed") || has("retry.exponential"))
+            .then_some(spec.retry.backoff),
+        run_timeout: has("run_timeout").then_some(spec.run_timeout),
+        start_deadline: has("start_deadline").then_some(spec.start_deadline),
+        rely_on_previous_cycle: has("rely_on_previous_cycle").then_some(spec.rely_on_previous_cycle),
+        misfire: has("misfire").then_some(spec.misfire),
+        misfire_after: has("misfire_after").then_some(spec.misfire_after),
+        need_feedback: has("need_feedback").then_some(spec.need_feedback),
+        submit_node_group: has("submit_node_group").then(|| spec.submit_node_group.clone()),
+        extension: PatchExtension {
+            description: has("description").then(|| spec.extension.description.clone()),
+            owner: has("owner").then(|| spec.extension.owner.clone()),
+            tags: has("tags").then(|| spec.extension.tags.clone()),
+            notify: touches("notify").then_some(spec.extension.notify),
+            workflow: (has("steps") || has("on_failure")).then(|| spec.extension.workflow.clone()),
+            sharding: touches_sharding.then(|| spec.extension.sharding.clone()),
+            labels: has("labels").then_some(route.labels),
+            sticky_key: has("sticky_key").then_some(route.sticky_key),
+            may_spawn: has("may_spawn").then(|| spec.extension.may_spawn.clone()),
+            gate: touches("gate").then(|| spec.extension.gate.clone()),
+            calendar: part("cron", "calendar").then(|| spec.extension.calendar.clone()),
+            shift: part("cron", "shift").then_some(spec.extension.shift),
+            start: has("start_time").then_some(spec.extension.start),
+            end: has("end_time").then_some(spec.extension.end),
+            spread: has("spread").then_some(spec.extension.spread),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::domain::{
+        Children, CronSchedule, DstRule, FanOut, Kind, Millis, NodeGroup, NotifyPolicy, Owner, Step,
+        StepName, TaskId, Workflow,
+    };
+
+    const NOW: Timestamp = Timestamp::from_millis(1_900_000_000_000);
+
+    fn cron() -> JobSpec {
+        let name = "any";
+        let mut job =
+            JobSpec::new(NodeGroup::new(name).unwrap(), TaskId::new(name).unwrap(), Kind::new(name).unwrap());
+        let (expression, time_zone) = ("0 0 2 * * ?".into(), "Asia/Shanghai".into());
+        job.schedule = Schedule::Cron(CronSchedule { expression, time_zone, dst: DstRule::SkipFirst });
+        job.params = [("a".to_owned(), "b".to_owned())].into();
+        job
+    }
+
+    fn set(named: &[&str]) -> BTreeSet<String> {
+        named.iter().map(|path| (*path).to_owned()).collect()
+    }
+
+    fn with_cron(expression: &str) -> pb::Job {
+        let expression = expression.to_owned();
+        let cron = pb::CronSchedule { expression, ..pb::CronSchedule::default() };
+        pb::Job { schedule: Some(pb::job::Schedule::Cron(cron)), ..pb::Job::default() }
+    }
+
+    fn problems(values: pb::Job, named: &[&str]) -> String {
+        let violations = patch(&cron(), values, &set(named), NOW).expect_err("the update is invalid");
+        violations.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+    }
+
+    #[test]
+    fn partial_schedule_update_keeps_other_fields_and_params_can_be_cleared() {
+        let actual = patch(&cron(), with_cron("0 0 * * * ?"), &set(&["cron.expression", "params"]), NOW);
+        let expression = Some("0 0 * * * ?".to_owned());
+        let schedule = Some(SchedulePatch::Cron { expression, time_zone: None, dst: None });
+        let params = Some(std::collections::BTreeMap::new());
+        assert_eq!(actual, Ok(JobPatch { schedule, params, ..JobPatch::default() }));
+    }
+
+    #[test]
+    fn new_expression_is_normalized_and_existing_one_is_unchanged() {
+        let expression = |current: &JobSpec, text: &str, named: &[&str]| {
+            let patch = patch(current, with_cron(text), &set(named), NOW);
+            patch.map(|patch| match patch.schedule {
+                Some(SchedulePatch::Cron { expression, .. }) => expression,
+                _ => None,
+            })
+        };
+        let normalized = expression(&cron(), "0 0 9 ？ * MONDAY", &["cron.expression"]);
+        assert_eq!(normalized, Ok(Some("0 0 9 ? * MON".into())));
+        assert!(expression(&cron(), "0 0 9 * * 1-5", &["cron.expression"]).is_err());
+        let mut old = cron();
+        let Schedule::Cron(has) = &mut old.schedule else { panic!("a cron job") };
+        has.expression = "0 0 9 * * 1-5".into();
+        assert_eq!(expression(&old, "", &["cron.time_zone"]), Ok(None), "only the zone is new");
+        let again = expression(&old, "0 0 9 * * 1-5", &["cron.expression"]);
+        assert_eq!(again, Ok(Some("0 0 9 * * 1-5".into())));
+    }
+
+    #[test]
+    fn named_but_absent_field_is_cleared_or_reset() {
+        let named = set(&["run_timeout", "priority", "misfire_after"]);
+        let actual = patch(&cron(), pb::Job::default(), &named, NOW);
+        let wanted = JobPatch {
+            run_timeout: Some(None),
+            priority: Some(100),
+            misfire_after: Some(Millis::from_secs(60)),
+            ..JobPatch::default()
+        };
+        assert_eq!(actual, Ok(wanted));
+    }
+
+    #[test]
+    fn partial_notify_update_keeps_other_conditions_and_owner_can_be_cleared() {
+        let mut current = cron();
+        current.extension.owner = Some(Owner::new("billing").unwrap());
+        current.extension.notify.failures_in_a_row = 3;
+        let notify = Some(pb::NotifyPolicy { on_recovery: Some(false), ..Default::default() });
+        let values = pb::Job { notify, description: "not in the mask".into(), ..pb::Job::default() };
+        let actual = patch(&current, values, &set(&["notify.on_recovery", "owner"]), NOW);
+        let notify =
+            Some(NotifyPolicy { failures_in_a_row: 3, on_recovery: false, ..NotifyPolicy::default() });
+        let extension = PatchExtension { owner: Some(None), notify, ..PatchExtension::default() };
+        assert_eq!(actual, Ok(JobPatch { extension, ..JobPatch::default() }));
+    }
+
+    #[test]
+    fn invalid_update_is_rejected_by_field() {
+        let later = pb::Job { kind: String::new(), ..with_cron("0 0 0 31 2 ?") };
+        let messages = [
+            problems(later.clone(), &["cron.expression"]),
+            problems(later, &["kind", "cron.time_zone"]),
+            problems(pb::Job::default(), &["cron"]),
+            problems(pb::Job::default(), &["repeat.interval"]),
+            problems(pb::Job { need_feedback: true, ..pb::Job::default() }, &["need_feedback"]),
+        ]
+        .join("\n");
+        expect_test::expect![[r#"
+            cron.expression: "0 0 0 31 2 ?" never fires after 2030-03-17T17:46:40.000Z; use a date that exists and is in the future
+            kind: is empty; give 1 to 64 printable characters
+            job.cron: is named in update_mask but missing; set it or remove it from the mask
+            update_mask.repeat.interval: applies to repeat jobs, but this is a cron job; to change a job's type, submit it again with on_conflict REPLACE
+            submit_node_group: is required with need_feedback; name the JobClient group that receives the feedback"#]].assert_eq(&messages);
+    }
+
+    #[test]
+    fn fields_that_cannot_change_are_rejected_if_they_differ() {
+        let values = pb::Job { trace: Some(pb::TraceContext::default()), ..pb::Job::default() };
+        expect_test::expect![[r#"
+            update_mask.task_id: identifies the job and cannot be changed; submit a new job instead
+            update_mask.trace: applies only to the submit and cannot be changed later; remove it from the mask"#]]
+        .assert_eq(&problems(values, &["task_id", "trace"]));
+    }
+
+    #[test]
+    fn unknown_paths_are_rejected_by_name() {
+        let messages = ["nonsense", ""].map(|path| {
+            paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
+        });
+        expect_test::expect![[r#"
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
+    }
+
+    #[test]
+    fn partial_sharding_update_keeps_the_number_of_shards() {
+        let mut current = cron();
+        current.extension.sharding = Some(Box::new(FanOut::of(Children::Shards(4))));
+        let values = pb::Job { parallel: Some(2), ..pb::Job::default() };
+        let actual = patch(&current, values, &set(&["parallel"]), NOW).unwrap();
+        let expected = FanOut { parallel: 2, ..FanOut::of(Children::Shards(4)) };
+        assert_eq!(actual.extension.sharding, Some(Some(Box::new(expected))));
+    }
+
+    #[test]
+    fn backfill_can_be_updated_and_its_steps_are_still_checked() {
+        let fan_out = FanOut::of(Children::PlannedTimes(Arc::new(vec![NOW])));
+        let steps = vec![Step { fan_out, ..Step::new(StepName::new("runs").unwrap()) }];
+        let mut current = cron();
+        current.extension.workflow = Some(Arc::new(Workflow { steps, ..Workflow::default() }));
+        let retry = Some(pb::RetryPolicy { retries_max: 1, backoff: None });
+        let values = pb::Job { priority: Some(1), retry, ..pb::Job::default() };
+        let actual = patch(&current, values.clone(), &set(&["priority"]), NOW);
+        assert_eq!(actual, Ok(JobPatch { priority: Some(1), ..JobPatch::default() }));
+        assert_eq!(patch(&current, values, &set(&["retry"]), NOW).unwrap_err()[0].field, "retry");
+    }
+
+    #[test]
+    fn child_that_only_waits_stays_a_workflow() {
+        let mut current = cron();
+        current.extension.workflow = Some(Arc::default());
+        assert_eq!(patch(&current, pb::Job::default(), &set(&["steps"]), NOW), Ok(JobPatch::default()));
+    }
+}
