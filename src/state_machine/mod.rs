@@ -42,7 +42,8 @@ use parking_lot::RwLock;
 
 pub use index::active::{FeedbackGroup, GroupCounts, Indexes, ReadyGroup, ReadyRank, Waiter};
 pub use index::calendars::CalendarIndex;
-pub use index::gates::view::{GateCause, GateUsage, GateWait, KeyStatus, TopKeys};
+pub use index::gates::top_keys::{TopKeys, TopKeysSearch};
+pub use index::gates::view::{GateCause, GateUsage, GateWait, KeyStatus};
 pub use index::gates::{GateIndex, GateState};
 pub use index::workflows::WorkflowIndex;
 pub use invariants::Violation;

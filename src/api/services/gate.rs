@@ -14,11 +14,13 @@ use crate::protocol::pb::gate_service_server::GateService;
 use crate::protocol::{Reason, RpcError, pb, timestamp};
 use crate::state_machine::schema::gate::{ChangeGate, GateChange};
 use crate::state_machine::schema::level;
-use crate::state_machine::{Command, GateState, KeyStatus, StateMachine};
+use crate::state_machine::{Command, GateState, KeyStatus, StateMachine, TopKeysSearch};
 
 /// The length of each list of keys. The lists are built while writers wait, so they must stay short.
 const KEYS_DEFAULT: usize = 10;
 const KEYS_MAX: usize = 1000;
+/// The number of keys that a search visits before it lets writers proceed.
+const KEYS_PER_STEP: usize = 4096;
 
 pub(crate) struct GateHandler(pub(crate) JobTracker);
 
@@ -53,20 +55,26 @@ impl GateService for GateHandler {
         let request = request.into_inner();
         let (group, name) = parse_gate(&request.node_group, &request.name)?;
         let key = request.key.map(GateKey::new).transpose().map_err(invalid_field)?;
-        let keys_max = parse_keys_max(request.keys_max)?;
-        let copy = |machine: &StateMachine| {
-            Ok(machine.tables().indexes().gates().get(&group, &name).map(|state| {
-                let key = key.as_ref().map(|key| state.key_status(key));
-                (gate(&group, &name, state), state.top_keys(keys_max), key)
-            }))
+        let mut search = TopKeysSearch::new(parse_keys_max(request.keys_max)?);
+        let mut step = |machine: &StateMachine| {
+            let Some(state) = machine.tables().indexes().gates().get(&group, &name) else {
+                let text = format!(
+                    "node group {group} has no gate {name}; list its gates with `raftsman gate list -g {group}`"
+                );
+                return Err(RpcError::not_applied(Reason::GateNotFound, text));
+            };
+            let top = search.step(state, KEYS_PER_STEP);
+            Ok(top
+                .map(|top| (gate(&group, &name, state), top, key.as_ref().map(|key| state.key_status(key)))))
         };
-        let (found, read) = read(&self.0, request.consistency, copy).await?;
-        let (gate, top, key) = found.ok_or_else(|| {
-            let text = format!(
-                "node group {group} has no gate {name}; list its gates with `raftsman gate list -g {group}`"
-            );
-            RpcError::not_applied(Reason::GateNotFound, text)
-        })?;
+        let (mut found, read) = read(&self.0, request.consistency, |machine| Ok(step(machine))).await?;
+        let (gate, top, key) = loop {
+            if let Some(found) = found? {
+                break found;
+            }
+            tokio::task::yield_now().await;
+            found = self.0.read(&mut step);
+        };
         let statuses = |keys: &[KeyStatus]| keys.iter().map(key_status).collect();
         Ok(Response::new(pb::GetGateResponse {
             gate: Some(gate),

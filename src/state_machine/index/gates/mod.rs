@@ -12,6 +12,7 @@ mod dispatch;
 mod gate;
 mod key;
 mod lane;
+pub(crate) mod top_keys;
 pub(crate) mod view;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,5 @@
 //! Read-only views of gates, for the API, metrics and explanations.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
-
 use super::key::KeyState;
 use super::lane::{Lane, Need};
 use super::{GateIndex, GateState};
@@ -41,15 +38,6 @@ pub struct KeyStatus {
     pub throttled_until: Option<Timestamp>,
     /// The key's override, which may be empty.
     pub limits: KeyLimits,
-}
-
-/// The keys of a gate that are most likely to interest an operator.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TopKeys {
-    pub busiest: Vec<KeyStatus>,
-    pub most_delayed: Vec<KeyStatus>,
-    pub halted: Vec<KeyStatus>,
-    pub overridden: Vec<KeyStatus>,
 }
 
 /// Why a gate holds a ready run back.
@@ -133,28 +121,6 @@ impl GateState {
         }
     }
 
-    /// Returns up to `count` keys of each list. It visits every key once.
-    pub fn top_keys(&self, count: usize) -> TopKeys {
-        let hold = self.limits().hold;
-        let (mut busiest, mut most_delayed) = (BinaryHeap::new(), BinaryHeap::new());
-        for (key, state) in &self.keys {
-            let load = (state.permits(hold), state.ready_runs().len());
-            if load != (0, 0) {
-                keep_smallest(&mut busiest, (Reverse(load), key), count);
-            }
-            if let Some(due) = state.oldest_due() {
-                keep_smallest(&mut most_delayed, (due, key), count);
-            }
-        }
-        let status = |key| self.key_status(key);
-        TopKeys {
-            busiest: busiest.into_sorted_vec().into_iter().map(|(_, key)| status(key)).collect(),
-            most_delayed: most_delayed.into_sorted_vec().into_iter().map(|(_, key)| status(key)).collect(),
-            halted: self.totals.halted.iter().take(count).map(status).collect(),
-            overridden: self.totals.overridden.iter().take(count).map(status).collect(),
-        }
-    }
-
     /// Returns the first rule that keeps a run from starting, with the runs and the time that it involves.
     fn obstacle(
         &self,
@@ -200,13 +166,5 @@ impl GateState {
         let holding = self.totals.holding.iter().filter_map(|key| self.keys.get(key));
         let holders = holding.flat_map(|key| key.holders(limits.hold)).take(RUNS_SHOWN_MAX);
         Some((GateCause::TotalConcurrency(limit), holders.collect()))
-    }
-}
-
-fn keep_smallest<T: Ord>(heap: &mut BinaryHeap<T>, value: T, count: usize) {
-    if heap.len() < count {
-        heap.push(value);
-    } else if let Some(mut largest) = heap.peek_mut().filter(|largest| value < **largest) {
-        *largest = value;
     }
 }

@@ -1,13 +1,13 @@
 //! Concurrency, rates, fairness, overrides and declarations.
 
-use super::{gated, key, ordered, per_key, tasks};
+use super::{GATE, gated, key, ordered, per_key, tasks};
 use crate::domain::{
     Action, GateHold, GateLimits, KeyLimits, Millis, Rate, RepeatSchedule, Schedule, Timestamp,
 };
 use crate::state_machine::schema::gate::GateChange;
 use crate::state_machine::schema::reply::{Rejection, SubmitReply};
 use crate::state_machine::tests::workflows::{Fixture, cancel, group, plain_job};
-use crate::state_machine::{Command, Effect, GateCause, LogEntry, Reply};
+use crate::state_machine::{Command, Effect, GateCause, KeyStatus, LogEntry, Reply, TopKeysSearch};
 
 fn rate(text: &str, burst: u32) -> Option<Rate> {
     Some(Rate { burst: Some(burst), ..text.parse().unwrap() })
@@ -183,4 +183,23 @@ fn a_later_run_waits_for_its_deleted_gate() {
     assert_eq!(it.obstacle(run), Some((GateCause::Missing, Vec::new())));
     it.set_limits(ordered());
     it.expect_starts(&["a1"]);
+}
+
+#[test]
+fn top_keys_do_not_depend_on_the_length_of_a_step() {
+    let mut it = Fixture::with_gate(per_key(1));
+    for task in ["e1", "c1", "a1", "d1", "d2", "d3", "b1", "b2"] {
+        it.wait(1);
+        it.submit(gated(task));
+    }
+    let gate = it.machine.tables().indexes().gates().get(&group(), &GATE.parse().unwrap()).unwrap();
+    for (keys_per_step, steps) in [(1, 5), (2, 3), (5, 1), (9, 1)] {
+        let mut search = TopKeysSearch::new(3);
+        let (taken, top) = (1..=9).find_map(|step| Some((step, search.step(gate, keys_per_step)?))).unwrap();
+        let names = |keys: &[KeyStatus]| keys.iter().map(|status| status.key.as_str()).collect::<String>();
+        assert_eq!(
+            (taken, names(&top.busiest), names(&top.most_delayed)),
+            (steps, "dba".into(), "eca".into())
+        );
+    }
 }
