@@ -41,7 +41,7 @@ fn restored(log: &[(u64, LogEntry)], missed: MissedPolicy) -> (StateMachine, Tim
     (machine, now)
 }
 
-fn check(log: &[(u64, LogEntry)], name: &str) {
+pub(super) fn check(log: &[(u64, LogEntry)], name: &str) {
     for missed in [MissedPolicy::Skip, MissedPolicy::RunLate] {
         let (machine, now) = restored(log, missed);
         assert_eq!(machine.check().unwrap(), [], "{name}, {missed:?}, after {} entries", log.len());

@@ -1,8 +1,9 @@
-//! The acceptance stories of gates and debouncing, on three JobTracker processes with TaskTrackers of the Rust SDK.
+//! The acceptance stories of gates, debouncing and calendars, on three JobTracker processes with the Rust SDK.
 //!
 //! They use the cluster and the runner of the workflow stories, and likewise run once without faults and once with the
 //! leader killed partway. Limits are checked against the cluster's own record of attempts, never against a local clock.
 
+mod calendars;
 mod concurrency;
 mod gates;
 mod order;
@@ -34,6 +35,8 @@ async fn run_stories(fault: Fault) {
         Story::run(&cluster, "tenants", order::tenants_share_fairly),
         Story::run(&cluster, "workflows", concurrency::whole_workflows_can_be_limited),
         Story::run(&cluster, "debounce", timing::debounce_neither_starves_nor_loses_the_last_event),
+        Story::run(&cluster, "holidays", calendars::chinese_working_days_are_right),
+        Story::run(&cluster, "spread", calendars::spread_neither_loses_nor_doubles_a_run),
     ])
     .await;
 }

@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use super::workflows::{Fixture, cancel, plain_job};
+use super::workflows::{Fixture, cancel, operation, plain_job};
+use crate::domain::work_calendar::limits::CALENDARS_MAX;
 use crate::domain::{
     CronSchedule, DstRule, JobId, JobPatch, JobSpec, Millis, RepeatSchedule, RunId, Schedule, Timestamp,
     WorkCalendar,
@@ -149,4 +150,80 @@ fn update_during_the_delay_runs_the_occurrence_once_and_not_early() {
     it.now = due;
     assert_eq!(it.dispatch().len(), 1);
     assert_eq!(planned_times(&it, job), [at(1000)]);
+}
+
+#[test]
+fn overdue_planned_occurrences_survive_several_changes() {
+    let mut it = fixture();
+    let job = it.submit(cron_job()).job;
+    it.run(plan(job, 1, 1000, &[1001, 1002, 1004, 1006], None));
+    for (second, weekend) in [(1003, 1), (1005, 2)] {
+        it.now = at(second);
+        it.run(set(Some(weekend), None));
+    }
+    it.wait(5);
+    assert_eq!(planned_times(&it, job), [at(1001), at(1002)]);
+    assert_eq!(it.run(plan(job, 3, 1003, &[1004], None)), Reply::Done);
+}
+
+#[test]
+fn job_that_was_suspended_during_a_change_resumes_with_the_new_revision() {
+    let mut it = fixture();
+    let job = it.submit(cron_job()).job;
+    it.run(plan(job, 1, 1000, &[1005, 1006], None));
+    it.run(Command::Suspend(operation(job)));
+    it.now = at(1001);
+    it.run(set(Some(1), None));
+    assert_eq!(it.machine.tables().indexes().needs_plan().next(), None);
+    assert!(is_conflict(&it.run(set(None, None))));
+    it.run(Command::Resume(operation(job)));
+    assert_eq!(it.machine.tables().indexes().needs_plan().next(), Some(job));
+    assert_eq!(it.machine.tables().periodic_row(job).unwrap().unwrap().extension.calendar_revision, 2);
+    it.wait(10);
+    assert_eq!(planned_times(&it, job), []);
+}
+
+#[test]
+fn resume_during_the_delay_keeps_the_occurrence() {
+    let (mut it, mut spec) = (fixture(), repeat_job(100_000));
+    spec.extension.spread = Some(Millis::from_secs(86_400));
+    let job = it.submit(spec).job;
+    let due = it.machine.tables().periodic_row(job).unwrap().unwrap().due_at().unwrap();
+    it.run(Command::Suspend(operation(job)));
+    it.now = due - Millis::from_secs(1);
+    it.run(Command::Resume(operation(job)));
+    it.wait(0);
+    assert_eq!(planned_times(&it, job), []);
+    it.wait(1);
+    assert_eq!(planned_times(&it, job), [at(1000)]);
+}
+
+#[test]
+fn restore_works_after_every_entry_of_a_change() {
+    let (mut it, mut delayed) = (fixture(), repeat_job(2));
+    delayed.extension.spread = Some(Millis::from_secs(60));
+    it.submit(delayed);
+    let job = it.submit(cron_job()).job;
+    it.run(plan(job, 1, 1000, &[1001, 1003, 1020], None));
+    it.now = at(1002);
+    it.run(set(Some(1), None));
+    it.run(plan(job, 2, 1002, &[], Some(Timestamp::MAX)));
+    it.wait(70);
+    let log: Vec<_> = (1..).zip(it.log).collect();
+    for length in 1..=log.len() {
+        super::restore::check(&log[..length], "calendars");
+    }
+}
+
+#[test]
+fn calendar_beyond_the_limit_is_rejected_but_existing_ones_still_change() {
+    let mut it = fixture();
+    let named = |number: usize| {
+        let (name, calendar) = (format!("c{number}").parse().unwrap(), Some(Arc::default()));
+        Command::SetCalendar(SetCalendar { name, calendar, expected_revision: None })
+    };
+    let replies = it.entry((1..=CALENDARS_MAX).map(named).collect());
+    let (last, accepted) = replies.split_last().unwrap();
+    assert!(accepted.iter().all(|reply| *reply == Reply::Changed(true)) && is_conflict(last), "{last:?}");
+    assert_eq!(it.run(set(Some(1), None)), Reply::Changed(true));
 }

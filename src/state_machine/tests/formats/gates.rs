@@ -1,4 +1,4 @@
-//! Golden bytes and levels of the formats of gates and debouncing, which feature level 10 added.
+//! Golden bytes and levels of the formats of gates, debouncing and calendars, which feature level 10 added.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -7,15 +7,17 @@ use expect_test::expect_file;
 
 use super::codec::key_line;
 use crate::domain::{
-    Debounce, GateHold, GateLimits, JobGate, JobPatch, JobSpec, KeyLimits, Millis, Position, Rate, RunId,
-    Step, Timestamp, Workflow,
+    CalendarDay, Day, Debounce, GateHold, GateLimits, JobGate, JobPatch, JobSpec, KeyLimits, Millis,
+    Position, Rate, RunId, Step, Timestamp, WorkCalendar, Workflow,
 };
 use crate::state_machine::lifecycle::start;
+use crate::state_machine::schema::calendar::{CalendarRow, SetCalendar};
 use crate::state_machine::schema::codec::{decode_command, decode_row, encode_command, encode_row};
-use crate::state_machine::schema::command::{JobRef, RequestKey, Submit, Update};
+use crate::state_machine::schema::command::{JobPlan, JobRef, Plan, RequestKey, Submit, Update};
+use crate::state_machine::schema::extension::{PeriodicExtension, PlanExtension};
 use crate::state_machine::schema::gate::{ChangeGate, GateChange, GateKeyRow, GateRow, TokenBucket};
 use crate::state_machine::schema::level::GATES;
-use crate::state_machine::schema::row::{ActiveState, Row};
+use crate::state_machine::schema::row::{ActiveState, PeriodicRow, Recurrence, Row};
 use crate::state_machine::schema::workflow::Emit;
 use crate::state_machine::{Command, Key};
 
@@ -42,6 +44,17 @@ fn job(edit: impl FnOnce(&mut JobSpec)) -> JobSpec {
     let mut spec = JobSpec::new("trade".parse().unwrap(), "t1".parse().unwrap(), "k".parse().unwrap());
     edit(&mut spec);
     spec
+}
+
+fn at(millis: u64) -> Timestamp {
+    Timestamp::from_millis(millis)
+}
+
+fn calendar() -> Arc<WorkCalendar> {
+    let date = |day| Day::new(jiff::civil::date(2026, 10, day)).unwrap();
+    let day = |working, name: &str| CalendarDay { working, name: name.into() };
+    let days = [(date(1), day(false, "National Day")), (date(10), day(true, ""))].into();
+    Arc::new(WorkCalendar { weekend: 0b110_0000, days, covered_until: Some(date(31)) })
 }
 
 fn commands() -> Vec<Command> {
@@ -95,6 +108,25 @@ fn commands() -> Vec<Command> {
         }),
     ];
     commands.extend(changes.map(change));
+    let set_calendar = |calendar, expected_revision| {
+        Command::SetCalendar(SetCalendar { name: "cn".parse().unwrap(), calendar, expected_revision })
+    };
+    let plan = JobPlan {
+        job: RunId::default().job,
+        revision: 1,
+        after: at(1),
+        resumed: None,
+        suspended: None,
+        skipped: None,
+        scheduled_times: vec![at(2)],
+        ended: false,
+        extension: PlanExtension { calendar_revision: 3, idle_until: Some(at(4)) }.into(),
+    };
+    commands.extend([
+        set_calendar(Some(calendar()), Some(4)),
+        set_calendar(None, None),
+        Command::Plan(Plan { jobs: vec![plan] }),
+    ]);
     commands
 }
 
@@ -103,6 +135,30 @@ fn rows() -> Vec<Row> {
     bucket.take(RATE, now);
     let last_start = (now, Position::new(4, 2));
     let spec = job(|spec| spec.extension.gate = gate());
+    let mut delayed =
+        start::new_run(now, &job(|_| ()), (1, 1), now, ActiveState::Waiting { until: at(1005) });
+    delayed.extension.delay = Millis::new(5);
+    let periodic = PeriodicRow {
+        node_group: spec.node_group.clone(),
+        revision: 1,
+        recurrence: Recurrence::Planned { ahead: [at(2)].into(), ended: false, stalled: false },
+        settled: at(1),
+        next_number: 0,
+        active_runs: 0,
+        last_skip: None,
+        suspended: false,
+        resumed: None,
+        extension: PeriodicExtension {
+            calendar: "cn".parse().ok(),
+            calendar_revision: 3,
+            complete_until: at(4),
+            idle_until: Some(at(5)),
+            delay: Millis::new(6),
+            end: Some(at(7)),
+        }
+        .into(),
+    };
+    let first_revision = CalendarRow::next(None, at(1), Arc::default());
     vec![
         Row::Gate(Arc::new(GateRow { limits: LIMITS, revision: 3, declared: true, bucket })),
         Row::GateKey(Arc::new(GateKeyRow {
@@ -112,6 +168,9 @@ fn rows() -> Vec<Row> {
             halted_by: Some(RunId::default()),
         })),
         Row::Active(Arc::new(start::new_run(now, &spec, (1, 1), now, ActiveState::Ready { since: now }))),
+        Row::Active(Arc::new(delayed)),
+        Row::Periodic(Arc::new(periodic)),
+        Row::Calendar(Arc::new(CalendarRow::next(Some(&first_revision), now, calendar()))),
     ]
 }
 

@@ -41,7 +41,7 @@ pub(super) struct Fixture {
     base: Arc<MemoryBase>,
     pub(super) now: Timestamp,
     pub(super) session: SessionId,
-    log: Vec<LogEntry>,
+    pub(super) log: Vec<LogEntry>,
 }
 
 impl Fixture {
