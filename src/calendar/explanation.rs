@@ -20,19 +20,26 @@ pub struct Exclusion {
 }
 
 impl PreparedCron {
-    /// Returns the first `limit` exclusions among the matches in `(after, until]`.
+    /// Returns the first `limit` matches in `(after, until]` that are left out or, with a shift, moved into that range.
     pub fn exclusions(&self, after: Timestamp, until: Timestamp, limit: usize) -> Vec<Exclusion> {
         let Some((pattern, days)) = self.calendar_rule() else { return Vec::new() };
         let (after, until) = self.clamp(after, until);
-        let first = self.without_calendar().occurrences(after).next().filter(|first| *first <= until);
-        let (first, last) = (first.map(|first| self.local_date(first)), self.local_date(until));
+        let unshifted = (days.shift == 0).then(|| self.without_calendar());
+        let first =
+            unshifted.as_ref().unwrap_or(self).occurrences(after).next().filter(|first| *first <= until);
+        let first = first.and_then(|first| pattern.next_day(days.first_source(self.local_date(first))?));
+        let last = self.local_date(until);
+        let is_in_range = |date: &Date| match days.shift {
+            0 => *date <= last,
+            _ => days.destination(*date).is_some_and(|to| to <= last),
+        };
         let dates = std::iter::successors(first, |date| pattern.next_day(date.tomorrow().ok()?));
         let exclusion = |date| {
             let shifted_to = days.destination(date);
             let reason = || reason(&days.calendar, date, days.shift);
             (shifted_to != Some(date)).then(|| Exclusion { date, reason: reason(), shifted_to })
         };
-        let dates = dates.take_while(|date| *date <= last).take(DATES_EXAMINED_MAX);
+        let dates = dates.take_while(is_in_range).take(DATES_EXAMINED_MAX);
         dates.filter_map(exclusion).take(limit).collect()
     }
 
@@ -89,7 +96,7 @@ impl PreparedCron {
 
 fn reason(calendar: &WorkCalendar, date: Date, shift: i32) -> String {
     match calendar.listed(date) {
-        _ if calendar.is_working_day(date) => format!("shift: {shift:+} working days"),
+        _ if calendar.is_working_day(date) || shift.abs() > 1 => format!("shift: {shift:+} working days"),
         Some(day) if day.name.is_empty() => "holiday".to_owned(),
         Some(day) => format!("holiday: {}", day.name),
         None => "weekend".to_owned(),

@@ -50,7 +50,10 @@ pub fn check_schedule(
             let examined = if fields.spread.is_some() { OCCURRENCES_EXAMINED } else { 0 };
             let times = prepared.without_calendar().next_after(now, examined);
             let spans = times.iter().zip(times.iter().skip(SPREAD_OCCURRENCES_MAX));
-            let fires = prepared.occurrences(now).next().is_some() || prepared.waits_for_working_day(now);
+            // A period without a working day is a mistake, unless the calendar has none at all.
+            let is_closed = || prepared.clone().within(fields.start, None).waits_for_working_day(now);
+            let fires = prepared.occurrences(now).next().is_some()
+                || prepared.waits_for_working_day(now) && is_closed();
             (fires, spans.map(|(first, last)| last.since(*first)).min())
         }
         Schedule::Repeat(repeat) => {

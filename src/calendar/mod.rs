@@ -26,6 +26,7 @@ mod input;
 mod job_schedule;
 mod local_pattern;
 mod prepared;
+mod shift_progress;
 mod working_days;
 mod zone;
 

@@ -57,7 +57,7 @@ pub struct PreparedCron {
     gap: Gap,
     overlap: Overlap,
     anchor: Timestamp,
-    working_days: Option<WorkingDays>,
+    pub(super) working_days: Option<WorkingDays>,
     start: Option<Timestamp>,
     end: Option<Timestamp>,
 }
@@ -101,7 +101,7 @@ impl PreparedCron {
             let problem = "does not apply to @every, which ignores dates; give a cron expression with fields";
             return Err(FieldError::new("cron.calendar", problem));
         }
-        Ok(PreparedCron { working_days: Some(WorkingDays { calendar, shift }), ..self })
+        Ok(PreparedCron { working_days: Some(WorkingDays { calendar, shift, completed: None }), ..self })
     }
 
     /// Whether the calendar allows no occurrence after `after` although the expression has one. The schedule has then not
@@ -109,7 +109,7 @@ impl PreparedCron {
     pub fn waits_for_working_day(&self, after: Timestamp) -> bool {
         self.working_days.is_some()
             && self.without_calendar().occurrences(after).next().is_some()
-            && self.clone().within(self.start, None).occurrences(after).next().is_none()
+            && self.occurrences(after).next().is_none()
     }
 
     /// Returns the expression's last match after `after` regardless of the calendar, or [`Timestamp::MAX`] if it goes on

@@ -20,6 +20,15 @@ const EVERY_WEEKDAY: u8 = 0b111_1111;
 pub(super) struct WorkingDays {
     pub(super) calendar: Arc<WorkCalendar>,
     pub(super) shift: i32,
+    /// Keeps a change of the calendar from moving dates that have already run to a later day.
+    pub(super) completed: Option<Completed>,
+}
+
+/// The pattern's dates before `first_pending` have run by the end of `last_run`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Completed {
+    pub(super) last_run: Date,
+    pub(super) first_pending: Date,
 }
 
 /// The local times at which a schedule fires.
@@ -72,16 +81,29 @@ impl WorkingDays {
 
     /// Returns the first date in `from..=last` on which the pattern fires.
     fn next_date(&self, pattern: &LocalPattern, from: Date, last: Date) -> Option<Date> {
-        // A shift keeps the order of dates, so it is enough to find the first date that it moves to `from` or later.
-        let earliest = match self.shift {
-            0 => return self.next_working_match(pattern, from, last),
-            1.. => match self.nth_on_or_before(from.yesterday().ok()?) {
-                Some(too_early) => too_early.tomorrow().ok()?,
-                None => Date::constant(1970, 1, 1).min(from),
+        if self.shift == 0 {
+            return self.next_working_match(pattern, from, last);
+        }
+        let earliest = self.first_source(from)?;
+        let mut date = self.destination(pattern.next_day(earliest)?)?;
+        if let Some(done) =
+            self.completed.filter(|done| date > done.last_run && earliest < done.first_pending)
+        {
+            date = self.destination(pattern.next_day(done.first_pending)?)?;
+        }
+        Some(date).filter(|date| (from..=last).contains(date))
+    }
+
+    /// Returns the first date that the shift moves to `date` or later. A shift keeps the order of dates.
+    pub(super) fn first_source(&self, date: Date) -> Option<Date> {
+        match self.shift {
+            0 => Some(date),
+            1.. => match self.nth_on_or_before(date.yesterday().ok()?) {
+                Some(too_early) => too_early.tomorrow().ok(),
+                None => Some(Date::constant(1970, 1, 1).min(date)),
             },
-            _ => self.nth_on_or_after(from)?,
-        };
-        self.destination(pattern.next_day(earliest)?).filter(|date| (from..=last).contains(date))
+            _ => self.nth_on_or_after(date),
+        }
     }
 
     fn next_working_match(&self, pattern: &LocalPattern, mut from: Date, last: Date) -> Option<Date> {

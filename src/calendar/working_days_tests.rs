@@ -120,3 +120,15 @@ fn empty_window_and_oversized_spread_are_rejected() {
     spec.extension.spread = Some(Millis::from_secs(61));
     assert!(check_schedule(&spec, None, now).unwrap_err().to_string().starts_with("spread"));
 }
+
+#[test]
+fn exclusions_explain_the_occurrences_that_a_shift_moves_into_the_range() {
+    let first_of_month = prepared("0 0 9 1 * ?", "UTC", national_day(), -1);
+    let moves = |after: &str| {
+        let until = first_of_month.next_after(at(after), 1)[0];
+        let exclusions = first_of_month.exclusions(at(after), until, 9);
+        exclusions.into_iter().map(|it| (it.date, it.shifted_to)).collect::<Vec<_>>()
+    };
+    assert_eq!(moves("2026-10-02T00:00:00Z"), [(date(2026, 11, 1), Some(date(2026, 10, 30)))]);
+    assert_eq!(moves("2026-10-31T00:00:00Z"), []);
+}

@@ -53,7 +53,7 @@ pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedul
 pub use secret_params::SecretParams;
 pub use spelling::{edit_distance, nearest_name};
 pub use time::{Clock, Millis, SystemClock, Timestamp};
-pub use work_calendar::{CalendarDay, Day, WorkCalendar};
+pub use work_calendar::{CalendarDay, Day, ShiftProgress, WorkCalendar};
 pub use workflow::{Children, FanOut, Item, OnFailure, Parent, SpawnTarget, Step, When, Workflow};
 
 // The name in earlier releases; see `compat.rs`.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use raftsman::JobClient;
 use raftsman::client::{GateLimits, JobUpdate, KeyLimits, UpdateResult};
+use raftsman::domain::{Millis, Timestamp};
 use raftsman::protocol::{Reason, RpcError, pb};
 use raftsman::state_machine::schema::level;
 use serde_json::{Value, json};
@@ -207,6 +208,68 @@ async fn rust_sdk_submits_updates_and_manages_gates_and_calendars() {
     reindex("new").await.expect("it is valid");
     let stored = client.get(&first).await.expect("it exists");
     assert_eq!(stored.spec.expect("a job has a spec").params["text"], "new");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn applying_an_unchanged_job_restores_its_gate_and_contradictions_are_refused() {
+    let cluster = Cluster::of(1).await;
+    let api = DynamicClient::new(&cluster, 0, "");
+    let apply = async |limits: &[i32], dry_run: bool| {
+        let definition = |(number, limit): (usize, &i32)| {
+            let fields = json!({ "cron": { "expression": "0 0 0 1 1 ? 2099" }, "gate": declared(*limit) });
+            json!({ "job": job(&format!("t{number}"), fields) })
+        };
+        let jobs: Vec<Value> = limits.iter().enumerate().map(definition).collect();
+        api.ok("ApplyJobs", json!({ "job_set": "s", "jobs": jobs, "dry_run": dry_run })).await["results"]
+            .take()
+    };
+    let refusal = apply(&[4, 9], false).await[1]["refusal"].to_string();
+    assert!(refusal.contains("job t0 declares other limits for gate exports"), "{refusal}");
+
+    apply(&[4], false).await;
+    api.ok("DeleteGate", json!({ "node_group": "trade", "name": "exports" })).await;
+    assert_eq!(apply(&[4], true).await[0]["changes"][0]["before"], "missing");
+    apply(&[4], false).await;
+    assert_eq!(concurrency_of_gate(&api).await, 4);
+
+    api.submit(job("other", json!({ "gate": declared(9) }))).await;
+    assert_eq!(apply(&[4], true).await[0]["changes"][0]["before"], "other limits");
+    apply(&[4], false).await;
+    assert_eq!(concurrency_of_gate(&api).await, 4);
+    assert!(apply(&[4], true).await[0]["changes"][0].is_null());
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn declarations_that_change_a_gate_are_audited_and_a_new_key_declares_nothing() {
+    let cluster = Cluster::of(1).await;
+    let api = DynamicClient::new(&cluster, 0, "");
+    let first = api.submit(job("a", json!({ "gate": declared(1) }))).await;
+    for task in ["b", "c"] {
+        api.submit(job(task, json!({ "gate": declared(9) }))).await;
+    }
+    let audit = api.ok("ListAudit", json!({})).await.to_string();
+    assert_eq!(audit.matches("declared by a submitted job").count(), 2, "{audit}");
+
+    update(&api, &first, "gate.key", json!({ "gate": { "key": "globex" } })).await.expect("it is valid");
+    assert_eq!(concurrency_of_gate(&api).await, 9);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backfill_leaves_out_the_times_that_the_spread_is_delaying() {
+    let cluster = Cluster::of(1).await;
+    let api = DynamicClient::new(&cluster, 0, "");
+    let id = api.submit(job("a", json!({ "repeat": { "interval": "1800s" }, "spread": "86400s" }))).await;
+    let stored = api.ok("GetJob", json!({ "job_id": id })).await["job"].take();
+    let time =
+        |value: &Value| value.as_str().and_then(|text| text.parse::<Timestamp>().ok()).expect("a time");
+    let (first, start) = (time(&stored["next_time"]), time(&stored["waiting"]["until_time"]));
+    let (from, to) = ((first - Millis::from_secs(48 * 3600)).to_string(), start.to_string());
+    let request = json!({ "job_id": id, "from_time": from, "to_time": to, "dry_run": true });
+    let times = api.ok("Backfill", request).await["planned_times"].take();
+    assert!(time(&times["last_time"]) < first, "{times} includes {first}");
     cluster.stop().await;
 }
 

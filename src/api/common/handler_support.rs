@@ -98,8 +98,9 @@ pub(crate) fn rejection_error(rejection: &Rejection) -> RpcError {
         Rejection::GateConflict(_) => Reason::GateConflict,
         Rejection::CalendarConflict(_) => Reason::CalendarConflict,
         Rejection::UnknownGate(..) => {
-            let text =
-                format!("{rejection}; create it with `raftsman gate set`, or declare its limits in a job");
+            let text = format!(
+                "{rejection}; check the name, create it with `raftsman gate set`, or declare its limits in a job"
+            );
             return RpcError::not_applied(Reason::GateNotFound, text);
         }
         Rejection::UnknownCalendar(_) => {

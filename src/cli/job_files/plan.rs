@@ -121,6 +121,12 @@ impl Step<'_> {
 
     pub(super) fn changes_job(&self) -> bool {
         matches!(self.result.outcome(), pb::ApplyOutcome::Created | pb::ApplyOutcome::Updated)
+            || self.restores_gate()
+    }
+
+    /// Whether the job is unchanged, but a gate that it declares is missing or has other limits.
+    pub(super) fn restores_gate(&self) -> bool {
+        self.result.outcome() == pb::ApplyOutcome::Unchanged && !self.result.changes.is_empty()
     }
 }
 

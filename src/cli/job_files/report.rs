@@ -51,10 +51,9 @@ impl Report<'_> {
     /// Prints one row for each job. The default table omits unchanged jobs, which the summary counts.
     pub(super) fn print_rows(&self, output: Output) -> io::Result<()> {
         let is_table = output.format == Format::Table;
-        let shown = self
-            .steps
-            .iter()
-            .filter(|step| !is_table || step.result.outcome() != pb::ApplyOutcome::Unchanged);
+        let shown = self.steps.iter().filter(|step| {
+            !is_table || step.result.outcome() != pb::ApplyOutcome::Unchanged || step.restores_gate()
+        });
         let rows: Vec<Row> =
             shown.map(step_json).chain(self.pruned.iter().map(pruned_json)).map(row).collect();
         if is_table && rows.is_empty() { Ok(()) } else { output.print(Shape::Many, &COLUMNS, &rows) }

@@ -153,3 +153,12 @@ impl fmt::Debug for Day {
         write!(f, "{}", self.0)
     }
 }
+
+/// How far a job with a shift has got. A change of the calendar moves its runs, so their times alone do not say which of
+/// the expression's dates have had their turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ShiftProgress {
+    pub since: crate::domain::Timestamp,
+    /// The first date of the expression whose runs have not begun by then.
+    pub first_pending: Day,
+}

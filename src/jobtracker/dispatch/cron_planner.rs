@@ -66,7 +66,7 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
         tracing::error!(job = %id, expression = cron.expression, "this release cannot parse the cron expression; the job will not fire again");
         return Some(JobPlan { ended: true, ..empty_plan(*id, row) });
     };
-    let calendar = calendar.anchored_at(job.schedule_since);
+    let calendar = calendar.anchored_at(job.schedule_since).continuing(row.shift_progress());
     let from_clock = planted::is(Bug::PlanFromTheClock) && row.planned_until() < now;
     let after = if from_clock { now } else { row.planned_until() };
     let suspended = row.resumed.and_then(|resumed| all_between(&calendar, after, resumed));
@@ -80,7 +80,11 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
         let far_enough = scheduled_times.last().is_some_and(|last| *last > now + PLAN_HORIZON);
         ahead < 2 * PLAN_AHEAD_MIN + row.delayed_max() || !far_enough && ahead < OCCURRENCES_MAX
     };
-    let mut scheduled_times = Vec::new();
+    // An occurrence that a change of the calendar has moved into the past runs at once, unless it counts as a misfire.
+    let may_run_late = |moved: &Timestamp| job.spec.misfire != MisfirePolicy::Skip || *moved > missed_until;
+    let moved = calendar.moved_into_past(from).filter(|_| from == row.planned_until()).filter(may_run_late);
+    let mut scheduled_times = Vec::from_iter(moved.map(|_| from + Millis::new(1)));
+    let from = scheduled_times.first().copied().unwrap_or(from);
     let mut ended = true;
     for time in calendar.occurrences(from) {
         if !wanted(&scheduled_times)
@@ -92,6 +96,10 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
         scheduled_times.push(time);
     }
     let mut plan = JobPlan { suspended, skipped, scheduled_times, ended, ..empty_plan(*id, row) };
+    let progress = calendar.shift_progress([from].into_iter().chain(plan.scheduled_times.iter().copied()));
+    if !progress.is_empty() {
+        plan.extension.shift_progress = progress;
+    }
     // The job ends only if no change of its calendar could give it another occurrence.
     let last = plan.scheduled_times.last().map_or(now, |last| now.max(*last));
     if ended && calendar.waits_for_working_day(last) {
@@ -112,7 +120,7 @@ fn empty_plan(job: JobId, row: &PeriodicRow) -> JobPlan {
         ended: false,
         extension: Sparse::from(PlanExtension {
             calendar_revision: row.extension.calendar_revision,
-            idle_until: None,
+            ..PlanExtension::default()
         }),
     }
 }

@@ -46,6 +46,7 @@ fn apply_job_plan(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseE
         return Ok(false);
     }
     row.resumed = None;
+    row.extend_shift_progress(&plan.extension.shift_progress);
     if let Some(range) = plan.suspended {
         occurrences::skip(change, plan.job, &spec, &mut row, range, SkipReason::Suspended)?;
     }

@@ -73,7 +73,9 @@ fn submit_and_log(
         None => submit_job(change, sent)?,
     };
     if has_references && !matches!(result, SubmitReply::Exists(_) | SubmitReply::Conflict(_)) {
-        gates::declare(change, sent)?;
+        for declaration in gates::declare(change, sent)? {
+            actor.inspect(|actor| audit_records::write_declaration(change, actor, &declaration));
+        }
     }
     if let SubmitReply::Replaced(job, revision) = result
         && !is_merged
@@ -133,7 +135,7 @@ fn replace_or_accept(
     job: JobId,
     spec: &Arc<JobSpec>,
 ) -> Result<SubmitReply, BaseError> {
-    occurrences::settle_all_past(change, job)?;
+    occurrences::settle_before_new_schedule(change, job, spec)?;
     let holder = active::task_key_holder(change, &spec.node_group, &spec.task_id)?;
     let Some(job) = holder else { return accept(change, spec) };
     let Some(old) = change.job(job)? else { return accept(change, spec) };
@@ -201,10 +203,8 @@ pub(super) fn replace(
     old: &JobRow,
     spec: &Arc<JobSpec>,
 ) -> Result<(), BaseError> {
-    let number = match change.periodic(job)? {
-        Some(row) => row.next_number,
-        None => old.next_number,
-    };
+    let old_row = change.periodic(job)?;
+    let number = old_row.as_ref().map_or(old.next_number, |row| row.next_number);
     let executing = supersede(change, job, old)?;
     change.delete(Key::Periodic(job))?;
     let revision = old.revision + 1;
@@ -235,6 +235,12 @@ pub(super) fn replace(
     } else if !planted::is(Bug::ReplaceStartsNothing) {
         start::start_schedule(change, job, spec, from)?;
     }
+    if let Some(old_row) = old_row.filter(|row| !row.extension.delay.is_zero())
+        && let Some(mut row) = change.periodic(job)?.map(Arc::unwrap_or_clone)
+    {
+        row.keep_delayed(&old_row, updated);
+        change.put_periodic(job, row)?;
+    }
     Ok(())
 }
 
@@ -254,7 +260,7 @@ fn supersede(change: &mut Change<'_>, job: JobId, old: &JobRow) -> Result<u32, B
         } else {
             let skipped = FinalState::Skipped { reason: SkipReason::Superseded, last: live.due, count: 1 };
             let final_state = if live.executions == 0 { skipped } else { FinalState::Failed };
-            let live = ActiveRun { periodic: true, ..ActiveRun::clone(&live) };
+            let live = ActiveRun { superseded: true, periodic: true, ..ActiveRun::clone(&live) };
             end::end_run(
                 change,
                 run,

@@ -76,7 +76,11 @@ fn update_job(
     change.log_job(id, operation, Requester::of(&update.request, &update.reason))?;
     revision_history::record(change, (id, old.as_ref()), &spec, &update.reason, None)?;
     revise(change, id, &old, &spec)?;
-    if patch.extension.gate.is_some() || patch.extension.workflow.is_some() || patch.node_group.is_some() {
+    // A new key alone must not undo the limits that another job has declared since.
+    let changes_only_key = (old.spec.extension.gate.as_deref().zip(spec.extension.gate.as_deref()))
+        .is_some_and(|(old, new)| old.key != new.key && (&old.name, old.limits) == (&new.name, new.limits));
+    let declares_gate = patch.extension.gate.is_some() && !changes_only_key;
+    if declares_gate || patch.extension.workflow.is_some() || patch.node_group.is_some() {
         gates::declare(change, &spec)?;
     }
     Ok(UpdateReply::Updated(id, old.revision + 1))
@@ -101,7 +105,11 @@ pub(super) fn settle_due_occurrences(
     if has_same_times(&old.spec, new) {
         return occurrences::settle(change, id, usize::MAX).map(drop);
     }
-    occurrences::settle_all_past(change, id)?;
+    if has_same_grid(&old.spec, new) {
+        occurrences::settle_all_due(change, id)?;
+    } else {
+        occurrences::settle_before_new_schedule(change, id, new)?;
+    }
     match change.periodic(id)? {
         Some(row) if row.suspended => {
             let mut row = PeriodicRow::clone(&row);
@@ -118,6 +126,14 @@ fn has_same_times(old: &JobSpec, new: &JobSpec) -> bool {
     old.schedule == new.schedule
         && (&a.calendar, a.shift, a.start, a.end, a.spread)
             == (&b.calendar, b.shift, b.start, b.end, b.spread)
+}
+
+/// Whether two revisions of a repeat job differ in their times by the end at most.
+fn has_same_grid(old: &JobSpec, new: &JobSpec) -> bool {
+    let (a, b) = (&old.extension, &new.extension);
+    old.job_type() == JobType::Repeat
+        && old.schedule == new.schedule
+        && (a.start, a.spread) == (b.start, b.spread)
 }
 
 /// Moves the job, its recurrence and its runs that are not executing to the next revision.
@@ -222,11 +238,11 @@ fn revise_run(
 /// Returns the periodic row for the new schedule.
 fn revised_periodic_row(
     change: &Change<'_>,
-    (id, row): (JobId, &PeriodicRow),
+    (id, old_row): (JobId, &PeriodicRow),
     schedule_revision: u32,
     (old, new): (&JobSpec, &JobSpec),
 ) -> PeriodicRow {
-    let (mut row, now) = (row.clone(), change.now());
+    let (mut row, now) = (old_row.clone(), change.now());
     if row.revision == schedule_revision {
         return row;
     }
@@ -239,12 +255,14 @@ fn revised_periodic_row(
     row.extension = start::periodic_extension(change, id, new);
     let starts = (old.extension.start, new.extension.start);
     match (&new.schedule, &old.schedule) {
+        _ if has_same_grid(old, new) => {}
         (Schedule::Repeat(new), Schedule::Repeat(old)) => {
             row.recurrence = revised_interval(&row, (old, new), starts, now)
         }
         _ => {
             row.recurrence = Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false };
             (row.settled, row.resumed) = (now, None);
+            row.keep_delayed(old_row, now);
         }
     }
     row

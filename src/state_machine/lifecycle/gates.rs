@@ -3,9 +3,11 @@
 
 use std::sync::Arc;
 
-use crate::domain::{GateHold, GateKey, GateLimits, GateName, JobGate, JobSpec, NodeGroup, Position, RunId};
+use crate::domain::{
+    GateHold, GateKey, GateLimits, GateName, JobGate, JobId, JobSpec, NodeGroup, Position, RunId, Timestamp,
+};
 use crate::state_machine::index::gates::GateTimer;
-use crate::state_machine::query::references::{self, GateUse};
+use crate::state_machine::query::references::{self, Declaration};
 use crate::state_machine::schema::gate::{GateKeyRow, GateRow, RunGate, TokenBucket};
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::reply::Rejection;
@@ -16,7 +18,12 @@ use crate::state_machine::tables::transaction::Change;
 /// Returns the gate of a new run of this job.
 pub(crate) fn of_spec(spec: &JobSpec) -> Option<Arc<RunGate>> {
     let gate = spec.extension.gate.as_deref()?;
-    Some(Arc::new(RunGate { name: gate.name.clone(), key: gate.key.clone(), position: None }))
+    Some(Arc::new(RunGate {
+        name: gate.name.clone(),
+        key: gate.key.clone(),
+        position: None,
+        lifts_halt_of: None,
+    }))
 }
 
 /// Checks that a job can use the gates and the calendar that it names.
@@ -48,23 +55,18 @@ pub(crate) fn check_revision(
     if is_unchanged { Ok(Ok(())) } else { check(change, new) }
 }
 
-/// Creates the gates that a job declares, and updates those whose limits no operator has set.
-pub(crate) fn declare(change: &mut Change<'_>, spec: &JobSpec) -> Result<(), BaseError> {
-    for GateUse { group, gate, .. } in references::gate_uses(spec) {
-        let Some(limits) = gate.limits else { continue };
-        let old = change.gate(group, &gate.name)?;
-        if old
-            .as_ref()
-            .is_none_or(|old| old.declared && old.limits != limits && old.limits.has_mode_of(&limits))
-        {
-            put_limits(
-                change,
-                (group, &gate.name),
-                GateRow { declared: true, ..next_revision(old.as_deref(), limits) },
-            )?;
-        }
+/// Creates the gates that a job declares, and updates those whose limits no operator has set. Returns the declarations
+/// that had an effect.
+pub(crate) fn declare<'a>(
+    change: &mut Change<'_>,
+    spec: &'a JobSpec,
+) -> Result<Vec<Declaration<'a>>, BaseError> {
+    let pending = references::pending_declarations(spec, &|key| change.get(key))?;
+    for Declaration { group, name, limits, current } in &pending {
+        let row = GateRow { declared: true, ..next_revision(current.as_deref(), *limits) };
+        put_limits(change, (group, name), row)?;
     }
-    Ok(())
+    Ok(pending)
 }
 
 /// Returns the row of a gate whose limits an operator sets.
@@ -139,7 +141,8 @@ pub(crate) fn on_start(change: &mut Change<'_>, live: &ActiveRun, start: Positio
 }
 
 /// Halts the key of a run that failed, if its gate asks for that. Returns the gate that the run's history keeps for a
-/// retry. A child never halts its key, because only the root of its tree can be retried.
+/// retry. A child never halts its key, because only the root of its tree can be retried. Neither does a replaced run,
+/// because its replacement takes its place.
 pub(crate) fn on_run_ended(
     change: &mut Change<'_>,
     (run, live): (RunId, &ActiveRun),
@@ -148,20 +151,62 @@ pub(crate) fn on_run_ended(
     let found =
         gate_of(change, live)?.filter(|(_, row)| row.limits.ordered && live.extension.child.is_none());
     let Some((gate, row)) = found else { return Ok(None) };
-    if row.limits.halt_on_failure && matches!(final_state, FinalState::Failed | FinalState::Dead) {
+    let failed = match final_state {
+        _ if live.superseded || !row.limits.halt_on_failure => None,
+        FinalState::Failed | FinalState::Dead => Some(run),
+        _ => gate.lifts_halt_of.filter(|_| live.executions == 0).map(|number| RunId { number, ..run }),
+    };
+    if let Some(failed) = failed {
         let id = (&live.node_group, &gate.name, &gate.key);
-        edit_key(change, id, |row| _ = row.halted_by.get_or_insert(run))?;
+        edit_key(change, id, |row| _ = row.halted_by.get_or_insert(failed))?;
     }
     Ok(Some(Arc::clone(gate)))
 }
 
-/// Returns the gate of a retry that takes the place of this finished run in its key's order.
-pub(crate) fn of_retry(run: RunId, original: &HistoryRow) -> Option<Arc<RunGate>> {
+/// Returns the gate of a run that takes the place of this finished run in its key's order.
+pub(crate) fn of_successor(run: RunId, original: &HistoryRow) -> Option<RunGate> {
     let gate = original.extension.gate.as_deref()?;
-    Some(Arc::new(RunGate { position: gate.position.or(Some((original.due, run))), ..gate.clone() }))
+    let position = gate.position.or(Some((original.due, run)));
+    Some(RunGate { position, lifts_halt_of: None, ..gate.clone() })
 }
 
-/// Reopens the key that this run has halted, because the run is being retried.
+/// Gives the run of a real-time job's new revision the place of the run that it replaces, unless that run has succeeded.
+pub(crate) fn on_replacement(change: &Change<'_>, run: RunId, new: &mut ActiveRun) -> Result<(), BaseError> {
+    let (Some(gate), Some(number)) = (&new.extension.gate, run.number.checked_sub(1)) else { return Ok(()) };
+    let replaced = RunId { number, ..run };
+    let is_replaced =
+        |row: &Arc<HistoryRow>| row.ended == change.now() && row.final_state != FinalState::Succeeded;
+    let Some(row) = change.history_row(replaced)?.filter(is_replaced) else { return Ok(()) };
+    let is_earlier = |old: &RunGate| old.is_same_key(gate) && old.position < Some((new.due, run));
+    if let Some(inherited) = of_successor(replaced, &row).filter(is_earlier) {
+        let lifts_halt_of = row.extension.gate.as_ref().and_then(|old| old.lifts_halt_of);
+        new.extension.gate = Some(Arc::new(RunGate { lifts_halt_of, ..inherited }));
+    }
+    Ok(())
+}
+
+/// Lifts the halt of a manual run's key if the run repeats the work that failed, and gives it the place of that work.
+/// Every manual run of a one-shot job does so, whereas a periodic job needs a retry of the same occurrence.
+pub(crate) fn on_manual_run(
+    change: &mut Change<'_>,
+    job: JobId,
+    new: &mut ActiveRun,
+) -> Result<(), BaseError> {
+    let Some(gate) = new.extension.gate.clone() else { return Ok(()) };
+    let halted_by = change.gate_key(&new.node_group, &gate.name, &gate.key)?.and_then(|row| row.halted_by);
+    let Some(failed) = halted_by.filter(|failed| failed.job == job) else { return Ok(()) };
+    let place = change.history_row(failed)?.and_then(|row| of_successor(failed, &row)?.position);
+    let position = place.or(Some((Timestamp::ZERO, failed)));
+    if new.periodic && gate.position != position {
+        return Ok(());
+    }
+    edit_key(change, (&new.node_group, &gate.name, &gate.key), |row| row.halted_by = None)?;
+    let lifts_halt_of = Some(failed.number);
+    new.extension.gate = Some(Arc::new(RunGate { position, lifts_halt_of, ..RunGate::clone(&gate) }));
+    Ok(())
+}
+
+/// Reopens the key that this run has halted, even if its retry has another key.
 pub(crate) fn on_retry(
     change: &mut Change<'_>,
     group: &NodeGroup,

@@ -30,7 +30,7 @@ pub(crate) fn create(
     let resolves = change.rows_before().resolution(run)?.is_none().then_some(run.number);
     // A retry repeats the original's input, whereas a trigger brings its own.
     let overrides = original.extension.overrides.clone().filter(|_| planned.is_some());
-    let gate = gates::of_retry(run, &original).filter(|_| planned.is_some());
+    let gate = gates::of_successor(run, &original).filter(|_| planned.is_some()).map(Arc::new);
     let extension = ActiveRunExtension {
         planned,
         resolves,

@@ -62,6 +62,7 @@ pub(crate) fn create(
         ActiveRunExtension { planned, resolves, overrides, resumption, is_workflow, gate, ..fresh }.into();
     new_run.periodic = periodic.is_some();
     (new_run.start_by, new_run.manual, new_run.despite_suspend) = (None, true, job.suspended.is_some());
+    gates::on_manual_run(change, id, &mut new_run)?;
     change.put_new_active(run, new_run);
     if !is_queued {
         change.effect(Effect::Ready(job.spec.node_group.clone()));

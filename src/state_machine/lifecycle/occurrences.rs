@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use super::{end, start};
 use crate::domain::extension::Sparse;
-use crate::domain::{JobId, JobSpec, Millis, MisfirePolicy, RunId, Timestamp};
+use crate::domain::{JobId, JobSpec, JobType, Millis, MisfirePolicy, RunId, Timestamp};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::schema::command::SkippedRange;
 use crate::state_machine::schema::effect::Effect;
@@ -47,11 +47,21 @@ pub(crate) fn settle_all_due(change: &mut Change<'_>, id: JobId) -> Result<(), B
     Settler::new(change, id, &job, &row).settle_all(change)
 }
 
-/// Like [`settle_all_due`], before the caller replaces the schedule. An occurrence that the spread is still delaying gets
-/// a run that waits for the rest of the delay.
-pub(crate) fn settle_all_past(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+/// Like [`settle_all_due`], before the caller replaces the schedule with that of `new`. A cron job whose spread stays the
+/// same leaves its delayed occurrences to [`PeriodicRow::keep_delayed`]. Otherwise each gets a run that waits for the rest
+/// of the delay.
+pub(crate) fn settle_before_new_schedule(
+    change: &mut Change<'_>,
+    id: JobId,
+    new: &JobSpec,
+) -> Result<(), BaseError> {
     let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(()) };
-    Settler { until: change.now(), ..Settler::new(change, id, &job, &row) }.settle_all(change)
+    let mut settler = Settler::new(change, id, &job, &row);
+    let stays_cron = [&*job.spec, new].iter().all(|spec| spec.job_type() == JobType::Cron);
+    if !stays_cron || job.spec.extension.spread != new.extension.spread {
+        settler.until = change.now();
+    }
+    settler.settle_all(change)
 }
 
 /// Returns a copy of the row that no longer holds what was planned for after a change of its calendar.

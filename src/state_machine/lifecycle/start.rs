@@ -59,8 +59,7 @@ pub(crate) fn start_schedule(
     let recurrence = match &spec.schedule {
         Schedule::RealTime | Schedule::TriggerTime(_) => {
             let due = spec.one_shot_due(now).unwrap_or(now);
-            create_one_shot_run(change, RunId { job: id, number: from.number }, spec, due, from);
-            return Ok(());
+            return create_one_shot_run(change, RunId { job: id, number: from.number }, spec, due, from);
         }
         Schedule::Cron(CronSchedule { .. }) => {
             if !planted::is(Bug::NewCronNotPlanned) && !from.suspended {
@@ -131,14 +130,19 @@ fn create_one_shot_run(
     spec: &JobSpec,
     due: Timestamp,
     from: StartingPoint,
-) {
+) -> Result<(), BaseError> {
     let state = initial_state(change.now(), due);
     let state = if from.suspended { suspension::suspended_state(&state) } else { state };
     if matches!(state, ActiveState::Ready { .. }) {
         change.effect(Effect::Ready(spec.node_group.clone()));
     }
     let revisions = (from.revision, from.schedule_revision);
-    change.put_new_active(run, new_run(change.now(), spec, revisions, due, state));
+    let mut live = new_run(change.now(), spec, revisions, due, state);
+    if run.number > 0 && spec.schedule == Schedule::RealTime {
+        gates::on_replacement(change, run, &mut live)?;
+    }
+    change.put_new_active(run, live);
+    Ok(())
 }
 
 /// Returns the initial state of a run: ready if it is due, otherwise waiting.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use super::references;
 use crate::domain::{
     JobId, JobSet, JobSpec, NodeGroup, NotifyPolicy, OnConflict, RepeatSchedule, RunId, Schedule,
     SecretParams, TaskId, Timestamp,
@@ -104,9 +105,11 @@ impl Planner<'_, '_> {
     ) -> Result<Decision, BaseError> {
         let situation = Situation::read(self.rows, definition, is_claimed)?;
         let mut decided = self.step(&situation);
-        if matches!(decided, Ok((ApplyOutcome::Created | ApplyOutcome::Updated, _))) {
-            let checked =
-                super::references::check(&situation.created, self.definitions, &|key| self.rows.get(key))?;
+        let get = |key: &Key| self.rows.get(key);
+        let restores_gate = matches!(decided, Ok((ApplyOutcome::Unchanged, _)))
+            && !references::pending_declarations(&situation.created, &get)?.is_empty();
+        if restores_gate || matches!(decided, Ok((ApplyOutcome::Created | ApplyOutcome::Updated, _))) {
+            let checked = references::check(&situation.created, self.definitions, &get)?;
             if let Err(rejection) =
                 checked.and_then(|found| found.within_limit(self.rows.meta().extension.gates))
             {
@@ -120,7 +123,7 @@ impl Planner<'_, '_> {
         let Situation { member, stored, created, continued, hash, .. } = situation;
         let needs_write = match &step {
             Step::Refuse => false,
-            Step::Keep(row) => member.as_deref() != Some(row),
+            Step::Keep(row) => restores_gate || member.as_deref() != Some(row),
             Step::Create | Step::Revise(_) | Step::Replace(_) | Step::Restart(_) => true,
         };
         let existing = stored.as_ref().filter(|_| !matches!(step, Step::Refuse | Step::Create));

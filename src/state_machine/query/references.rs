@@ -1,7 +1,10 @@
 //! Checks that a job can use the gates and the calendar that it names.
 
+use std::sync::Arc;
+
 use crate::domain::gate::limits::GATES_MAX;
 use crate::domain::{GateHold, GateLimits, GateName, JobGate, JobSpec, NodeGroup, Workflow};
+use crate::state_machine::schema::gate::GateRow;
 use crate::state_machine::schema::job_set::JobDefinition;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::reply::Rejection;
@@ -12,11 +15,19 @@ use crate::state_machine::tables::base_store::BaseError;
 pub(crate) type Getter<'a> = dyn Fn(&Key) -> Result<Option<Row>, BaseError> + 'a;
 
 /// The gate of a job or of one of its steps.
-pub(crate) struct GateUse<'a> {
-    pub(crate) group: &'a NodeGroup,
-    pub(crate) gate: &'a JobGate,
+struct GateUse<'a> {
+    group: &'a NodeGroup,
+    gate: &'a JobGate,
     /// The position, in the list of uses, of the nearest enclosing step or job that has a gate.
     outer: Option<usize>,
+}
+
+/// Declared limits that would create a gate or change it.
+pub(crate) struct Declaration<'a> {
+    pub(crate) group: &'a NodeGroup,
+    pub(crate) name: &'a GateName,
+    pub(crate) limits: GateLimits,
+    pub(crate) current: Option<Arc<GateRow>>,
 }
 
 /// What a valid job needs from the gates.
@@ -29,9 +40,9 @@ pub(crate) struct References {
 }
 
 /// Checks the job's references. The gates that `others` declare count as existing.
-pub(crate) fn check(
-    spec: &JobSpec,
-    others: &[JobDefinition],
+pub(crate) fn check<'a>(
+    spec: &'a JobSpec,
+    others: &'a [JobDefinition],
     get: &Getter<'_>,
 ) -> Result<Result<References, Rejection>, BaseError> {
     if let Some(name) = &spec.extension.calendar
@@ -43,19 +54,24 @@ pub(crate) fn check(
     // For each use, the gate whose permit is held per run at that level or above.
     let mut held: Vec<Option<&GateName>> = Vec::with_capacity(uses.len());
     for GateUse { group, gate, outer } in &uses {
-        let limits = if let Some(Row::Gate(row)) = get(&Key::Gate((*group).clone(), gate.name.clone()))? {
-            row.limits
-        } else {
-            references.creates_gate = true;
-            let mut specs = others.iter().map(|other| other.spec.as_ref()).chain([spec]);
-            match specs.find_map(|spec| declaration(spec, group, &gate.name)) {
-                Some(limits) => limits,
-                None => return Ok(Err(Rejection::UnknownGate((*group).clone(), gate.name.clone()))),
-            }
+        let row = gate_row(get, group, &gate.name)?;
+        references.creates_gate |= row.is_none();
+        let follows_declarations = row.as_ref().is_none_or(|row| row.declared && gate.limits.is_some());
+        let mut specs = others.iter().map(|other| other.spec.as_ref()).chain([spec]);
+        let declared = |spec: &'a JobSpec| Some((spec, declaration(spec, group, &gate.name)?));
+        let first = follows_declarations.then(|| specs.find_map(declared)).flatten();
+        let Some(limits) = row.map(|row| row.limits).or(first.map(|(_, limits)| limits)) else {
+            return Ok(Err(Rejection::UnknownGate((*group).clone(), gate.name.clone())));
         };
         let above = outer.and_then(|outer| held[outer]);
         if let Some(problem) = conflict(gate, &limits, above) {
             return Ok(Err(Rejection::GateConflict(problem)));
+        }
+        if let Some((other, _)) = first.filter(|(_, first)| gate.limits.is_some_and(|own| own != *first)) {
+            return Ok(Err(Rejection::GateConflict(format!(
+                "job {} declares other limits for gate {}; declare them once, or equally everywhere",
+                other.task_id, gate.name
+            ))));
         }
         if spec.is_broadcast() && limits.hold == GateHold::Execution {
             return Ok(Err(Rejection::GateConflict(format!(
@@ -69,6 +85,35 @@ pub(crate) fn check(
         held.push(own.or(above));
     }
     Ok(Ok(references))
+}
+
+/// Whether the job or one of its steps declares the limits of a gate.
+#[cfg(feature = "server")]
+pub(crate) fn declares_gates(spec: &JobSpec) -> bool {
+    spec.extension.allocated().is_some() && gate_uses(spec).iter().any(|it| it.gate.limits.is_some())
+}
+
+/// Returns the job's declarations of gates that are missing, or that have other limits which no operator has set.
+pub(crate) fn pending_declarations<'a>(
+    spec: &'a JobSpec,
+    get: &Getter<'_>,
+) -> Result<Vec<Declaration<'a>>, BaseError> {
+    let mut pending: Vec<Declaration<'a>> = Vec::new();
+    for GateUse { group, gate, .. } in gate_uses(spec) {
+        let is_listed = pending.iter().any(|it| (it.group, it.name) == (group, &gate.name));
+        let Some(limits) = gate.limits.filter(|_| !is_listed) else { continue };
+        let current = gate_row(get, group, &gate.name)?;
+        let differs = |row: &GateRow| row.declared && row.limits != limits && row.limits.has_mode_of(&limits);
+        if current.as_deref().is_none_or(differs) {
+            pending.push(Declaration { group, name: &gate.name, limits, current });
+        }
+    }
+    Ok(pending)
+}
+
+fn gate_row(get: &Getter<'_>, group: &NodeGroup, name: &GateName) -> Result<Option<Arc<GateRow>>, BaseError> {
+    let row = get(&Key::Gate(group.clone(), name.clone()))?;
+    Ok(if let Some(Row::Gate(row)) = row { Some(row) } else { None })
 }
 
 /// Explains why a job or step cannot use a gate with these limits. `above` is the gate whose permit an enclosing run
@@ -111,7 +156,7 @@ impl References {
 }
 
 /// Returns the gates of a job and of its steps. Each comes after those that enclose it.
-pub(crate) fn gate_uses(spec: &JobSpec) -> Vec<GateUse<'_>> {
+fn gate_uses(spec: &JobSpec) -> Vec<GateUse<'_>> {
     let group = &spec.node_group;
     let mut uses: Vec<_> =
         spec.extension.gate.iter().map(|gate| GateUse { group, gate, outer: None }).collect();

@@ -7,7 +7,7 @@ use super::gate::RunGate;
 use super::job_alarm::AlarmJob;
 use super::workflow::{ChildLink, Resumption, StagedOutput, WorkflowId};
 use crate::domain::extension::extension;
-use crate::domain::{CalendarName, Millis, Position, Route, RunOverrides, Timestamp};
+use crate::domain::{CalendarName, Millis, Position, Route, RunOverrides, ShiftProgress, Timestamp};
 
 extension! {
     /// Further fields of an [`ActiveRun`](super::row::ActiveRun).
@@ -53,6 +53,8 @@ extension! {
         [tag 5, level 10] delay: Millis = Millis::new(0),
         /// The end of a repeat job. That of a cron job is the planner's concern.
         [tag 6, level 10] end: Option<Timestamp> = None,
+        /// For a job with a shift: the progress at `settled`, and at each later date of the look-ahead.
+        [tag 7, level 10] shift_progress: Vec<ShiftProgress> = Vec::new(),
     }
 }
 
@@ -63,6 +65,8 @@ extension! {
         [tag 1, level 10] calendar_revision: u64 = 0,
         /// See [`PeriodicExtension::idle_until`].
         [tag 2, level 10] idle_until: Option<Timestamp> = None,
+        /// What the plan adds to [`PeriodicExtension::shift_progress`].
+        [tag 3, level 10] shift_progress: Vec<ShiftProgress> = Vec::new(),
     }
 }
 

@@ -26,6 +26,7 @@ use crate::protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use crate::protocol::pb::job_service_server::JobService;
 use crate::protocol::workflow::{step_payload_bytes, uses_workflow_fields};
 use crate::protocol::{Reason, RpcError, parse_id, parse_job, pb, read_duration, uses_level_8_fields};
+use crate::state_machine::query::references;
 use crate::state_machine::schema::command::{Cancel, ClientOpen, JobRef, RequestKey, Submit};
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX, SUBMIT_JOBS_MAX};
@@ -432,9 +433,9 @@ pub(crate) fn submitter(tracker: &JobTracker) -> String {
     }
 }
 
-/// Adds the caller to a job that may replace another, for the audit log.
+/// Adds the caller to a job that may replace another or change a gate, for the audit log.
 fn with_actor(tracker: &JobTracker, mut spec: JobSpec) -> JobSpec {
-    if spec.on_conflict == OnConflict::Replace
+    if (spec.on_conflict == OnConflict::Replace || references::declares_gates(&spec))
         && tracker.with_state(StateMachine::feature_level) >= level::EXTENSIONS
     {
         spec.extension.actor = CallerContext::current().map(|context| Box::new(context.actor()));

@@ -206,6 +206,9 @@ impl Planner<'_> {
                     if self.may_apply { changed_secrets(&stored.spec, &plan.desired) } else { Vec::new() };
                 result.changes = field_changes(&stored.spec, &plan.desired, &secrets);
             }
+            if plan.result.outcome == ApplyOutcome::Unchanged {
+                result.changes = restored_gates(rows, &plan.desired)?;
+            }
             result.manual_revisions = self.manual_revisions(rows, plan)?;
         }
         let member_job = plan.member.as_ref().map(|member| member.job);
@@ -219,6 +222,16 @@ impl Planner<'_> {
         let revisions = rows.revisions_since(member.job, &job, member.revision.saturating_add(1))?;
         Ok(revisions.iter().map(|view| list_revisions::revision(&job, view)).collect())
     }
+}
+
+/// Lists the gates that no longer are as an unchanged job declares them.
+fn restored_gates(rows: &Rows<'_>, spec: &JobSpec) -> Result<Vec<pb::FieldChange>, BaseError> {
+    let change = |gate: references::Declaration<'_>| pb::FieldChange {
+        field: format!("gate {}", gate.name),
+        before: if gate.current.is_some() { "other limits" } else { "missing" }.to_owned(),
+        after: "as declared".to_owned(),
+    };
+    Ok(references::pending_declarations(spec, &|key| rows.get(key))?.into_iter().map(change).collect())
 }
 
 /// Returns the error that a submit would give if the plan refuses the job because of a gate or calendar. The plan

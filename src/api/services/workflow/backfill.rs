@@ -53,10 +53,18 @@ pub(super) async fn backfill(
         let task_id = rows.backfill_task_id((id, &*job.spec), &range)?;
         let calendar =
             job.spec.extension.calendar.as_ref().map(|name| rows.calendar(name)).transpose()?.flatten();
-        Ok(Some((id, (job, calendar), succeeded, task_id, rows.first_reply(&key)?.is_some())))
+        // A time that the job's spread is still delaying will get a run of its own.
+        let delay = rows.periodic_row(id)?.filter(|row| !row.suspended).map(|row| row.extension.delay);
+        Ok(Some((
+            id,
+            (job, calendar, delay.unwrap_or_default()),
+            succeeded,
+            task_id,
+            rows.first_reply(&key)?.is_some(),
+        )))
     };
     let (found, _) = read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
-    let (id, (job, calendar), succeeded, task_id, is_retry) =
+    let (id, (job, calendar, delay), succeeded, task_id, is_retry) =
         found.ok_or_else(|| not_found::job(tracker, &target))?;
     let succeeded = succeeded.ok_or_else(|| {
         let problem =
@@ -69,7 +77,7 @@ pub(super) async fn backfill(
         return Err(rejection_error(&Rejection::UnknownCalendar(name.clone())).into());
     }
     let calendar = calendar.map(|row| Arc::clone(&row.calendar));
-    let past = range.start..range.end.min(tracker.now() + Millis::new(1));
+    let past = range.start..range.end.min(tracker.now() - delay + Millis::new(1));
     let mut times = past_times(Arc::clone(&job), calendar, past).await?;
     let all = times.len();
     times.retain(|time| !succeeded.contains(time));

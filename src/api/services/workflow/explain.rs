@@ -49,6 +49,7 @@ impl Explainer<'_> {
                 causes.extend(self.late_start(job, run)?);
             }
             if run.is_none_or(|run| matches!(run.state, RunState::Ended(_))) {
+                causes.extend(self.gated_earlier_run(job, run)?);
                 causes.extend(self.schedule_cause(job)?);
             }
         } else {
@@ -68,6 +69,20 @@ impl Explainer<'_> {
         }
         let run_id = run.map(|run| run.id.to_string()).unwrap_or_default();
         Ok(Ok(pb::ExplainResponse { job_id: job.id.to_string(), run_id, summary, causes, read: None }))
+    }
+
+    /// Returns what holds back an earlier run of a gated job, because that is why its later occurrences are skipped.
+    fn gated_earlier_run(
+        &self,
+        job: &JobView,
+        run: Option<&RunView>,
+    ) -> Result<Option<pb::Cause>, BaseError> {
+        let Some(run) = run.filter(|_| job.row.spec.extension.gate.is_some()) else { return Ok(None) };
+        let Some(earlier) = self.earlier_active_run(run.id)? else { return Ok(None) };
+        let Some(active) = self.rows.active_run(earlier)? else { return Ok(None) };
+        let cause = self.wait_cause(job, (earlier, &active))?;
+        Ok(cause
+            .map(|cause| pb::Cause { description: format!("run {earlier}: {}", cause.description), ..cause }))
     }
 
     /// Steps that someone can act on come before those that only follow from them.

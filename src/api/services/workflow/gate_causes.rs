@@ -17,7 +17,9 @@ pub(super) fn gate_cause(group: &NodeGroup, wait: &GateWait, sentence: String) -
              release {key}`"
         ),
         GateCause::Order => format!("wait, or see what holds up that run with `raftsman job explain {run}`"),
-        GateCause::Concurrency(0) => format!("resume the key with `raftsman gate set {key} --clear`"),
+        GateCause::Concurrency(0) => {
+            format!("resume the key with `raftsman gate set {key} --unset concurrency`")
+        }
         GateCause::Concurrency(_) => {
             format!("wait, or raise the key's limit with `raftsman gate set {key} --concurrency N`")
         }

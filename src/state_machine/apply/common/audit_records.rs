@@ -1,11 +1,13 @@
 //! Writes the audit record of an operation, in the transaction of the operation itself.
 
 use crate::domain::{Actor, JobId, JobSpec, NodeGroup, Principal};
+use crate::state_machine::query::references::Declaration;
 use crate::state_machine::schema::audit::{
     AuditEvent, AuditRow, AuditedJob, AuditedLimitChange, GroupAuditEvent, JobAuditEvent,
     TaskTrackerAuditEvent, TokenAuditEvent,
 };
 use crate::state_machine::schema::command::{Command, JobRef, RetryTarget, RunRef};
+use crate::state_machine::schema::gate::GateChange;
 use crate::state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, PruneJobs};
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::limits::{FIELDS, Limits};
@@ -306,6 +308,18 @@ pub(in crate::state_machine::apply) fn write_replacement(
     let event = AuditEvent::Job(job, JobAuditEvent::Replaced(revision));
     let (at, actor) = (change.now(), actor.clone());
     append(change, AuditRow { at, actor, event, signed_by: String::new(), reason: String::new() });
+}
+
+/// Records that a submitted job has created a gate or changed its limits.
+pub(in crate::state_machine::apply) fn write_declaration(
+    change: &mut Change<'_>,
+    actor: &Actor,
+    declaration: &Declaration<'_>,
+) {
+    let set = GateChange::Set { limits: declaration.limits, expected_revision: None };
+    let event = AuditEvent::Gate(declaration.group.clone(), declaration.name.clone(), set);
+    let (at, actor, reason) = (change.now(), actor.clone(), "declared by a submitted job".to_owned());
+    append(change, AuditRow { at, actor, event, signed_by: String::new(), reason });
 }
 
 fn append(change: &mut Change<'_>, row: AuditRow) {

@@ -49,8 +49,11 @@ pub struct GateKeyId {
 pub struct RunGate {
     pub name: GateName,
     pub key: GateKey,
-    /// For a manual retry: the due time and the id of the original run, whose place in the key's order it takes.
+    /// For a manual retry or a replacement: the due time and the id of the original run, whose place in the key's order it
+    /// takes.
     pub position: Option<(Timestamp, RunId)>,
+    /// The number of the job's run whose halt this run has lifted. The halt returns if this run ends without starting.
+    pub lifts_halt_of: Option<u64>,
 }
 
 /// A token bucket on cluster time. It counts missing tokens, so the default is a full bucket, and a change of the rate

@@ -5,7 +5,7 @@
 use std::fmt;
 
 use crate::domain::extension::Extension as _;
-use crate::domain::{Millis, Timestamp};
+use crate::domain::{Millis, ShiftProgress, Timestamp};
 use crate::state_machine::schema::calendar::CalendarRow;
 use crate::state_machine::schema::command::JobPlan;
 use crate::state_machine::schema::limits::{PLAN_AHEAD_MIN, PLAN_DELAYED_MAX};
@@ -101,7 +101,36 @@ impl PeriodicRow {
         }
         ahead.retain(|scheduled| *scheduled <= changed);
         (*ended, *stalled) = (false, false);
+        self.extension.shift_progress.retain(|progress| progress.since <= changed);
         self.extension.calendar_revision = calendar.revision;
+    }
+
+    /// Begins the look-ahead of a new cron schedule with the past occurrences of the old one that are still delayed.
+    pub(crate) fn keep_delayed(&mut self, old: &PeriodicRow, now: Timestamp) {
+        if let (Recurrence::Planned { ahead, .. }, Recurrence::Planned { ahead: old_ahead, .. }) =
+            (&mut self.recurrence, &old.recurrence)
+            && !old.extension.delay.is_zero()
+            && old_ahead.front().is_some_and(|first| *first <= now)
+        {
+            ahead.extend(old_ahead.iter().take_while(|scheduled| **scheduled <= now));
+            (self.settled, self.extension.complete_until) = (old.settled, now);
+        }
+    }
+
+    /// The progress of a job with a shift at the end of its plan.
+    pub fn shift_progress(&self) -> Option<ShiftProgress> {
+        let until = self.planned_until();
+        self.extension.shift_progress.iter().rfind(|progress| progress.since <= until).copied()
+    }
+
+    /// Adds the progress that a plan will make, and forgets what is no longer needed. It precedes the plan's other changes.
+    pub(crate) fn extend_shift_progress(&mut self, planned: &[ShiftProgress]) {
+        let (settled, until) = (self.settled, self.planned_until());
+        let Some(fields) = self.extension.allocated_mut() else { return };
+        let steps = &mut fields.shift_progress;
+        steps.retain(|progress| progress.since <= until);
+        steps.drain(..steps.partition_point(|progress| progress.since <= settled).saturating_sub(1));
+        steps.extend(planned);
     }
 
     /// Discards the look-ahead of a cron job, so that the next plan covers its occurrences again.

@@ -1,16 +1,18 @@
 //! Tests of calendars, start, end and spread. The fixture starts at second 1000, and checks the invariants after every
 //! entry.
 
+mod changes;
+
 use std::sync::Arc;
 
 use super::workflows::{Fixture, cancel, operation, plain_job};
 use crate::domain::work_calendar::limits::CALENDARS_MAX;
 use crate::domain::{
-    CronSchedule, DstRule, JobId, JobPatch, JobSpec, Millis, RepeatSchedule, RunId, Schedule, Timestamp,
-    WorkCalendar,
+    Action, CronSchedule, DstRule, JobId, JobPatch, JobSpec, JobType, Millis, OnConflict, RepeatSchedule,
+    RunId, Schedule, Timestamp, WorkCalendar,
 };
 use crate::state_machine::schema::calendar::SetCalendar;
-use crate::state_machine::schema::command::{JobPlan, JobRef, Plan, RaiseLevel, RequestKey, Update};
+use crate::state_machine::schema::command::{JobPlan, JobRef, Plan, RaiseLevel, RequestKey, Submit, Update};
 use crate::state_machine::schema::extension::PlanExtension;
 use crate::state_machine::schema::level::GATES;
 use crate::state_machine::schema::reply::Rejection;
@@ -65,7 +67,7 @@ fn plan(
         skipped: None,
         scheduled_times: times.iter().copied().map(at).collect(),
         ended: false,
-        extension: PlanExtension { calendar_revision, idle_until }.into(),
+        extension: PlanExtension { calendar_revision, idle_until, ..PlanExtension::default() }.into(),
     };
     Command::Plan(Plan { jobs: vec![plan] })
 }
@@ -226,4 +228,41 @@ fn calendar_beyond_the_limit_is_rejected_but_existing_ones_still_change() {
     let (last, accepted) = replies.split_last().unwrap();
     assert!(accepted.iter().all(|reply| *reply == Reply::Changed(true)) && is_conflict(last), "{last:?}");
     assert_eq!(it.run(set(Some(1), None)), Reply::Changed(true));
+}
+
+#[test]
+fn delayed_occurrences_keep_their_times_when_the_schedule_changes() {
+    for (mut spec, is_replaced) in [(cron_job(), false), (cron_job(), true), (repeat_job(1), false)] {
+        let mut it = fixture();
+        (spec.rely_on_previous_cycle, spec.extension.spread) = (true, Some(Millis::from_secs(86_400)));
+        let job = it.submit(spec.clone()).job;
+        it.run(plan(job, 1, 1000, &[1001, 1002, 1003, 1004], None));
+        let delay = it.machine.tables().periodic_row(job).unwrap().unwrap().extension.delay;
+        assert!(delay > Millis::from_secs(3));
+        it.now = at(1003);
+        (spec.on_conflict, spec.extension.end) = (OnConflict::Replace, Some(at(900_000)));
+        let (request, patch) = (RequestKey::None, Some(Box::new(JobPatch::restoring(&spec))));
+        it.run(if is_replaced {
+            Command::Submit(Submit { request, jobs: vec![Arc::new(spec.clone())], rejected: Vec::new() })
+        } else {
+            Command::Update(Update {
+                request,
+                job: JobRef::Id(job),
+                expected_revision: 0,
+                patch,
+                reason: String::new(),
+            })
+        });
+        assert_eq!(it.machine.tables().job_row(job).unwrap().unwrap().revision, 2);
+        for second in if spec.job_type() == JobType::Cron { 1001 } else { 1000 }..=1003 {
+            it.now = at(second) + delay - Millis::new(1);
+            it.wait(0);
+            assert!(it.dispatch().is_empty());
+            it.now = at(second) + delay;
+            it.wait(0);
+            let push = it.dispatch().remove(0);
+            assert_eq!(push.due, at(second));
+            it.complete(&push, Action::ExecuteSuccess);
+        }
+    }
 }

@@ -8,7 +8,7 @@ use expect_test::expect_file;
 use super::codec::key_line;
 use crate::domain::{
     CalendarDay, Day, Debounce, GateHold, GateLimits, JobGate, JobPatch, JobSpec, KeyLimits, Millis,
-    Position, Rate, RunId, Step, Timestamp, WorkCalendar, Workflow,
+    Position, Rate, RunId, ShiftProgress, Step, Timestamp, WorkCalendar, Workflow,
 };
 use crate::state_machine::lifecycle::start;
 use crate::state_machine::schema::calendar::{CalendarRow, SetCalendar};
@@ -48,6 +48,10 @@ fn job(edit: impl FnOnce(&mut JobSpec)) -> JobSpec {
 
 fn at(millis: u64) -> Timestamp {
     Timestamp::from_millis(millis)
+}
+
+fn shift_progress() -> Vec<ShiftProgress> {
+    vec![ShiftProgress { since: at(2), first_pending: Day::new(jiff::civil::date(2026, 10, 2)).unwrap() }]
 }
 
 fn calendar() -> Arc<WorkCalendar> {
@@ -120,7 +124,12 @@ fn commands() -> Vec<Command> {
         skipped: None,
         scheduled_times: vec![at(2)],
         ended: false,
-        extension: PlanExtension { calendar_revision: 3, idle_until: Some(at(4)) }.into(),
+        extension: PlanExtension {
+            calendar_revision: 3,
+            idle_until: Some(at(4)),
+            shift_progress: shift_progress(),
+        }
+        .into(),
     };
     commands.extend([
         set_calendar(Some(calendar()), Some(4)),
@@ -155,6 +164,7 @@ fn rows() -> Vec<Row> {
             idle_until: Some(at(5)),
             delay: Millis::new(6),
             end: Some(at(7)),
+            shift_progress: shift_progress(),
         }
         .into(),
     };

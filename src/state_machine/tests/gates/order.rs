@@ -1,10 +1,10 @@
 //! Strict order per key, and halts.
 
 use super::{gated, key, ordered};
-use crate::domain::{Action, GateLimits, JobSpec, Millis, RepeatSchedule, Schedule};
+use crate::domain::{Action, GateLimits, JobSpec, Millis, OnConflict, RepeatSchedule, RunId, Schedule};
 use crate::state_machine::schema::gate::GateChange;
 use crate::state_machine::schema::workflow::StepChoices;
-use crate::state_machine::tests::workflows::{Fixture, operation};
+use crate::state_machine::tests::workflows::{Fixture, cancel, operation};
 use crate::state_machine::{Command, GateCause, Reply};
 
 fn halting() -> GateLimits {
@@ -85,4 +85,80 @@ fn the_retry_of_a_periodic_run_goes_before_the_occurrence_that_it_halts() {
     it.expect_starts(&[]);
     let retry = it.retry(failed, StepChoices::default());
     assert_eq!(it.expect_starts(&["a1"])[0].run, retry);
+}
+
+/// Returns a halting gate at which `a1` is dead and `a2` waits.
+fn halted() -> (Fixture, RunId) {
+    let mut it = Fixture::with_gate(halting());
+    let runs = it.submit_all(&["a1", "a2"]);
+    let push = it.expect_starts(&["a1"]).remove(0);
+    it.complete(&push, Action::ExecuteException);
+    it.wait(10);
+    it.expect_starts(&[]);
+    (it, runs[0])
+}
+
+fn expect_successes(it: &mut Fixture, tasks: &[&str]) {
+    for task in tasks {
+        let push = it.expect_starts(&[task]).remove(0);
+        it.complete(&push, Action::ExecuteSuccess);
+    }
+}
+
+fn replacement(task: &str) -> JobSpec {
+    JobSpec { on_conflict: OnConflict::Replace, payload: "corrected".into(), ..gated(task) }
+}
+
+#[test]
+fn a_trigger_of_the_halting_job_takes_its_place() {
+    let (mut it, dead) = halted();
+    it.run(Command::Trigger(operation(dead.job)));
+    expect_successes(&mut it, &["a1", "a2"]);
+}
+
+#[test]
+fn a_second_retry_of_the_first_run_lifts_the_halt_of_the_first_retry() {
+    let (mut it, dead) = halted();
+    it.retry(dead, StepChoices::default());
+    let push = it.expect_starts(&["a1"]).remove(0);
+    it.complete(&push, Action::ExecuteException);
+    it.retry(dead, StepChoices::default());
+    expect_successes(&mut it, &["a1", "a2"]);
+}
+
+#[test]
+fn the_halt_returns_if_its_retry_is_cancelled_before_it_starts() {
+    for is_replaced in [false, true] {
+        let (mut it, dead) = halted();
+        it.retry(dead, StepChoices::default());
+        if is_replaced {
+            it.try_submit(replacement("a1"));
+        }
+        it.run(cancel(dead.job));
+        it.expect_starts(&[]);
+        it.retry(dead, StepChoices::default());
+        expect_successes(&mut it, &["a1", "a2"]);
+    }
+}
+
+#[test]
+fn a_replacement_takes_the_place_of_a_run_that_has_not_succeeded() {
+    let failure = Some(Action::ExecuteException);
+    for (before, after, order) in [
+        (failure, None, ["a1", "a2"]),
+        (None, failure, ["a1", "a2"]),
+        (None, None, ["a1", "a2"]),
+        (None, Some(Action::ExecuteSuccess), ["a2", "a1"]),
+    ] {
+        let (mut it, mut first) = (Fixture::with_gate(halting()), gated("a1"));
+        first.retry.retries_max = 5;
+        it.submit(first);
+        it.submit(gated("a2"));
+        it.wait(1);
+        let push = before.or(after).map(|_| it.expect_starts(&["a1"]).remove(0));
+        push.iter().zip(before).for_each(|(push, action)| it.complete(push, action));
+        it.try_submit(replacement("a1"));
+        push.iter().zip(after).for_each(|(push, action)| it.complete(push, action));
+        expect_successes(&mut it, &order);
+    }
 }
