@@ -55,7 +55,7 @@ pub(super) struct Set {
     /// Text or CSV file with one make-up working day or range on each line; can be repeated
     #[arg(long, value_name = "FILE")]
     workdays: Vec<String>,
-    /// Import entries whose name contains this text as make-up working days; can be repeated
+    /// Import entries whose name contains this text, in any letter case, as make-up working days; can be repeated
     #[arg(long, value_name = "TEXT")]
     workday_match: Vec<String>,
     /// Days of the week without work, such as fri,sat, or none. Default: unchanged, or sat,sun in a new calendar
@@ -200,6 +200,18 @@ impl Set {
         if !self.workday_match.is_empty() && !files.iter().any(|(_, file)| file.has_match) {
             warnings
                 .push("--workday-match matches no entry; check its spelling and the files' encoding".into());
+        }
+        let is_weekday = |day: &pb::CalendarDay| {
+            let weekday = day.date.parse::<Date>().map(|date| date.weekday().to_monday_one_offset());
+            weekday.is_ok_and(|weekday| !wanted.weekend.contains(&weekday.into()))
+        };
+        let is_suspect =
+            |change: &&Change| change.action != REMOVED && change.day.working && is_weekday(&change.day);
+        if let Some(change) = changes.iter().find(is_suspect).filter(|_| !self.workday_match.is_empty()) {
+            warnings.push(format!(
+                "{} ({}) becomes a make-up working day although it is not on the weekend; check --workday-match",
+                change.day.date, change.day.name
+            ));
         }
         let removed: Vec<&Change> = changes.iter().filter(|change| change.action == REMOVED).collect();
         if let Some(first) = removed.first().filter(|_| !self.replace) {

@@ -21,7 +21,8 @@ const STEPS_MAX: usize = 500_000;
 /// The first line of the description by which Google marks a day that is not a day off, in English and German.
 const OBSERVANCE_MARKS: [&str; 2] = ["Observance", "Gedenktag"];
 /// The start of the description by which Google marks a holiday of only some regions.
-const REGIONAL_MARKS: [&str; 2] = ["Public holiday in ", "Feiertag in "];
+const REGIONAL_MARKS: [&str; 4] =
+    ["Public holiday in ", "Public holiday in:", "Feiertag in ", "Feiertag in:"];
 const ALL_DAY_FLAGS: [&str; 3] =
     ["X-MICROSOFT-CDO-ALLDAYEVENT", "X-MICROSOFT-MSNCALENDAR-ALLDAYEVENT", "X-FUNAMBOL-ALLDAY"];
 

@@ -9,7 +9,10 @@ use crate::import::delimited_rows;
 
 /// The most rows above the first date: a title, a subtitle and the column names.
 const HEADER_ROWS_MAX: usize = 3;
-const RANGE_MARKS: [&str; 12] = ["...", "..", "--", "-", "–", "—", "~", "～", "/", "to", "bis", "至"];
+/// Official lists reach back before 1970, but a year before this one is a typing error.
+const PLAUSIBLE_YEAR_MIN: i16 = 1900;
+const RANGE_MARKS: [&str; 16] =
+    ["...", "..", "--", "-", "–", "—", "~", "～", "/", "to", "through", "thru", "until", "bis", "至", "到"];
 /// The words of a header that mark the column with the last date of a range.
 const END_HEADERS: [&str; 9] = ["end", "enddate", "to", "until", "last", "bis", "ende", "结束日期", "结束"];
 const NAME_HEADERS: [&str; 9] =
@@ -25,6 +28,7 @@ pub(super) fn convert(
     let is_comment = |line: &str| ["#", "//"].iter().any(|mark| line.trim_start().starts_with(mark));
     let text: String =
         text.lines().flat_map(|line| [if is_comment(line) { "" } else { line }, "\n"]).collect();
+    let text: String = text.chars().map(ascii_digit).collect();
     let (mut header, mut header_rows) = (Header::default(), 0);
     for (line, cells) in delimited_rows(&text).map_err(|error| error.to_string())? {
         let all = cells.join(" ");
@@ -44,6 +48,10 @@ pub(super) fn convert(
             file.notes.push(format!("line {line} was read as a header"));
             continue;
         };
+        if row.first.year() < YEAR_MIN {
+            file.leave_out(format!("dates before {YEAR_MIN}"), &row.name);
+            continue;
+        }
         let is_match = options.is_workday(&all);
         file.has_match |= is_match;
         let day_type = if is_match { DayType::Workday } else { day_type };
@@ -64,9 +72,16 @@ pub(super) fn convert(
 /// Fails if the text is not a date or is ambiguous.
 pub fn parse_date(text: &str) -> Result<Date, String> {
     match leading_date(text.trim())? {
-        Some((date, "")) => Ok(date),
+        Some((date, "")) if date.year() >= YEAR_MIN => Ok(date),
+        Some((_, "")) => Err(format!("{text} is before {YEAR_MIN}")),
         _ => Err(format!("{text:?} is not a date such as 2026-10-01")),
     }
+}
+
+/// Replaces a full-width digit, as Japanese and Chinese keyboards type it.
+fn ascii_digit(c: char) -> char {
+    let digit = ('０'..='９').position(|wide| wide == c).and_then(|digit| u32::try_from(digit).ok());
+    digit.and_then(|digit| char::from_digit(digit, 10)).unwrap_or(c)
 }
 
 /// The columns that a header row identifies.
@@ -105,7 +120,7 @@ fn row(cells: &[String], header: Header) -> Result<Option<Row>, String> {
             }
             continue;
         };
-        let rest = rest.trim_start_matches(|c: char| c.is_whitespace() || "#:：,，;；、|-–".contains(c));
+        let rest = rest.trim_start_matches(|c: char| c.is_whitespace() || "#.:：,，;；、|-–".contains(c));
         if header.end == Some(column) {
             end = Some(last);
         } else if range.replace((first, last)).is_some() || leading_date(rest) != Ok(None) {
@@ -165,7 +180,8 @@ fn leading_date(text: &str) -> Result<Option<(Date, &str)>, String> {
         }
     };
     let date = i8::try_from(month).ok().zip(i8::try_from(day).ok());
-    let date = date.and_then(|(month, day)| Date::new(year, month, day).ok()).filter(|_| year >= YEAR_MIN);
+    let date =
+        date.and_then(|(month, day)| Date::new(year, month, day).ok()).filter(|_| year >= PLAUSIBLE_YEAR_MIN);
     let date = date.ok_or_else(|| format!("{written} is not a valid date from {YEAR_MIN} to 9999"))?;
     // Spreadsheets and databases append a midnight to dates.
     let midnights = ["T00:00:00Z", "T00:00:00", " 00:00:00", " 0:00:00", " 00:00", " 0:00"];

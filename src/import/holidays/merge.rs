@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use jiff::civil::Date;
 
-use super::{DayFile, Days, conflict_warning, insert};
+use super::{DayFile, DayType, Days, ListedDay, conflict_warning, insert};
 
 /// A year's list may reach this many days into the neighboring years, because of the New Year holiday.
 const SPILL_DAYS: i8 = 7;
@@ -22,8 +22,12 @@ pub fn merge(existing: &Days, files: &[&DayFile]) -> Merged {
     let (mut days, mut imported, mut conflicts) = (existing.clone(), Days::new(), BTreeSet::new());
     for file in files {
         let years = covered_years(file.days.keys().copied());
-        let types: BTreeSet<_> = file.days.values().map(|day| day.day_type).collect();
-        days.retain(|date, day| !(years.contains(&date.year()) && types.contains(&day.day_type)));
+        let types = file.days.values().map(|day| day.day_type);
+        let types: BTreeSet<_> = types.chain(file.lists_workdays.then_some(DayType::Workday)).collect();
+        days.retain(|date, day| {
+            let is_covered = years.contains(&date.year()) && types.contains(&day.day_type);
+            !is_covered || !years.contains(&(date.year() + 1)) && belongs_to_next_year(existing, *date, day)
+        });
         for (date, day) in &file.days {
             if insert(&mut imported, *date, day) {
                 conflicts.insert(*date);
@@ -34,16 +38,25 @@ pub fn merge(existing: &Days, files: &[&DayFile]) -> Merged {
     Merged { days, warnings: conflict_warning(&conflicts).into_iter().collect() }
 }
 
+/// Whether a day at the end of a year came with the next year's list, because it is named after that New Year holiday.
+fn belongs_to_next_year(days: &Days, date: Date, day: &ListedDay) -> bool {
+    let new_year = date.last_of_year().tomorrow().ok().and_then(|first| days.get(&first));
+    is_late(date) && new_year.is_some_and(|first| !first.name.is_empty() && day.name.contains(&*first.name))
+}
+
+fn is_late(date: Date) -> bool {
+    date.month() == 12 && date.day() > 31 - SPILL_DAYS
+}
+
 /// Returns the years that have dates, except for a year into which only a New Year holiday reaches. China's list for
 /// 2023 starts on 2022-12-31, and must not replace the holidays of 2022.
 pub(super) fn covered_years(dates: impl Iterator<Item = Date>) -> BTreeSet<i16> {
     let dates: Vec<Date> = dates.collect();
     let is_early = |date: &Date| date.month() == 1 && date.day() <= SPILL_DAYS;
-    let is_late = |date: &Date| date.month() == 12 && date.day() > 31 - SPILL_DAYS;
     let of = |year: i16| dates.iter().filter(move |date| date.year() == year);
     let mut years: BTreeSet<i16> = dates.iter().map(|date| date.year()).collect();
     let (Some(&first), Some(&last)) = (years.first(), years.last()) else { return years };
-    if of(first).all(is_late) && of(first + 1).any(|date| !is_late(date)) {
+    if of(first).all(|date| is_late(*date)) && of(first + 1).any(|date| !is_late(*date)) {
         years.remove(&first);
     }
     if of(last).all(is_early) && of(last - 1).any(|date| !is_early(date)) {

@@ -35,8 +35,8 @@ const YEAR_MIN: i16 = 1970;
 /// The longest event or range. A longer one is most likely a mistyped year.
 const SPAN_DAYS_MAX: i32 = 366;
 /// Parts of names that usually mark a make-up working day, in lower case.
-const WORKDAY_HINTS: [&str; 8] =
-    ["补班", "補班", "上班", "（班）", "(班)", "make-up", "workday", "working day"];
+const WORKDAY_HINTS: [&str; 9] =
+    ["补班", "補班", "上班", "（班）", "(班)", " 班", "make-up", "workday", "working day"];
 
 /// Whether a listed date is a day off or a working day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,6 +88,8 @@ pub struct DayFile {
     pub warnings: Vec<String>,
     /// Whether any entry matched `Options::workday_matches`.
     pub has_match: bool,
+    /// Whether `Options::workday_matches` looked for working days in the file, even if it found none.
+    lists_workdays: bool,
     /// The dates that the file lists with both types.
     conflicts: BTreeSet<Date>,
     /// The first name of a holiday that looks like a make-up working day, and the part that suggests it.
@@ -114,7 +116,8 @@ pub fn read(bytes: &[u8], file_type: FileType, options: &Options) -> Result<DayF
         return Err("is HTML or XML; download the calendar file itself, not the page that links to it".into());
     }
     let notes = encodings.iter().map(|encoding| format!("read as {encoding}")).collect();
-    let mut file = DayFile { notes, ..DayFile::default() };
+    let mut file =
+        DayFile { notes, lists_workdays: !options.workday_matches.is_empty(), ..DayFile::default() };
     match file_type {
         FileType::Ics => events::convert(&ics::parse(&text)?, options, &mut file)?,
         FileType::List(_) if ics::is_calendar(&text) => {

@@ -198,3 +198,34 @@ fn a_file_replaces_only_its_own_type_and_years() {
     let conflict = merge(&Days::new(), &[&workdays, &file(HOLIDAYS, "2022-10-08")]);
     assert_eq!((dates(&conflict.days).as_str(), conflict.warnings.len()), ("+2022-10-08 +2023-10-07", 1));
 }
+
+#[test]
+fn unusual_lists_are_not_misread() {
+    for (text, expected, name) in [
+        ("2027-10-01 through 2027-10-02 Fair", "2027-10-01 2027-10-02", "Fair"),
+        ("2027. 1. 1.,신정", "2027-01-01", "신정"),
+        ("２０２７年１月１日,元日\n2027-02-11", "2027-01-01 2027-02-11", "元日"),
+        ("1955/1/1,old\n2027/1/1,new", "2027-01-01", "new"),
+    ] {
+        let file = file(HOLIDAYS, text);
+        assert_eq!((dates(&file.days).as_str(), first_name(&file)), (expected, name));
+    }
+    assert_eq!(file(HOLIDAYS, "1955/1/1,old\n2027/1/1,new").left_out["dates before 1970"], ["old"]);
+    assert!(file(HOLIDAYS, "date,name,type\n2027-01-02,元旦,班").warnings[0].contains("--workday-match"));
+}
+
+#[test]
+fn importing_a_year_again_keeps_the_start_of_the_next_new_year_holiday() {
+    let this_year = file(HOLIDAYS, "2018-05-01,May Day");
+    let next_year = file(HOLIDAYS, "2018-12-31..2019-01-01,New Year\n2019-05-01,May Day");
+    let both = merge(&file(HOLIDAYS, "2018-12-26,Mistake").days, &[&next_year]).days;
+    assert_eq!(dates(&merge(&both, &[&this_year]).days), "2018-05-01 2018-12-31 2019-01-01 2019-05-01");
+}
+
+#[test]
+fn corrected_file_removes_its_last_make_up_day() {
+    let options = Options { workday_matches: vec!["make-up".into()], ..options() };
+    let list = |text: &str| read(text.as_bytes(), HOLIDAYS, &options).unwrap();
+    let first = list("2027-01-01,New Year\n2027-02-06,make-up");
+    assert_eq!(dates(&merge(&first.days, &[&list("2027-01-01,New Year")]).days), "2027-01-01");
+}
