@@ -164,7 +164,11 @@ fn child(job: &Job, context: Context<'_>) -> Result<ChildJob, Note> {
     let mut notes = Vec::new();
     let step = unscheduled_job(job, context, &mut notes)?;
     let window = Window::of(job, context.now)?;
-    note_differences(job, window, context, &mut notes);
+    note_differences(job, Window::default(), context, &mut notes);
+    if let Some(at) = window.end {
+        let message = format!("expires_at {at}: remove the step from its workflow at that time");
+        notes.push(Note::new(Reason::NotCarried, message));
+    }
     if job.disabled || window.start.is_some() {
         let state =
             if job.disabled { "disabled".into() } else { format!("inactive until {}", job.starts_at) };
@@ -280,7 +284,9 @@ fn schedule(
                     format!("next {:?} is not an RFC 3339 time: the interval counts from now", job.next);
                 notes.push(Note::new(Reason::NotCarried, message));
             }
-            let grid = RepeatGrid { origin: job.next.parse().unwrap_or(now), interval };
+            // A future start gives every import of the job the same grid.
+            let start = job.starts_at.parse().ok().filter(|start| *start > now);
+            let grid = RepeatGrid { origin: job.next.parse().ok().or(start).unwrap_or(now), interval };
             let first = Some(grid.next_after(now));
             Ok((Schedule::Repeat(RepeatSchedule { interval, count: None, first }), Some(grid)))
         }
