@@ -1,5 +1,6 @@
 //! `raftsman cluster`: shows the status of the cluster and changes its membership, leader and feature level.
 
+use std::io::Write as _;
 use std::io::{self, BufRead as _, IsTerminal as _};
 use std::time::Duration;
 
@@ -197,7 +198,8 @@ async fn init(global: &GlobalOptions, request: pb::InitRequest) -> CommandResult
              can read",
         );
         if global.output == Format::Id {
-            print_stderr(format_args!("admin token: {}", response.token));
+            // `print_stderr` would mask the token.
+            writeln!(std::io::stderr(), "admin token: {}", response.token)?;
         }
     }
     let json = json::to_json(&response);

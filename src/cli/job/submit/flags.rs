@@ -150,9 +150,9 @@ pub(in crate::cli::job) struct Submit {
     /// Skip a run that has not started this long after it was due
     #[arg(long, value_name = "DURATION")]
     pub(super) start_deadline: Option<Millis>,
-    /// Action to take if an active job in the node group has the same task id
-    #[arg(long, value_enum, ignore_case = true, default_value_t)]
-    pub(super) on_conflict: OnConflict,
+    /// Action to take if an active job in the node group has the same task id. Default: ignore, or replace with --debounce
+    #[arg(long, value_enum, ignore_case = true)]
+    pub(super) on_conflict: Option<OnConflict>,
     /// Deliver each run's result to a JobClient in this node group; see `raftsman feedback`
     #[arg(long, value_name = "GROUP")]
     pub(super) feedback: Option<String>,

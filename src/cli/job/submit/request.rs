@@ -49,8 +49,8 @@ impl Submit {
         }
         job.params.extend(self.params);
         job.secret_params.extend(self.secret_params);
-        if self.on_conflict != OnConflict::default() {
-            job.on_conflict = pb::OnConflict::from(self.on_conflict).into();
+        if let Some(on_conflict) = self.on_conflict {
+            job.on_conflict = pb::OnConflict::from(on_conflict).into();
         } else if job.on_conflict() == pb::OnConflict::Unspecified {
             let implied = if job.debounce.is_some() { OnConflict::Replace } else { OnConflict::default() };
             job.on_conflict = pb::OnConflict::from(implied).into();
