@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from datetime import date, datetime, timezone
 
 import pytest
 
-from raftsman import Conflict, Gate, JobClient, KeyLimits, NotFound, TaskTracker
+from raftsman import Conflict, Gate, JobClient, JobHandle, KeyLimits, NotFound, TaskTracker
 from raftsman.dev import DevCluster
 
 TIMEOUT = 30
@@ -49,15 +50,24 @@ def test_debounced_submits_merge(client: JobClient) -> None:
     assert second.result(TIMEOUT) == "new"
 
 
+def planned_time(job: JobHandle) -> datetime:
+    """Waits for the leader's plan, and returns the job's next scheduled time."""
+    deadline = time.monotonic() + TIMEOUT
+    while (next_time := job.info().next_time) is None:
+        assert time.monotonic() < deadline, "the job was not planned"
+        time.sleep(0.02)
+    return next_time
+
+
 def test_a_cron_job_follows_its_calendar_until_it_is_removed(client: JobClient) -> None:
     calendars, start = client.calendars(), datetime(2099, 1, 1, tzinfo=timezone.utc)
     assert calendars.set("office", holidays={date(2099, 1, 1): "New Year"}, weekend=[])
     assert calendars.get("office").holidays == {date(2099, 1, 1): "New Year"}
     job = client.cron("report", "0 0 0 1 * ?", calendar="office", shift=1, start_time=start)
-    assert job.info().next_time == start.replace(day=2)
+    assert planned_time(job) == start.replace(day=2)
     with pytest.raises(Conflict):
         calendars.delete("office")
     job.update(calendar=None)
-    assert job.info().next_time == start
+    assert planned_time(job) == start
     calendars.delete("office")
     job.cancel()

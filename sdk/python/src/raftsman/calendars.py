@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import uuid
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -53,7 +54,7 @@ class Calendars:
     def __init__(self, client: JobClient) -> None:
         self._client = client
 
-    def list(self) -> list[Calendar]:
+    def list(self) -> builtins.list[Calendar]:
         """Returns the calendars without their days, sorted by name."""
         return [Calendar.of(data) for data in self._client._read("calendars").get("calendars", [])]
 

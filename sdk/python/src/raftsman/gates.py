@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import dataclasses
 import uuid
 from dataclasses import dataclass, field
@@ -157,7 +158,7 @@ class Gates:
     def __init__(self, client: JobClient, node_group: str) -> None:
         self._client, self._path = client, ("groups", node_group, "gates")
 
-    def list(self) -> list[GateStatus]:
+    def list(self) -> builtins.list[GateStatus]:
         """Returns the gates, sorted by name."""
         return [GateStatus.of({"gate": gate}) for gate in self._client._read(*self._path).get("gates", [])]
 

@@ -61,17 +61,25 @@ class GateClusterTest {
     }
 
     @Test
-    void cronJobFollowsItsCalendarUntilItIsRemoved() {
+    void cronJobFollowsItsCalendarUntilItIsRemoved() throws InterruptedException {
         WorkCalendar office = WorkCalendar.of(group).weekend().holiday(LocalDate.of(2099, 1, 1), "New Year");
         assertTrue(client.calendars().set(office));
         assertEquals(office.holidays(), client.calendars().get(group).holidays());
         Instant start = Instant.parse("2099-01-01T00:00:00Z");
         JobHandle job =
                 client.submit(echo.cron("0 0 0 1 * ?").calendar(group).shift(1).startTime(start));
-        assertEquals(start.plus(Duration.ofDays(1)), job.status().nextTime());
+        assertEquals(start.plus(Duration.ofDays(1)), plannedTime(job));
         assertEquals(Outcome.UPDATED, job.update(Job.changes().calendar(null), null));
-        assertEquals(start, job.status().nextTime());
+        assertEquals(start, plannedTime(job));
         client.calendars().delete(group);
         job.cancel();
+    }
+
+    /** Waits for the leader's plan, and returns the job's next scheduled time. */
+    private static Instant plannedTime(JobHandle job) throws InterruptedException {
+        while (job.status().nextTime() == null) {
+            Thread.sleep(20);
+        }
+        return job.status().nextTime();
     }
 }
