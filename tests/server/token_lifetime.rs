@@ -340,3 +340,22 @@ async fn an_expiring_token_is_a_doctor_finding_and_after_the_upgrade_an_alarm() 
     );
     cluster.stop().await;
 }
+
+#[test]
+fn cluster_init_shows_the_first_token_even_if_only_the_id_is_requested() {
+    use crate::support::child_process::{Server, raftsman};
+
+    let server = Server::without_cluster(&[("RAFTSMAN_AUTH__MODE", "token")]);
+    let run = |arguments: &[&str], token: &str| {
+        let mut command = raftsman();
+        command.args(arguments).args(["--addr", &server.address.to_string()]);
+        let output = command.envs((!token.is_empty()).then_some(("RAFTSMAN_TOKEN", token))).output();
+        let output = output.expect("the binary is built");
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success(), "{stderr}");
+        stderr
+    };
+    let stderr = run(&["cluster", "init", "-o", "id"], "");
+    let token = stderr.lines().find_map(|line| line.strip_prefix("admin token: "));
+    run(&["auth", "list"], token.expect("the token is shown"));
+}

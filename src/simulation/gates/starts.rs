@@ -101,7 +101,8 @@ impl StartChecker {
     ) -> Result<(), CheckFailure> {
         self.active_jobs.extend(applied.replies.iter().flat_map(activated_jobs));
         // Failures come first, so a release in the same entry counts as the later event.
-        self.read_runs(machine, history);
+        let replaced = applied.replies.iter().flat_map(replaced_jobs).collect();
+        self.read_runs(machine, &replaced, history);
         for (command, reply) in entry.commands.iter().zip(&applied.replies) {
             match (command, reply) {
                 (Command::ChangeGate(change), Reply::Changed(true)) => self.changed(change, history),
@@ -110,7 +111,9 @@ impl StartChecker {
                         self.submitted(spec, reply, history)?;
                     }
                 }
-                (_, Reply::Retried(retry)) => self.retried(*retry, machine, history),
+                (_, Reply::Retried(run) | Reply::Operation(OperationReply::Triggered(run))) => {
+                    self.repeated(*run, machine, history);
+                }
                 (_, Reply::Dispatched(dispatched)) => {
                     for push in &dispatched.pushes {
                         self.started(push, history)
@@ -123,8 +126,8 @@ impl StartChecker {
         Ok(())
     }
 
-    /// Refreshes the active runs, and halts the keys of those that have failed.
-    fn read_runs(&mut self, machine: &StateMachine, history: &mut History) {
+    /// Refreshes the active runs, and halts the keys of those that have failed without being replaced.
+    fn read_runs(&mut self, machine: &StateMachine, replaced: &BTreeSet<JobId>, history: &mut History) {
         let tables = machine.tables();
         let before = std::mem::take(&mut self.runs);
         let mut ids: Vec<RunId> = before.keys().copied().collect();
@@ -140,7 +143,9 @@ impl StartChecker {
                 Some(RunState::Ended(row))
                     if matches!(row.final_state, FinalState::Failed | FinalState::Dead) =>
                 {
-                    if let Some(run) = before.get(&id) {
+                    if let Some(run) =
+                        before.get(&id).filter(|run| !run.superseded && !replaced.contains(&id.job))
+                    {
                         self.failed(id, run, history);
                     }
                 }
@@ -182,12 +187,20 @@ impl StartChecker {
         }
     }
 
-    fn retried(&mut self, retry: RunId, machine: &StateMachine, history: &mut History) {
+    /// A manual run lifts a halt of its job, unless it stands for another occurrence.
+    fn repeated(&mut self, retry: RunId, machine: &StateMachine, history: &mut History) {
+        let tables = machine.tables();
+        let is_periodic =
+            tables.job_row(retry.job).expect("memory").is_some_and(|job| job.spec.is_periodic());
+        let planned = |run: RunId| {
+            tables.run(run).expect("memory").map(|view| match view.state {
+                RunState::Active(run) => run.planned(),
+                RunState::Ended(row) => row.planned(),
+            })
+        };
         for key in self.gates.values_mut().flat_map(|gate| gate.keys.values_mut()) {
             let halting = key.halted_by.filter(|run| run.job == retry.job);
-            let state =
-                halting.and_then(|run| machine.tables().run(run).expect("memory")).map(|view| view.state);
-            if matches!(state, Some(RunState::Ended(row)) if row.extension.retried_by == Some(retry.number)) {
+            if halting.is_some_and(|failed| !is_periodic || planned(failed) == planned(retry)) {
                 history.count_event(RareEvent::HaltsRetried);
                 key.halted_by = None;
             }
@@ -310,6 +323,13 @@ fn check_permits<'a>(
         return Err(format!("the runs {holders:?} hold permits, but the limit is {limit}"));
     }
     Ok(())
+}
+
+fn replaced_jobs(reply: &Reply) -> Vec<JobId> {
+    let Reply::Submitted(replies) = reply else { return Vec::new() };
+    let replaced =
+        |reply: &SubmitReply| if let SubmitReply::Replaced(job, _) = reply { Some(*job) } else { None };
+    replies.iter().filter_map(replaced).collect()
 }
 
 /// Returns the jobs that may have new runs after this reply.

@@ -45,6 +45,14 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) async fn start(environment: &[(&str, &str)]) -> Server {
+        let server = Server::without_cluster(environment);
+        let made = post(server.address, "/v1/cluster/init", &json!({})).await;
+        assert_eq!(made.status, 200, "{}", made.body);
+        Server { token: made.json()["token"].as_str().unwrap_or_default().to_owned(), ..server }
+    }
+
+    /// Starts a JobTracker that waits for `cluster init`.
+    pub(crate) fn without_cluster(environment: &[(&str, &str)]) -> Server {
         let data = tempfile::tempdir().expect("a temporary directory");
         let mut command = raftsman();
         command.args(["jobtracker", "--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]);
@@ -57,10 +65,7 @@ impl Server {
         std::thread::spawn(move || log.for_each(drop));
         let address = started.split(' ').find_map(|word| word.strip_prefix("client=")?.parse().ok());
         let address = address.unwrap_or_else(|| panic!("no address in {started}"));
-        let made = post(address, "/v1/cluster/init", &json!({})).await;
-        assert_eq!(made.status, 200, "{}", made.body);
-        let token = made.json()["token"].as_str().unwrap_or_default().to_owned();
-        Server { process, address, token, _data: data }
+        Server { process, address, token: String::new(), _data: data }
     }
 
     /// The highest resident set size so far, in bytes.
