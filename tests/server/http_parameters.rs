@@ -40,8 +40,9 @@ impl OpenApiDocument {
         let one = match (name.rsplit('.').next().unwrap_or(name), schema["type"].as_str()) {
             (_, Some("boolean")) => return vec!["true".into(), "false".into()],
             (_, Some("integer")) => "1",
-            ("from_time" | "after_time" | "failed_since_time", _) => &known.time,
-            ("to_time", _) => "2032-04-05T06:07:08Z",
+            ("from_time" | "after_time" | "start_time" | "failed_since_time", _) => &known.time,
+            ("to_time" | "end_time", _) => "2032-04-05T06:07:08Z",
+            ("month", _) => "2031-10",
             ("page_token" | "token", _) => "",
             ("job_id" | "job_ids", _) => &known.job,
             ("run_id", _) => return vec![format!("{}/0", known.job)],
@@ -101,7 +102,9 @@ async fn each_value_that_a_parameter_offers_is_taken() {
         for parameter in others.into_iter().filter(|parameter| parameter["in"] == "query") {
             let name = parameter["name"].as_str().expect("a name");
             for value in api.values(parameter, known) {
-                let needed = if path.ends_with("/preview") && name != "cron.expression" {
+                let needed = if name == "cron.shift" {
+                    "&cron.expression=@daily&cron.calendar=t1"
+                } else if path.ends_with("/preview") && name != "cron.expression" {
                     "&cron.expression=@daily"
                 } else if path.ends_with("/children") && name != "step" {
                     "&step=t1"

@@ -148,7 +148,10 @@ impl Story<'_> {
         let request = pb::PreviewCronRequest { cron: Some(cron), after_time, count, ..Default::default() };
         let preview = async |via, request| CalendarServiceClient::new(via).preview_cron(request).await;
         let instants = self.client.read(request, preview).await.expect("the preview is valid").instants;
-        instants.iter().map(|instant| instant.local_time[..10].to_owned()).collect()
+        instants
+            .iter()
+            .map(|instant| instant.local_time.split(' ').nth(1).expect("a weekday and a date").to_owned())
+            .collect()
     }
 
     async fn runs_of(&self, job: &str) -> Vec<pb::Run> {

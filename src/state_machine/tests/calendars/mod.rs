@@ -1,8 +1,6 @@
 //! Tests of calendars, start, end and spread. The fixture starts at second 1000, and checks the invariants after every
 //! entry.
 
-mod changes;
-
 use std::sync::Arc;
 
 use super::workflows::{Fixture, cancel, operation, plain_job};

@@ -1,0 +1,126 @@
+//! Scripted changes of a calendar under a job that the planner plans. Dates are in January 2027, and the calendar has no
+//! weekend.
+
+use std::sync::Arc;
+
+use crate::domain::{
+    CalendarDay, CronSchedule, Day, DstRule, JobSpec, Millis, MisfirePolicy, RunId, Schedule, Timestamp,
+    WorkCalendar,
+};
+use crate::jobtracker::dispatch::cron_planner::{self, UnplannedJob};
+use crate::simulation::replica::Disk;
+use crate::state_machine::schema::calendar::SetCalendar;
+use crate::state_machine::schema::command::{Plan, RaiseLevel, RequestKey, Submit};
+use crate::state_machine::schema::level::GATES;
+use crate::state_machine::schema::reply::SubmitReply;
+use crate::state_machine::{Command, LogEntry, Reply, StateMachine};
+
+struct Script {
+    machine: StateMachine,
+    now: Timestamp,
+}
+
+impl Script {
+    fn run(&mut self, command: Command) -> Reply {
+        let entry = LogEntry { at: self.now, commands: vec![command] };
+        let mut applied = self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
+        assert_eq!(self.machine.check().unwrap(), [], "after {entry:?}");
+        applied.replies.remove(0)
+    }
+
+    fn set_holidays(&mut self, holidays: &[i8]) {
+        let holiday = |day: &i8| {
+            let date = Day::new(jiff::civil::date(2027, 1, *day)).unwrap();
+            (date, CalendarDay { working: false, name: String::new() })
+        };
+        let calendar =
+            WorkCalendar { weekend: 0, days: holidays.iter().map(holiday).collect(), covered_until: None };
+        let (name, calendar) = (super::calendar_name(), Some(Arc::new(calendar)));
+        self.run(Command::SetCalendar(SetCalendar { name, calendar, expected_revision: None }));
+    }
+
+    /// Does the leader's work for one second.
+    fn plan_and_tick(&mut self) {
+        let unplanned = self.machine.tables().indexes().needs_plan().next();
+        if let Some(job) = unplanned {
+            let unplanned = UnplannedJob::read(self.machine.tables(), job).unwrap().unwrap();
+            let jobs = Vec::from_iter(cron_planner::plan(&unplanned, self.now));
+            assert_eq!(self.run(Command::Plan(Plan { jobs })), Reply::Done);
+        }
+        self.now = self.now + Millis::from_secs(1);
+        self.run(Command::Tick);
+    }
+}
+
+fn time(day: i8, hour: u8) -> Timestamp {
+    format!("2027-01-{day:02}T{hour:02}:00:00Z").parse().unwrap()
+}
+
+fn shifted(expression: &str, shift: i32) -> JobSpec {
+    let cron = CronSchedule { expression: expression.into(), time_zone: "UTC".into(), dst: DstRule::Auto };
+    let mut spec = JobSpec::new("finance".parse().unwrap(), "payroll".parse().unwrap(), "k".parse().unwrap());
+    (spec.schedule, spec.rely_on_previous_cycle) = (Schedule::Cron(cron), false);
+    (spec.extension.calendar, spec.extension.shift) = (Some(super::calendar_name()), shift);
+    spec
+}
+
+/// Runs the job from the 10th to the 19th with the first holidays, and changes them at noon of the given days. Returns the
+/// day and the hour at which each run was created.
+fn starts(spec: JobSpec, holidays: &[i8], changes: &[(i8, &[i8])]) -> Vec<(i8, u8)> {
+    let machine = StateMachine::open(Arc::new(Disk::default())).unwrap();
+    let (mut it, mut starts) = (Script { machine, now: time(10, 0) }, Vec::new());
+    it.run(Command::RaiseLevel(RaiseLevel { to: GATES }));
+    it.set_holidays(holidays);
+    let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+    let Reply::Submitted(replies) = it.run(Command::Submit(submit)) else { panic!("not a submit's reply") };
+    let SubmitReply::Accepted(job) = replies[0] else { panic!("{replies:?}") };
+    for (day, hour) in (10..20).flat_map(|day| [9, 12, 15].map(|hour| (day, hour))) {
+        it.plan_and_tick();
+        it.now = time(day, hour);
+        for (_, holidays) in changes.iter().filter(|(at, _)| (*at, 12) == (day, hour)) {
+            it.set_holidays(holidays);
+            it.plan_and_tick();
+        }
+        it.plan_and_tick();
+        while it.machine.tables().run(RunId { job, number: starts.len() as u64 }).unwrap().is_some() {
+            starts.push((day, hour));
+        }
+    }
+    starts
+}
+
+#[test]
+fn occurrence_that_has_run_is_not_moved_into_the_future() {
+    assert_eq!(starts(shifted("0 0 9 15 * ?", -1), &[15], &[(14, &[])]), [(14, 9)]);
+    assert_eq!(starts(shifted("0 0 9 15 * ?", 1), &[], &[(15, &[15]), (16, &[15, 16])]), [(15, 9)]);
+    assert_eq!(starts(shifted("0 0 9,15 15 * ?", -1), &[15], &[(14, &[])]), [(14, 9)]);
+}
+
+#[test]
+fn pending_occurrence_that_moves_into_the_past_runs_once_at_once() {
+    let monthly = || shifted("0 0 9 15 * ?", -1);
+    assert_eq!(starts(monthly(), &[], &[(14, &[15])]), [(14, 12)]);
+    assert_eq!(starts(monthly(), &[], &[(14, &[15]), (14, &[15, 20]), (14, &[])]), [(14, 12)]);
+    assert_eq!(starts(shifted("0 0 9 12 * ?", 1), &[12, 13, 14], &[(14, &[])]), [(14, 12)]);
+    assert_eq!(starts(JobSpec { misfire: MisfirePolicy::Skip, ..monthly() }, &[], &[(14, &[15])]), []);
+}
+
+#[test]
+fn pending_occurrence_follows_a_change_that_keeps_it_in_the_future() {
+    assert_eq!(starts(shifted("0 0 9 15 * ?", -1), &[], &[(13, &[15])]), [(14, 9)]);
+    assert_eq!(starts(shifted("0 0 9 15 * ?", -1), &[15], &[(13, &[])]), [(15, 9)]);
+    assert_eq!(starts(shifted("0 0 9,15 15 * ?", 1), &[], &[(15, &[20])]), [(15, 9), (15, 15)]);
+}
+
+#[test]
+fn occurrence_that_moves_onto_one_that_has_run_merges_with_it() {
+    let found = starts(shifted("0 0 9 13-16 * ?", -1), &[], &[(14, &[15])]);
+    assert_eq!(found, [(13, 9), (14, 9), (16, 9)]);
+}
+
+#[test]
+fn job_with_an_end_survives_a_change_that_is_corrected_in_time() {
+    let mut spec = shifted("0 0 9 15 * ?", 0);
+    spec.extension.end = Some(time(31, 0));
+    assert_eq!(starts(spec, &[], &[(11, &[15]), (12, &[16])]), [(15, 9)]);
+}
