@@ -3,7 +3,7 @@
 //! They have a range of seeds of their own, so that the other seeds keep their histories. `starts` checks the gates and
 //! the debouncing after every entry, and `guarantees` checks the occurrences of calendar jobs at the end.
 
-mod calendar_changes;
+mod calendar_tests;
 mod starts;
 
 use std::sync::Arc;

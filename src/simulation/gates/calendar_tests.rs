@@ -1,4 +1,4 @@
-//! Scripted changes of a calendar under a job that the planner plans. Dates are in January 2027, and the calendar has no
+//! Tests changes of a calendar under a job that the planner plans. Dates are in January 2027, and the calendar has no
 //! weekend.
 
 use std::sync::Arc;
