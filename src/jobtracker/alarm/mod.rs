@@ -7,8 +7,8 @@
 //! unresponsive target does not delay the others. `docs/operations/alarms.md` is the guide for on-call
 //! engineers. The options and the in-memory state are in `node_state`, because the node owns them.
 
-#[cfg(feature = "server")]
 mod calendar_expiry;
+#[cfg(feature = "server")]
 mod delivery;
 mod evaluate;
 mod job_monitor;
