@@ -4,8 +4,8 @@
 //! Even if the leader's view was outdated, a session never gets more runs than it has free slots, a kind
 //! that it does not accept, a run whose route excludes it, a run that its gate holds back, or a workflow.
 //!
-//! Each start of a gated run changes which run comes next. A dispatch is therefore applied in rounds, each of which ends
-//! with one gated run and is committed to the indexes before the next.
+//! The start of a gated run can change which run comes next. A dispatch is therefore applied in rounds, each of which has
+//! gated runs that do not affect each other and is committed to the indexes before the next.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -50,19 +50,20 @@ pub(in crate::state_machine) fn apply_round(
     let free = slots.saturating_sub(change.indexes().executing_on(session));
     let want = free.min(dispatch.runs_max as usize).min(CAPACITY_MAX as usize);
     let indexes = change.indexes();
-    let gated =
-        indexes.gates().has_startable_runs(&group).then(|| indexes.next_gated_run(session, only)).flatten();
+    let has_gated = indexes.gates().has_startable_runs(&group);
+    let gated = if has_gated { indexes.next_gated_runs(session, only, want) } else { Vec::new() };
+    let limit = gated.iter().max().copied();
     let mut runs = indexes
         .ready(&group)
-        .map_or_else(Vec::new, |ready| next_ready_runs(indexes, ready, &tracker, (want, gated), only));
+        .map_or_else(Vec::new, |ready| next_ready_runs(indexes, ready, &tracker, (want, limit), only));
     let mut runs_left = 0;
-    if let Some((_, _, run)) = gated.filter(|_| runs.len() < want) {
-        runs.push(run);
+    if limit.is_some() {
+        runs = interleave(runs, gated, want);
         runs_left = u32::try_from(want - runs.len()).unwrap_or(0);
     }
-    change.prefetch_runs(runs.iter().copied())?;
+    change.prefetch_runs(runs.iter().map(|(_, _, run)| *run))?;
     let mut pushes = Vec::with_capacity(runs.len());
-    for run in runs {
+    for (_, _, run) in runs {
         pushes.extend(start_execution(change, run, dispatch, &identity)?);
     }
     if !pushes.is_empty() {
@@ -80,7 +81,7 @@ fn next_ready_runs(
     tracker: &TrackerRow,
     (want, limit): (usize, Option<ReadyRank>),
     only: Option<RunClass>,
-) -> Vec<RunId> {
+) -> Vec<ReadyRank> {
     let want = want.min(ready.len());
     let accepts = |kind| tracker.kinds.is_empty() || tracker.kinds.contains(kind);
     let plain = ready.ranks(only).filter(|(kind, _)| accepts(kind)).map(|(_, ranks)| ranks);
@@ -90,7 +91,20 @@ fn next_ready_runs(
         ranks.extend(merge(routed.collect(), want, limit));
         ranks.sort_unstable();
     }
-    ranks.into_iter().take(want).map(|(_, _, run)| run).collect()
+    ranks.truncate(want);
+    ranks
+}
+
+/// Returns the first `want` runs when each gated run follows the ungated runs that rank before it.
+fn interleave(ungated: Vec<ReadyRank>, gated: Vec<ReadyRank>, want: usize) -> Vec<ReadyRank> {
+    let mut runs = Vec::with_capacity(ungated.len() + gated.len());
+    let mut ungated = ungated.into_iter().peekable();
+    for rank in gated {
+        runs.extend(std::iter::from_fn(|| ungated.next_if(|other| *other < rank)));
+        runs.push(rank);
+    }
+    runs.truncate(want);
+    runs
 }
 
 /// Returns the first `want` ranks of several sorted queues that come before `limit`.

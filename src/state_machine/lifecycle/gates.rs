@@ -128,9 +128,9 @@ pub(crate) fn on_start(change: &mut Change<'_>, live: &ActiveRun, start: Positio
         put_gate(change, group, &gate.name, row)?;
     }
     let Some(state) = change.indexes().gates().get(group, &gate.name) else { return Ok(()) };
-    let stored = state.key_row(&gate.key);
+    let (stored, runs) = state.key_row_and_runs(&gate.key);
     // A key with a single run and no rate has no history that matters, and most keys are like that.
-    if stored.is_none() && row.limits.rate.is_none() && state.runs_of(&gate.key) <= 1 {
+    if stored.is_none() && row.limits.rate.is_none() && runs <= 1 {
         return Ok(());
     }
     let mut key_row = GateKeyRow { last_start: (now, start), ..stored.cloned().unwrap_or_default() };

@@ -48,7 +48,7 @@ impl LeaderState {
             routed
                 .filter_map(|ranks| ranks.first().copied())
                 .chain(plain)
-                .chain(indexes.next_gated_run(session, Some(class)))
+                .chain(indexes.next_gated_runs(session, Some(class), 1))
                 .min()
         };
         let mut pools = BTreeMap::new();

@@ -15,13 +15,28 @@ use crate::state_machine::schema::command::RunClass;
 use crate::state_machine::schema::gate::TokenBucket;
 
 impl Indexes {
-    /// Returns the gated run that the session would start next: each gate chooses fairly among its keys, and the
-    /// choices compete by priority and due time.
-    pub(crate) fn next_gated_run(&self, session: SessionId, only: Option<RunClass>) -> Option<ReadyRank> {
-        let (group, _) = self.session(session)?;
+    /// Returns the gated runs that the session would start next: each gate chooses fairly among its keys, and the choices
+    /// compete by priority and due time. The list ends after `max` runs, or where an earlier start could change the choice.
+    pub(crate) fn next_gated_runs(
+        &self,
+        session: SessionId,
+        only: Option<RunClass>,
+        max: usize,
+    ) -> Vec<ReadyRank> {
+        let Some((group, _)) = self.session(session) else { return Vec::new() };
         let accepts =
             |lane: &Lane| lane.is_dispatched_with(only) && !self.takers(group, lane, &[session]).is_empty();
-        self.open_gates(group).filter_map(|gate| gate.next_run(accepts)).min()
+        let (mut best, mut runner_up) = (None, None::<ReadyRank>);
+        for gate in self.open_gates(group) {
+            let Some(mut rank) = gate.next_run(accepts) else { continue };
+            if best.is_none_or(|(best, _)| rank < best) {
+                let Some((replaced, _)) = best.replace((rank, gate)) else { continue };
+                rank = replaced;
+            }
+            runner_up = Some(runner_up.map_or(rank, |other| other.min(rank)));
+        }
+        let runs = best.and_then(|(_, gate)| gate.independent_runs(accepts)).into_iter().flatten();
+        runs.take_while(|rank| runner_up.is_none_or(|other| *rank < other)).take(max).collect()
     }
 
     /// Estimates how many gated runs these sessions may start, except suspected poison jobs. No demand exceeds
@@ -91,6 +106,19 @@ impl Indexes {
 }
 
 impl GateState {
+    /// Returns the gate's next runs, as far as no start among them affects a later one. They belong to different keys of
+    /// one lane, their turns tie, and the gate's totals allow all of them.
+    fn independent_runs(&self, accepts: impl Fn(&Lane) -> bool) -> Option<impl Iterator<Item = ReadyRank>> {
+        let (row, (lane, first)) = (self.row()?, self.next_lane(&accepts)?);
+        let other_lane = self.next_lane(|other| other != lane && accepts(other)).map(|(_, turn)| turn);
+        let needs_permit = lane.need(row.limits.hold) == Need::PermitAndToken;
+        let permits = if needs_permit { self.free_permits() } else { usize::MAX };
+        let is_next =
+            move |turn: &&Turn| turn.ties_with(first) && other_lane.is_none_or(|other| *turn < other);
+        let allowed = permits.min(known_tokens(&row.bucket, row.limits.total_rate));
+        Some(self.turns(lane).take_while(is_next).take(allowed).map(Turn::rank))
+    }
+
     /// Counts the runs of a lane that the limits of their keys let start, up to `max`.
     fn count_startable(&self, lane: &Arc<Lane>, turns: &BTreeSet<Turn>, max: usize) -> usize {
         // Every open key can start at least one run.

@@ -54,9 +54,9 @@ impl GateState {
         self.row.as_ref()
     }
 
-    /// The number of active runs of a key.
-    pub(crate) fn runs_of(&self, key: &GateKey) -> usize {
-        self.keys.get(key).map_or(0, |state| state.runs as usize)
+    /// The row of a key and the number of its active runs.
+    pub(crate) fn key_row_and_runs(&self, key: &GateKey) -> (Option<&GateKeyRow>, usize) {
+        self.keys.get(key).map_or((None, 0), |state| (state.row.as_deref(), state.runs as usize))
     }
 
     pub(crate) fn key_row(&self, key: &GateKey) -> Option<&GateKeyRow> {
@@ -90,16 +90,27 @@ impl GateState {
         self.totals.offers.keys().rev().take_while(|lane| lane.is_workflow).any(|lane| self.is_open(lane))
     }
 
-    /// Returns the run that starts next among the lanes that `accepts` allows. It is asked only about lanes that would
-    /// improve the choice, because finding the owner of a sticky key is expensive.
+    /// Returns the run that starts next among the lanes that `accepts` allows.
     pub(super) fn next_run(&self, accepts: impl Fn(&Lane) -> bool) -> Option<ReadyRank> {
-        let mut best: Option<&Turn> = None;
+        self.next_lane(accepts).map(|(_, turn)| turn.rank())
+    }
+
+    /// Returns the lane whose turn it is, with that turn. `accepts` is asked only about lanes that would improve the
+    /// choice, because finding the owner of a sticky key is expensive.
+    pub(super) fn next_lane(&self, accepts: impl Fn(&Lane) -> bool) -> Option<(&Lane, &Turn)> {
+        let mut best: Option<(&Lane, &Turn)> = None;
         for (lane, turns) in self.open_lanes() {
-            if turns.first().is_some_and(|turn| best.is_none_or(|best| turn < best)) && accepts(lane) {
-                best = turns.first();
+            let Some(turn) = turns.first() else { continue };
+            if best.is_none_or(|(_, best)| turn < best) && accepts(lane) {
+                best = Some((lane, turn));
             }
         }
-        best.map(Turn::rank)
+        best
+    }
+
+    /// The turns of the open keys of a lane, in the order of fairness.
+    pub(super) fn turns(&self, lane: &Lane) -> impl Iterator<Item = &Turn> + use<'_> {
+        self.totals.offers.get(lane).into_iter().flatten()
     }
 
     pub(super) fn ready_workflows(&self) -> impl Iterator<Item = RunId> {
@@ -119,7 +130,7 @@ impl GateState {
     pub(super) fn due(&self, now: Timestamp) -> impl Iterator<Item = GateTimer> {
         let of_gate = self.reopens_at().filter(|at| *at <= now).map(|_| GateTimer::ReopenGate);
         let keys = self.totals.timers.iter().take_while(move |(at, _)| *at <= now);
-        of_gate.into_iter().chain(keys.map(|(_, key)| match self.runs_of(key) {
+        of_gate.into_iter().chain(keys.map(|(_, key)| match self.key_row_and_runs(key).1 {
             0 => GateTimer::ExpireKey(key.clone()),
             _ => GateTimer::ReopenKey(key.clone()),
         }))

@@ -217,4 +217,9 @@ impl Turn {
     pub(super) fn rank(&self) -> ReadyRank {
         (self.priority, self.due, self.run)
     }
+
+    /// Whether only the waiting time orders the two turns. A key that starts a run moves behind all such turns.
+    pub(super) fn ties_with(&self, other: &Turn) -> bool {
+        (self.priority, self.share) == (other.priority, other.share)
+    }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::{gated, key, ordered};
+use super::{gated, key, ordered, per_key};
 use crate::domain::{Action, GateHold, GateLimits, JobSpec, Millis, Rate, RunId, Timestamp};
 use crate::state_machine::Command;
-use crate::state_machine::schema::command::{RequestKey, Retry, RetryTarget};
+use crate::state_machine::schema::command::{Dispatch, RequestKey, Retry, RetryTarget};
 use crate::state_machine::schema::gate::GateChange;
 use crate::state_machine::schema::reply::{Push, Reply};
 use crate::state_machine::tests::workflows::{Fixture, cancel, operation, terminate};
@@ -118,6 +118,44 @@ impl Scenario {
     }
 }
 
+/// Submits each wave of jobs, starts up to 12 runs with dispatches of `runs_max`, and finishes every second one. The jobs
+/// have several keys, kinds and priorities, and one of two gates or none.
+fn start_order(limits: GateLimits, waves: &[Vec<usize>], runs_max: u32) -> Vec<String> {
+    let (mut it, mut order, mut submitted) = (Fixture::with_gate(limits), Vec::new(), 0);
+    for wave in waves {
+        for choice in wave {
+            submitted += 1;
+            let mut spec = gated(&format!("{}{submitted}", choice % 7));
+            spec.priority = i32::from(choice % 11 < 2);
+            if choice % 13 < 2 {
+                spec.kind = "other".parse().unwrap();
+            }
+            match (choice % 17, &mut spec.extension.gate) {
+                (0..2, gate) => *gate = None,
+                (2..4, Some(gate)) => {
+                    (gate.name, gate.limits) = ("second".parse().unwrap(), Some(per_key(2)))
+                }
+                _ => {}
+            }
+            it.submit(spec);
+        }
+        let dispatch = Command::Dispatch(Dispatch { session: it.session, runs_max });
+        let replies = it.entry([vec![Command::Tick], vec![dispatch; (12 / runs_max) as usize]].concat());
+        let pushes = replies.into_iter().flat_map(|reply| match reply {
+            Reply::Dispatched(dispatched) => dispatched.pushes,
+            _ => Vec::new(),
+        });
+        for (position, push) in pushes.enumerate() {
+            order.push(push.spec.task_id.to_string());
+            if position % 2 == 0 {
+                it.complete(&push, [Action::ExecuteSuccess, Action::ExecuteException][position / 2 % 2]);
+            }
+        }
+        it.wait(31);
+    }
+    order
+}
+
 fn limits() -> impl Strategy<Value = GateLimits> {
     let counts = (proptest::option::of(1..3_u32), proptest::option::of(1..4_u32));
     (0..4, counts, any::<[bool; 2]>()).prop_map(|(mode, (concurrency, total_concurrency), rates)| {
@@ -143,5 +181,13 @@ proptest! {
         let mut scenario = Scenario { it, limits, runs: BTreeMap::new(), executing: Vec::new(), starts: Vec::new() };
         operations.into_iter().for_each(|(code, choice)| scenario.perform(code, choice));
         scenario.drain();
+    }
+
+    #[test]
+    fn one_dispatch_starts_the_same_runs_as_many_single_ones(
+        limits in limits(),
+        waves in prop::collection::vec(prop::collection::vec(0..1000_usize, 5..30), 1..4),
+    ) {
+        prop_assert_eq!(start_order(limits, &waves, 12), start_order(limits, &waves, 1));
     }
 }
