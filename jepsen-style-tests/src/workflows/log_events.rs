@@ -1,5 +1,5 @@
-//! Reduces the exported logs to the events that the rules for gates and calendars need: requests, and the starts and ends
-//! of executions. Unlike run histories, the log also covers jobs that were deleted or have expired.
+//! Reduces the exported logs to the events that the rules for gates and calendars need: requests, plans, and the starts and
+//! ends of executions. Unlike run histories, the log also covers jobs that were deleted or have expired.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +33,13 @@ pub(crate) enum LogEventKind {
     End {
         task: String,
         end: End,
+    },
+    /// A plan for a job with a calendar. It covers the occurrences up to `until`.
+    Plan {
+        job: String,
+        until: i64,
+        /// False if the reply is missing, or if it rejects the plan of any job in the command.
+        is_accepted: bool,
     },
     /// No JobTracker exported this entry, or a reply of it that matters.
     Gap,
@@ -123,6 +130,15 @@ impl Reader {
                         taken_over.into_iter().for_each(|(_, session)| session.clone_from(&new));
                     }
                     self.end_session(&old);
+                }
+            }
+            ("plan", reply) => {
+                let is_accepted = reply.as_ref().is_some_and(|reply| reply["done"].is_object());
+                for plan in items(&fields["jobs"]).filter(|plan| plan["calendar_revision"].is_u64()) {
+                    let is_open_ended = plan["ended"] == true || plan["idle_until"].is_string();
+                    let last = items(&plan["instants"]).last().filter(|_| !is_open_ended);
+                    let until = last.map_or(Ok(i64::MAX), |last| millis(&text(last)))?;
+                    self.found.push(LogEventKind::Plan { job: text(&plan["job"]), until, is_accepted });
                 }
             }
             ("tracker_offline", _) => self.end_session(&text(&fields["session"])),

@@ -75,6 +75,7 @@ pub(super) fn check(timeline: &Timeline<'_>, must_fill: bool, findings: &mut Gat
                 gate.start(job, logged.at, &place, findings);
             }
             Event::End { job, end } => gate.end(job, end),
+            Event::Plan { .. } => {}
         }
     }
     for key in KEYS.into_iter().filter(|_| must_fill) {

@@ -44,7 +44,7 @@ impl History {
 
     /// Starts a new run that is due now.
     fn start(self, job: usize) -> History {
-        let (run, due) = (self.log.len().to_string(), self.now);
+        let (run, due) = (format!("{job}/{}", self.log.len()), self.now);
         self.record(LogEventKind::Start { task: request_id("task", job), run, due })
     }
 
@@ -165,4 +165,25 @@ fn occurrences_follow_the_revision_in_force() {
     assert_eq!(failures(&[1, 4]), ["H2"]);
     assert_eq!(failures(&[1, 2]), ["H2"]);
     assert_eq!(failures(&[1, 2, 4, 4]), ["H2"]);
+}
+
+#[test]
+fn occurrences_that_were_not_planned_in_time_follow_the_revision_of_their_plan() {
+    let edit = |is_working| Change::SetCalendar { is_working };
+    let plan = |until, is_accepted| LogEventKind::Plan { job: "1".into(), until, is_accepted };
+    // The calendar has a holiday from 1.5 s to 2.5 s. `in_holiday` is the plan in that time, if there is one.
+    let failures = |in_holiday: Option<LogEventKind>, seconds: &[i64]| {
+        let submitted = History::new(edit(true)).send(Change::SubmitCron).record(plan(10_000, true));
+        let holiday = in_holiday.into_iter().fold(submitted.at(1_500).send(edit(false)), History::record);
+        let edited = holiday.at(2_500).send(edit(true)).record(plan(12_000, true));
+        let history = seconds.iter().fold(edited, |history, second| history.at(second * 1_000).run(1));
+        history.failures_as(|script| Plan::Calendar { script, finished_until: 3_000 })
+    };
+    assert_eq!(failures(Some(plan(i64::MAX, true)), &[1, 3]), NONE);
+    assert_eq!(failures(Some(plan(i64::MAX, true)), &[1, 2, 3]), ["H1"]);
+    assert_eq!(failures(None, &[1, 2, 3]), NONE);
+    assert_eq!(failures(None, &[1, 3]), ["H2"]);
+    assert_eq!(failures(Some(plan(i64::MAX, false)), &[1, 3]), NONE);
+    assert_eq!(failures(Some(plan(i64::MAX, false)), &[1, 2, 3]), NONE);
+    assert_eq!(failures(Some(plan(i64::MAX, false)), &[1, 2]), ["H2"]);
 }

@@ -22,19 +22,24 @@ pub(super) enum Event<'a> {
     Request(usize, &'a Change),
     Start { job: usize, run: &'a str, due: i64 },
     End { job: usize, end: End },
+    Plan { until: i64, is_accepted: bool },
 }
 
 /// Returns the code, name and finding of each rule.
 pub(super) fn check(evidence: &WorkflowEvidence) -> Vec<(&'static str, &'static str, Finding)> {
     let mut by_task: BTreeMap<&str, Vec<(usize, &LogEvent)>> = BTreeMap::new();
     let mut gaps = Vec::new();
+    let tasks = tasks_by_job(&evidence.log);
     for event in &evidence.log {
-        let (LogEventKind::Request { id }
-        | LogEventKind::Start { task: id, .. }
-        | LogEventKind::End { task: id, .. }) = &event.kind
-        else {
-            gaps.push(event.index);
-            continue;
+        let id = match &event.kind {
+            LogEventKind::Request { id }
+            | LogEventKind::Start { task: id, .. }
+            | LogEventKind::End { task: id, .. } => id,
+            LogEventKind::Plan { job, .. } => tasks.get(job.as_str()).copied().unwrap_or_default(),
+            LogEventKind::Gap => {
+                gaps.push(event.index);
+                continue;
+            }
         };
         if let Some((task, position)) = id.rsplit_once('-')
             && let Ok(position) = position.parse()
@@ -78,6 +83,15 @@ pub(super) fn check(evidence: &WorkflowEvidence) -> Vec<(&'static str, &'static 
     ]
 }
 
+/// Returns the task id of each job that has started a run.
+fn tasks_by_job(log: &[LogEvent]) -> BTreeMap<&str, &str> {
+    let starts = log.iter().filter_map(|event| match &event.kind {
+        LogEventKind::Start { task, run, .. } => Some((run.split_once('/')?.0, task.as_str())),
+        _ => None,
+    });
+    starts.collect()
+}
+
 /// Returns `None` unless the exported log is complete for the duration of the script.
 fn timeline<'a>(
     task: &'a str,
@@ -93,6 +107,7 @@ fn timeline<'a>(
             }
             LogEventKind::Start { run, due, .. } => Event::Start { job: position, run, due: *due },
             LogEventKind::End { end, .. } => Event::End { job: position, end: *end },
+            &LogEventKind::Plan { until, is_accepted, .. } => Event::Plan { until, is_accepted },
             LogEventKind::Gap => return None,
         };
         Some((logged, event))
