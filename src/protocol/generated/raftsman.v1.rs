@@ -7264,7 +7264,7 @@ pub struct CronInstant {
     /// The scheduled time in UTC.
     #[prost(message, optional, tag = "1")]
     pub time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The scheduled time in the expression's time zone, in RFC 3339 format with the UTC offset.
+    /// The scheduled time in the expression's time zone, for display: `Mon 2031-04-07 09:00:00 +08:00`.
     #[prost(string, tag = "2")]
     pub local_time: ::prost::alloc::string::String,
 }
