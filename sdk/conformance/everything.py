@@ -16,6 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import job_fields
+from job_examples.submitters import BUILT_IN
 from run import rules
 from suite import whole
 from suite.driver import Sdk
@@ -63,6 +65,7 @@ def main() -> int:
     try:
         with ThreadPoolExecutor(SDKS_AT_A_TIME) as pool:
             failed = list(pool.map(lambda each: rules(*each), [(sdk, broken) for sdk in sdks for broken in (False, True)]))
+        failed.append(not job_fields.check(raftsman, [*sdks, *BUILT_IN]))
         with TemporaryDirectory(prefix="raftsman-whole-") as folder:
             failed.append(whole.judged(sdks, raftsman, Path(folder)) > 0)
         checks.join()

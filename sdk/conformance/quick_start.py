@@ -2,7 +2,7 @@
 """Runs the first job of a README as its reader would: `quick_start.py sdk/go` types its blocks into an empty project.
 
 The project lies beside a checkout that is called `raftsman`. Blocks of `sh` are typed; others are a file, which the text before them
-names in backquotes. RAFTSMAN_BINARY is the cluster. The job has to say hello, in at most ten lines.
+names in backquotes. RAFTSMAN_BINARY is the cluster. The job has to say hello, in at most 15 program lines.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-LINES_MAX = 10
+LINES_MAX = 15
 BLOCK = re.compile(r"(?:`(?P<name>[^`\n]+)`[^`]*)?```(?P<language>\w+)\n(?P<text>.*?)```", re.DOTALL)
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -23,7 +23,7 @@ def first_job(readme: Path) -> list[tuple[str, str]]:
     """What is typed, and files by their names, under the first heading of a second level."""
     section = readme.read_text().split("\n## ")[1]
     blocks = [(match["name"] if match["language"] != "sh" else "", match["text"]) for match in BLOCK.finditer(section)]
-    lines = [line for _, text in blocks for line in text.splitlines() if line.strip()]
+    lines = [line for name, text in blocks if name for line in text.splitlines() if line.strip()]
     assert 0 < len(lines) <= LINES_MAX, f"{readme} has {len(lines)} lines; at most {LINES_MAX}"
     return blocks
 

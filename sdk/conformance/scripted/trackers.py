@@ -142,5 +142,5 @@ def push(job: Job, execution: Execution) -> Json:
         "node_group": spec.get("node_group", ""), "kind": spec.get("kind", ""), "content_type": "application/octet-stream",
         "payload": job.payload, "params": spec.get("params", {}), "attempt": job.attempt, "retries": job.retries,
         "reclaims": job.attempt - 1 - job.retries, "planned_time": "2031-04-05T06:07:08.009Z", "due_time": "2031-04-05T06:07:08.009Z",
-        "term": 1,
+        "term": 1, **{name: spec[name] for name in ("run_timeout", "trace") if name in spec},
     }

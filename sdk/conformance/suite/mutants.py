@@ -51,6 +51,9 @@ class Mutant:
             return {**told, "stop_working_after": "1h"}
         if self.does == "does not hear who is to stop" and "stop" in told:
             return {**told, "stop": []}
+        dropped = {"ignores the run timeout": "run_timeout", "drops the trace context": "trace"}.get(self.does)
+        if dropped and "jobs" in told:
+            return {**told, "jobs": [{name: job[name] for name in job if name != dropped} for job in told["jobs"]]}
         return told
 
     def refused(self, after: int | None) -> int | None:
@@ -86,5 +89,7 @@ MUTANTS = [Mutant(does, story, sees, PATIENCE) for does, story, sees in (
     ("begins what comes again", "an execution that comes again is begun once", "times"),
     ("rounds the fencing token", "a function is told all that the cluster says of its run", "may not say"),
     ("keeps no result", "a result is kept on disk and told after a restart", "SUCCEEDED"),
+    ("ignores the run timeout", "a job is stopped at its run timeout", "asked_to_stop"),
+    ("drops the trace context", "the trace context goes from the submit to the job", "traceparent"),
     ("forgets who heard", "feedback is handled once though it comes again", "times"),
 )]

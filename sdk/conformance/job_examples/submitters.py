@@ -1,0 +1,53 @@
+"""Submits the example jobs of an SDK, the command line or the console's form."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+from suite.driver import Driver, Sdk
+
+HERE = Path(__file__).parent
+BUILT_IN = ("cli", "console")
+TIMEOUT = 120.0
+
+
+@dataclass
+class Destination:
+    """Where the examples go."""
+
+    raftsman: Path
+    address: str
+    node_group: str
+    #: A folder for logs.
+    folder: Path
+
+
+def submit(target: Sdk | str, to: Destination) -> list[str]:
+    """Returns the errors."""
+    if isinstance(target, Sdk):
+        return submit_with_driver(target, to)
+    commands = [["node", "console.mjs", to.node_group]]
+    if target == "cli":
+        lines = (HERE / "cli.txt").read_text().replace("\\\n", "").splitlines()
+        commands = [[str(to.raftsman), "job", "submit", *words] for line in lines if (words := shlex.split(line, comments=True))]
+    environment = {**os.environ, "RAFTSMAN_ADDR": to.address, "PASSWORD": "secret"}
+    results = [subprocess.run(command, cwd=HERE, env=environment, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+               for command in commands]
+    return [f"{shlex.join(result.args)}: {result.stderr}" for result in results if result.returncode]
+
+
+def submit_with_driver(sdk: Sdk, to: Destination) -> list[str]:
+    log = to.folder / f"{sdk.name}.log"
+    driver = Driver(sdk, {"RAFTSMAN_ADDR": to.address}, log, lambda line: [line])
+    try:
+        driver.tell({"do": "submit_examples", "call": 1, "node_group": to.node_group})
+        with driver.news:
+            driver.news.wait_for(lambda: driver.heard, TIMEOUT)
+        response = driver.heard[0] if driver.heard else {}
+        return [] if response.get("answer") == 1 and not response.get("error") else [f"submit_examples: {response} {log.read_text()[-1500:]}"]
+    finally:
+        driver.signal("KILL")
