@@ -56,7 +56,7 @@ class Cluster:
     def __init__(self, address: str) -> None:
         self.channel = grpc.insecure_channel(address)
 
-    def call(self, name: str, method: str, **fields: Any) -> Any:
+    def call(self, name: str, method: str, /, **fields: Any) -> Any:
         described = service(name).methods_by_name[method]
         request, response = kind(described.input_type.name), kind(described.output_type.name)
         call = self.channel.unary_unary(f"/{PACKAGE}{name}/{method}", request.SerializeToString, response.FromString)

@@ -11,7 +11,8 @@ const ignore = () => {}
 const storage = { getItem: () => null }
 Object.assign(globalThis, {
   addEventListener: ignore, localStorage: storage, sessionStorage: storage, location: new URL('http://localhost/'),
-  document: { addEventListener: ignore, documentElement: {} }, matchMedia: () => ({ addEventListener: ignore }),
+  EventSource: class { addEventListener() {} }, document: { addEventListener: ignore, documentElement: {} },
+  matchMedia: () => ({ addEventListener: ignore }),
 })
 globalThis.navigator ??= { language: 'en', languages: ['en'] }
 const { emptyDraft, jobOf } = await import(new URL('components/job-draft.js', CONSOLE).href)
@@ -37,10 +38,10 @@ const EXAMPLES = {
   broadcast: { sharding: 'broadcast' },
   debounced: { debounce: '1h', debounce_max: '2h', on_conflict: 'REPLACE' },
   limited: {
-    gate: 'a', gate_key: 'acme', declares_gate: true, gate_mode: 'RUN', gate_concurrency: '2', gate_total_concurrency: '4', gate_rate: '5/s',
+    gate: 'a', gate_key: 'acme', declares_gate: true, gate_mode: 'run', gate_concurrency: '2', gate_total_concurrency: '4', gate_rate: '5/s',
     gate_burst: '2', gate_total_rate: '50/s', gate_total_burst: '7',
   },
-  ordered: { gate: 'b', declares_gate: true, gate_mode: 'HALT' },
+  ordered: { gate: 'b', declares_gate: true, gate_mode: 'halting' },
 }
 
 const form = readFileSync(new URL('pages/job-form.js', CONSOLE), 'utf8')

@@ -1,6 +1,6 @@
 task_id: workflow
 node_group: cli
-on_failure: fail_fast
+on_failure: stop
 submit_node_group: shop
 sticky_key: a
 trace: {traceparent: 00-0123456789abcdef0123456789abcdef-0123456789abcdef-01, tracestate: a=b}
@@ -31,4 +31,4 @@ steps:
   - {name: shards, kind: k, after: first, shards: 2, gate: {name: d, limits: {ordered: true, halt_on_failure: true}}}
   - {name: auto, kind: k, after: first, auto_shards: true}
   - {name: everywhere, kind: k, after: first, broadcast: true}
-  - {name: nested, after: first, on_failure: fail_fast, steps: [{name: inner, kind: k}]}
+  - {name: nested, after: first, on_failure: stop, steps: [{name: inner, kind: k}]}
