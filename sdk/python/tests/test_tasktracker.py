@@ -239,7 +239,7 @@ def test_rejected_result_does_not_affect_the_rest_of_its_batch(leader: Leader) -
             leader.push(execution, payload=payload)
         assert result(leader, 2)["result"] == '"even"'
         assert result(leader, 1)["error"] == "the cluster rejected the result: too odd"
-        assert result(leader, 3)["error"] == "the result is 70002 bytes, which exceeds the limit of 65536 bytes"
+        assert result(leader, 3)["error"] == "the result has 70002 bytes; at most 65536 are allowed"
 
 
 def test_result_in_results_dir_survives_a_restart(leader: Leader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

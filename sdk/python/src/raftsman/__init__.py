@@ -21,11 +21,13 @@ from .errors import (
     Rejected,
     TooManyBlockedJobs,
     UnreadableValue,
+    WorkerSetupError,
 )
 from .feedback import Feedback, Listener
 from .gates import Gate, GateKeyStatus, Gates, GateStatus, GateWait, KeyLimits
 from .items import Input, Item
-from .options import Job, JobOptions
+from .middleware import Middleware
+from .options import Job, JobOptions, SubmitOptions
 from .progress import Backfill, Cause, Child, Explanation, StepStatus
 from .steps import Step, StepOptions, Steps
 from .tasktracker import TaskTracker
@@ -71,6 +73,7 @@ __all__ = [
     "Later",
     "Listener",
     "LogLine",
+    "Middleware",
     "NotAllowed",
     "NotApplied",
     "NotDone",
@@ -85,8 +88,10 @@ __all__ = [
     "StepStatus",
     "Steps",
     "Stopped",
+    "SubmitOptions",
     "TaskTracker",
     "TooManyBlockedJobs",
     "UnreadableValue",
+    "WorkerSetupError",
     "current_job",
 ]

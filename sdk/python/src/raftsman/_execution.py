@@ -6,6 +6,7 @@ Stopping escalates from a flag to `Stopped` and then to `Killed`.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import ctypes
 import enum
 import logging
@@ -95,14 +96,10 @@ class Execution:
         outcome = None
         try:
             async with _django.around_async_job():
-                value = await self._job_function.call(*self._job_function.arguments(self.job))
-                if self._close_channel(value):
-                    await asyncio.to_thread(self._channel.send)
-                outcome = self._success_outcome(value)
+                outcome = await self._call_async()
         except BaseException as error:
-            outcome = outcome or self._failure_outcome(
-                error
-            )  # A cancellation that arrives after the function returned changes nothing.
+            # A cancellation that arrives after the function returned changes nothing.
+            outcome = outcome or self._failure_outcome(error)
         with self._lock:
             self._task = None
         on_finished(self, self._result_message(outcome, start_time))
@@ -113,7 +110,11 @@ class Execution:
             return
         self._grace = grace
         self.kill_at = time.monotonic() + grace
-        self.job._reason = f"{cause.value}: {reason}" if reason else cause.value
+        self.request_stop(cause, f"{cause.value}: {reason}" if reason else cause.value)
+
+    def request_stop(self, cause: StopCause, reason: str) -> None:
+        """Makes the stop request visible to the job, and cancels an async one."""
+        self.job._reason = reason
         with self._lock:
             self.cause = cause
             self._cancel_task()
@@ -130,6 +131,10 @@ class Execution:
                 error = self._with_grace_timer(Killed if self._interrupted else Stopped)
                 self._interrupted = self.job._stop_observed = True
                 _raise_in(self._thread, error)
+
+    def abandon(self) -> None:
+        """Records that the cluster no longer counts this execution, so that its result is discarded."""
+        self.is_abandoned = True
 
     def _with_grace_timer(self, kind: type[BaseException]) -> type[BaseException]:
         """Returns a subclass of `kind` that starts the next grace period when it is instantiated.
@@ -172,12 +177,28 @@ class Execution:
     def _call(self) -> dict[str, Any]:
         try:
             _django.close_stale_connections()
-            value = self._job_function.call(*self._job_function.arguments(self.job))
-            if self._close_channel(value):
-                self._channel.send()
-            return self._success_outcome(value)
+            outcome = None
+            with contextlib.ExitStack() as stack:
+                for middleware in self._job_function.middleware:
+                    stack.enter_context(middleware.around_execute(self.job))
+                value = self._job_function.call(*self._job_function.arguments(self.job))
+                if self._close_channel(value):
+                    self._channel.send()
+                outcome = self._success_outcome(value)
+            return outcome or self._success_outcome(None)  # Middleware may have suppressed an exception.
         except BaseException as error:
             return self._failure_outcome(error)
+
+    async def _call_async(self) -> dict[str, Any]:
+        outcome = None
+        async with contextlib.AsyncExitStack() as stack:
+            for middleware in self._job_function.middleware:
+                await stack.enter_async_context(middleware.around_execute_async(self.job))
+            value = await self._job_function.call(*self._job_function.arguments(self.job))
+            if self._close_channel(value):
+                await asyncio.to_thread(self._channel.send)
+            outcome = self._success_outcome(value)
+        return outcome or self._success_outcome(None)
 
     def _close_channel(self, value: Any) -> bool:
         """Returns whether items or returned steps are left to send."""
@@ -194,11 +215,22 @@ class Execution:
         elif isinstance(error, RequestAborted):
             self.job._stop_observed, error = True, Stopped()
         if self.cause is not None and isinstance(error, (Stopped, Killed, asyncio.CancelledError)):
-            return {"action": "EXECUTE_EXCEPTION", "error": self.job._reason}
-        outcome = _job_function.failure_outcome(error, self._limits[1])
-        if outcome["action"] == "EXECUTE_EXCEPTION":
-            logger.warning("%s %s failed", self.job.kind, self.run_id, exc_info=error)
+            outcome = self._stopped_outcome()
+        else:
+            outcome = _job_function.failure_outcome(error, self._limits[1])
+        if outcome["action"] != "EXECUTE_LATER":
+            self._log_failure(outcome["error"].partition("\n")[0], error)
         return outcome
+
+    def _stopped_outcome(self) -> dict[str, Any]:
+        return {"action": "EXECUTE_EXCEPTION", "error": self.job._reason}
+
+    def _log_failure(self, summary: str, error: BaseException | None) -> None:
+        """Writes to the application's log. A job that was cancelled or moved elsewhere is not at fault, so it only warns."""
+        job = self.job
+        level = logging.ERROR if self.cause in (None, StopCause.TIMED_OUT) else logging.WARNING
+        fields = {"raftsman_kind": job.kind, "raftsman_run_id": job.run_id, "raftsman_attempt": job.attempt}
+        logger.log(level, "%s %s failed in attempt %d: %s", *fields.values(), summary, exc_info=error, extra=fields)
 
     def _result_message(self, outcome: dict[str, Any], start_time: str) -> dict[str, Any]:
         return {"execution": self.id, "run_id": self.run_id, "start_time": start_time, "end_time": now(), **outcome}

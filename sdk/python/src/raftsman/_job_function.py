@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import inspect
 import traceback
+import types
 import typing
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Callable
 
@@ -13,16 +16,20 @@ from ._job_log import truncate_middle
 from ._time_format import format_duration
 from .context import Failed, JobContext, Later
 from .errors import UnreadableValue
+from .middleware import Middleware
+from .steps import Steps
 
 _PACKAGE_DIR = str(Path(__file__).parent)
+#: The limits of a cluster with default settings for a result and for an error.
+RESULT_BYTES_MAX, ERROR_BYTES_MAX = 64 << 10, 8 << 10
 _CONTEXT_NAMES = ("ctx", "context")
 
 
 class JobFunction:
     """A job's function. It takes a `JobContext`, the payload, both or neither, as determined by parameter types and names."""
 
-    def __init__(self, call: Callable[..., Any], kind: str | None, interrupt: bool) -> None:
-        self.call, self.kind, self.interrupt = call, kind, interrupt
+    def __init__(self, call: Callable[..., Any], kind: str | None, interrupt: bool, middleware: Sequence[Middleware]) -> None:
+        self.call, self.kind, self.interrupt, self.middleware = call, kind, interrupt, middleware
         call_method = getattr(call, "__call__", None)  # noqa: B004 (the job may be a callable object)
         self.is_async = inspect.iscoroutinefunction(call) or inspect.iscoroutinefunction(call_method)
         parameters = _positional_parameters(call)
@@ -68,16 +75,30 @@ class JobFunction:
             raise Failed(f"cannot decode the payload: {error}") from None
 
 
+def result_type(call: Callable[..., Any]) -> Any:
+    """Returns the declared result type of a job's function, or `Any` if it has none or the job continues as a workflow."""
+    function = inspect.unwrap(call)
+    annotation = Any
+    with contextlib.suppress(ValueError):  # A built-in function may have no signature.
+        annotation = inspect.signature(function).return_annotation
+    if isinstance(annotation, str):
+        # Only this annotation is resolved, because those of the parameters may name types that exist only for type checkers.
+        holder = types.SimpleNamespace(__annotations__={"return": annotation})
+        try:
+            annotation = typing.get_type_hints(holder, getattr(function, "__globals__", {}), include_extras=True)["return"]
+        except Exception as error:
+            raise TypeError(f"cannot resolve the return type of {_name(call)}: {error}; pass returns=... to result()") from None
+    return Any if annotation is inspect.Signature.empty or Steps in (annotation, *typing.get_args(annotation)) else annotation
+
+
 def success_outcome(value: Any, bytes_max: int) -> dict[str, Any]:
-    """Returns the outcome of a function that returned `value`."""
+    """Returns the outcome of a function that returned `value`. Raises `Failed` if the result cannot be sent."""
     try:
         result = _serialization.write_result(value)
     except UnreadableValue as error:
-        return _error_outcome("EXECUTE_FAILED", f"cannot encode the result: {error}")
+        raise Failed(f"cannot encode the result: {error}") from None
     if len(result) > bytes_max:
-        return _error_outcome(
-            "EXECUTE_FAILED", f"the result is {len(result)} bytes, which exceeds the limit of {bytes_max} bytes"
-        )
+        raise Failed(f"the result has {len(result)} bytes; at most {bytes_max} are allowed")
     return {"action": "EXECUTE_SUCCESS", **_serialization.encode_field("result", result)}
 
 

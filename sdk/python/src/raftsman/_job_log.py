@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 current: contextvars.ContextVar[JobContext | None] = contextvars.ContextVar("raftsman_job", default=None)
 
 BYTES_MAX = 64 << 10
-_LINE_BYTES_MAX = 8 << 10
+LINE_BYTES_MAX = 8 << 10
 #: One quarter of the size limit is reserved for the most recent lines.
 _TAIL_DIVISOR = 4
 #: The number of bytes that each line counts in addition to its text.
@@ -50,7 +50,7 @@ class JobLogBuffer:
 
     def add_line(self, level: str, text: str) -> None:
         """Appends a line. Does nothing once the buffer is closed."""
-        text = truncate_middle(text, _LINE_BYTES_MAX)
+        text = truncate_middle(text, LINE_BYTES_MAX)
         line = {"time": now(), "level": level, "text": text}
         cost, tail_bytes_max = len(text.encode()) + _LINE_OVERHEAD, self._bytes_max // _TAIL_DIVISOR
         with self._lock:

@@ -197,6 +197,9 @@ def _to_json_value(value: Any) -> Any:
         return value.total_seconds()
     if isinstance(value, (decimal.Decimal, uuid.UUID)):
         return str(value)
+    if isinstance(value, (set, frozenset)):
+        with contextlib.suppress(TypeError):
+            return sorted(value)  # A schedule's payload must be identical in every process.
     if isinstance(value, (set, frozenset, collections.abc.Sequence)) and not isinstance(value, (bytes, bytearray)):
         return list(value)
     if isinstance(value, collections.abc.Mapping):

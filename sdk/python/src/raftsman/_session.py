@@ -19,7 +19,8 @@ from typing import Any
 
 from ._execution import Execution, StopCause
 from ._fail_store import FailStore
-from ._job_function import JobFunction
+from ._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, JobFunction
+from ._process_pool import ProcessExecution, ProcessPool
 from ._reporter import Reporter
 from ._step_channel import StepChannel
 from ._throttled_log import ThrottledLog
@@ -60,11 +61,12 @@ class Session:
         fail_store: FailStore | None,
         drain_timeout: float,
         loop: asyncio.AbstractEventLoop | None,
+        processes: ProcessPool | None,
     ) -> None:
         self._transport, self._functions, self._concurrency = transport, functions, concurrency
-        self._labels, self._blocked_max = dict(labels), blocked_max
-        #: Set when too many jobs are blocked. The session then drains, and `run` raises this error.
-        self.failure: TooManyBlockedJobs | None = None
+        self._labels, self._blocked_max, self._processes = dict(labels), blocked_max, processes
+        #: Set by `fail`. The session then drains, and `run` raises this error.
+        self.failure: Exception | None = None
         self._drain_timeout, self._loop, self._has_own_loop = drain_timeout, loop, loop is None
         self._identity_fields = {**identity_fields, "start_number": random.randrange(1, 2**53)}  # noqa: S311
         self._changed = threading.Condition()
@@ -79,7 +81,7 @@ class Session:
         self._closed = threading.Event()
         self._draining = False
         self._drain_until = self._lease_until = self._idle_since = float("inf")
-        self._grace, self._result_max, self._error_max, self._lines_max = 10.0, 64 << 10, 8 << 10, 64 << 10
+        self._grace, self._result_max, self._error_max, self._lines_max = 10.0, RESULT_BYTES_MAX, ERROR_BYTES_MAX, 64 << 10
         #: Set after the first successful poll.
         self._ready = ready
         for stored in (fail_store.load() if fail_store else {}).values():
@@ -87,6 +89,8 @@ class Session:
 
     def run(self) -> None:
         """Polls until the session has ended. Raises the error if the cluster rejects the TaskTracker."""
+        if self._processes:
+            self._processes.start(should_stop=lambda: self._draining)
         threads = [
             threading.Thread(target=target, name=f"raftsman-{name}", daemon=True)
             for name, target in (("teller", self._reporter.run), ("watch", self._enforce_deadlines))
@@ -117,9 +121,16 @@ class Session:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether the session is connected to the cluster and has not failed."""
+        """Whether the session is connected to the cluster and is neither draining nor failed."""
         is_connected = self._ready.is_set() and time.monotonic() < self._lease_until
-        return is_connected and self.failure is None and not self._closed.is_set()
+        return is_connected and not self._draining and not self._closed.is_set()
+
+    def fail(self, error: Exception) -> None:
+        """Drains the session, and makes `run` raise `error`. It does nothing once the session has failed or ended."""
+        if self.failure is None and not self._closed.is_set():
+            self.failure = error
+            logger.error("the TaskTracker is shutting down: %s", error)
+            self.drain()
 
     def drain(self, timeout: float | None = None) -> None:
         """Stops accepting executions, and ends the session once the running ones have finished.
@@ -210,11 +221,12 @@ class Session:
         log_buffer = self._reporter.open_log_buffer(push["execution"], self._lines_max)
         fields = {"execution": push["execution"], **{name: self._identity_fields[name] for name in ("node_group", "identity")}}
         open_channel = functools.partial(StepChannel, self._transport, fields)
-        execution = Execution(push, function, log_buffer, (self._result_max, self._error_max), open_channel)
+        arguments = (push, function, log_buffer, (self._result_max, self._error_max), open_channel)
+        execution = ProcessExecution(self._processes, self.fail, *arguments) if self._processes else Execution(*arguments)
         if push.get("run_timeout"):
             execution.timeout_at = time.monotonic() + parse_duration(push["run_timeout"], float("inf"))
         self._running[execution.id] = execution
-        if function.is_async:
+        if function.is_async and not self._processes:
             asyncio.run_coroutine_threadsafe(execution.run_async(self._on_finished), self._own_loop())
         else:
             self._worker_pool.submit(functools.partial(execution.run, self._on_finished))
@@ -280,19 +292,17 @@ class Session:
             if now >= execution.kill_at:
                 execution.kill()
         if len(blocked) > self._blocked_max and not self._draining:
-            self.failure = TooManyBlockedJobs(
+            text = (
                 f"{len(blocked)} jobs are blocked past their run timeout (blocked_max = {self._blocked_max});"
-                " restart the process, and give blocking calls a timeout",
-                reason="TOO_MANY_BLOCKED_JOBS",
+                " restart the process, and give blocking calls a timeout"
             )
-            logger.error("the TaskTracker is shutting down: %s", self.failure)
-            self.drain()
+            self.fail(TooManyBlockedJobs(text, reason="TOO_MANY_BLOCKED_JOBS"))
 
     def _fail_blocked(self, execution: Execution) -> None:
         with self._changed:
             if execution.has_ended or execution.is_abandoned:
                 return
-            execution.is_abandoned = True
+            execution.abandon()
             self._abandoned.append(execution)
         logger.error("%s did not stop after its run timeout; its thread is abandoned and its slot is replaced", execution.job)
         execution.log_buffer.close()
@@ -324,7 +334,7 @@ class Session:
             for execution in running:
                 if not execution.has_ended and not execution.is_abandoned:
                     logger.error("%s did not stop; returning it to the cluster and abandoning its thread", execution.job)
-                    execution.is_abandoned = True
+                    execution.abandon()
                     self._abandoned.append(execution)
                     del self._running[execution.id]
                     self._return_execution(execution.id, "INTERRUPTED")

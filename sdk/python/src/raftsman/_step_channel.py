@@ -24,7 +24,7 @@ class StepChannel:
     """A thread-safe channel. Its calls are retried until `stop` is set, and then raise `RequestAborted`."""
 
     def __init__(self, transport: Transport, execution_fields: dict[str, Any], stop: threading.Event) -> None:
-        self._transport, self._execution_fields, self._stop = transport, execution_fields, stop
+        self._transport, self.execution_fields, self._stop = transport, execution_fields, stop
         #: `add` never waits for the network, because it also runs on event loops. Therefore sending has its own lock.
         self._lock, self._send_lock = threading.Lock(), threading.Lock()
         self._batch: list[dict[str, str]] = []
@@ -98,7 +98,7 @@ class StepChannel:
             raise level_error("steps with gates")
 
     def _call(self, route: str, fields: dict[str, Any]) -> Any:
-        return self._request("POST", path(route), {**self._execution_fields, **fields})
+        return self._request("POST", path(route), {**self.execution_fields, **fields})
 
     def _request(self, method: str, target: str, body: dict[str, Any] | None) -> Any:
         while True:

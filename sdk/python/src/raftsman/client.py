@@ -19,6 +19,7 @@ from .errors import Conflict, JobFailed, NotAllowed, NotApplied, NotFinished, Re
 from .feedback import Feedback, Listener
 from .gates import Gates
 from .job_info import JobInfo as JobInfo  # noqa: PLC0414 (the released location of the class)
+from .middleware import Middleware, check_middleware
 from .options import Job, JobOptions, Kind, encode_options, resolve_kind, write_payload
 from .progress import Backfill, Child, Explanation, StepStatus
 from .steps import StepRef, Steps, step_name, step_names
@@ -55,6 +56,7 @@ class JobClient:
         identity: str | None = None,
         request_timeout: float = 30.0,
         access: Access | None = None,
+        middleware: Iterable[Middleware] = (),
     ) -> None: ...
     @overload
     def __init__(
@@ -65,6 +67,7 @@ class JobClient:
         identity: str | None = None,
         patience: float,
         access: Access | None = None,
+        middleware: Iterable[Middleware] = (),
     ) -> None: ...
     @_aliases.keyword_aliases(patience="request_timeout")
     def __init__(
@@ -75,6 +78,7 @@ class JobClient:
         identity: str | None = None,
         request_timeout: float = 30.0,
         access: Access | None = None,
+        middleware: Iterable[Middleware] = (),
     ) -> None:
         access = _merge_access(addresses, access)
         self._own_transport = Transport(access)
@@ -83,6 +87,7 @@ class JobClient:
         self.identity = identity or f"client-{uuid.uuid4().hex[:16]}"
         self.request_timeout = request_timeout
         self._level = 0
+        self._middleware = check_middleware(middleware)
 
     @property
     def patience(self) -> float:

@@ -105,6 +105,10 @@ class TooManyBlockedJobs(RaftsmanError):
     """A TaskTracker has ended because more than `blocked_max` jobs ignored their run timeout. Restart the process."""
 
 
+class WorkerSetupError(RaftsmanError):
+    """A worker cannot load its TaskTracker, start its child processes or open its health port."""
+
+
 def redact(text: str) -> str:
     """Hides the secret part of tokens, such as one that was given in place of a file name."""
     return _TOKEN_SECRET.sub(r"\1***", text)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import difflib
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
 
@@ -37,6 +37,12 @@ class JobOptions(TypedDict, total=False):
     """The behaviour if an active job has the same task id: keep that job (the default), replace it, or fail the call."""
     params: dict[str, str]
     """String parameters. Unlike the payload, they are shown in lists and logs."""
+    secret_params: dict[str, str]
+    """Parameters that only the executing job receives, in `ctx.params`. The cluster never returns them to a reader."""
+    traceparent: str
+    """The W3C trace context. Inside a job, it defaults to that job's; an empty string sends none."""
+    tracestate: str
+    """The vendor-specific part of the trace context."""
     priority: int
     """Jobs with a smaller number run first. Defaults to 100."""
     content_type: str
@@ -50,8 +56,12 @@ class JobOptions(TypedDict, total=False):
     """Runs the job on a cron schedule, such as `0 30 2 * * ?`."""
     time_zone: str
     """The time zone of `cron`, such as `Asia/Shanghai`. Defaults to UTC."""
+    dst: Literal["AUTO", "SKIP_SECOND", "SKIP_FIRST", "SHIFT_FIRST", "SHIFT_BOTH"]
+    """How `cron` treats local times that a daylight saving time change skips or repeats. Defaults to AUTO."""
     every: Duration
     """Runs the job repeatedly at this interval."""
+    first_time: datetime
+    """The time of the first run for `every`. Defaults to the time of the submit."""
     count: int
     """The total number of runs for `every`. By default, the job repeats indefinitely."""
 
@@ -61,6 +71,8 @@ class JobOptions(TypedDict, total=False):
     """The delay before a retry. Defaults to 30 seconds, or to 1 second if `retry_delay_max` is set."""
     retry_delay_max: Duration
     """Enables exponential backoff: the delay doubles with each retry, up to this maximum."""
+    retry_jitter_percent: int
+    """With `retry_delay_max`: the maximum random reduction of each delay, from 0 to 100. Defaults to 20."""
     run_timeout: Duration
     """The time after which an attempt is asked to stop. By default, there is no limit."""
     start_deadline: Duration
@@ -129,6 +141,13 @@ class JobOptions(TypedDict, total=False):
     """Delays every occurrence of a periodic job by a fixed offset below this duration. At most 24 hours."""
 
 
+class SubmitOptions(JobOptions, total=False):
+    """The keyword arguments of `JobClient.submit`: the `JobOptions`, and the idempotency key."""
+
+    request_id: str | None
+    """The idempotency key. Submits with the same key within 24 hours create only one job."""
+
+
 class Job:
     """A job that has not been submitted yet, for use with `JobClient.submit_many`."""
 
@@ -137,7 +156,7 @@ class Job:
 
 
 def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
-    """Returns the name of the kind. For a registered function, also returns its node group, `may_spawn` and gate as options."""
+    """Returns the name of the kind. For a registered function, also returns its node group and default options."""
     if isinstance(kind, str):
         return kind, {}
     job = getattr(kind, "__raftsman_job__", None)
@@ -147,11 +166,34 @@ def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
         )
     name, node_group = job
     options: JobOptions = {"node_group": node_group}
-    if may_spawn := getattr(kind, "__raftsman_may_spawn__", None):
-        options["may_spawn"] = may_spawn
-    if gate := getattr(kind, "__raftsman_gate__", None):
-        options["gate"] = gate
+    options.update(getattr(kind, "__raftsman_options__", None) or {})
     return name, options
+
+
+def merge_options(defaults: JobOptions, options: Mapping[str, Any]) -> JobOptions:
+    """@private Returns `options` with `defaults` for the missing ones. Defaults that contradict the options are left out."""
+    merged: Any = dict(defaults)
+    for alternatives in _ALTERNATIVES:
+        if chosen := [name for name in alternatives if name in options]:
+            for name in alternatives.keys() - chosen:
+                for dependent in (name, *alternatives[name]):
+                    merged.pop(dependent, None)
+    if options.get("gate", "") is None:
+        merged.pop("gate_key", None)
+    if "traceparent" in options:
+        merged.pop("tracestate", None)
+    merged.update(options)
+    # Middleware may change these, and must not change the defaults or the caller's objects.
+    copied: Any = {name: value.copy() if isinstance(value, (dict, list, set)) else value for name, value in merged.items()}
+    result: JobOptions = copied
+    return result
+
+
+#: Groups of options that exclude each other, each with the options that depend on it.
+_ALTERNATIVES: tuple[dict[str, tuple[str, ...]], ...] = (
+    {"at": (), "delay": (), "cron": ("time_zone", "dst", "calendar", "shift"), "every": ("count", "first_time")},
+    {"shards": (), "broadcast": ()},
+)
 
 
 def check_option_names(options: Iterable[str], known: type, subject: str) -> None:
@@ -181,6 +223,8 @@ def encode_options(options: JobOptions) -> dict[str, Any]:
         job["retry"] = retry
     if notify := _notify(values):
         job["notify"] = notify
+    if values.get("traceparent"):
+        job["trace"] = {name: values[name] for name in ("traceparent", "tracestate") if values.get(name)}
     if "allow_overlap" in values:
         job["rely_on_previous_cycle"] = not values["allow_overlap"]
     if "misfire" in values:
@@ -191,7 +235,7 @@ def encode_options(options: JobOptions) -> dict[str, Any]:
     return job
 
 
-_PASS_THROUGH = ("node_group", "task_id", "on_conflict", "params", "priority", "content_type", "description", "owner", "tags")
+_PASS_THROUGH = ("node_group", "task_id", "on_conflict", "params", "secret_params", "priority", "content_type", "description", "owner", "tags")
 
 
 def _schedule(values: dict[str, Any]) -> dict[str, Any]:
@@ -201,15 +245,18 @@ def _schedule(values: dict[str, Any]) -> dict[str, Any]:
         raise Rejected(f"a job has only one schedule; {given} cannot be combined", reason="INVALID_ARGUMENT")
     if schedules and schedules != ["cron"] and (values.get("calendar") or values.get("shift")):
         raise Rejected(f"calendar and shift apply only to cron, not to {schedules[0]}", reason="INVALID_ARGUMENT")
+    if "first_time" in values and schedules != ["every"]:
+        raise Rejected("first_time applies only to every; pass every=... as well", reason="INVALID_ARGUMENT")
     if "at" in values:
         return {"trigger_time": format_timestamp(values["at"])}
     if "delay" in values:
         return {"trigger_delay": format_duration(values["delay"])}
     if "every" in values:
-        return {
-            "repeat": {"interval": format_duration(values["every"]), **({"count": values["count"]} if "count" in values else {})}
-        }
-    names = (("cron", "expression"), ("time_zone", "time_zone"), ("calendar", "calendar"), ("shift", "shift"))
+        repeat = {"interval": format_duration(values["every"]), **({"count": values["count"]} if "count" in values else {})}
+        if "first_time" in values:
+            repeat["first_time"] = format_timestamp(values["first_time"])
+        return {"repeat": repeat}
+    names = (("cron", "expression"), ("time_zone", "time_zone"), ("dst", "dst"), ("calendar", "calendar"), ("shift", "shift"))
     cron = {field: values[option] for option, field in names if option in values}
     if "calendar" in cron and not cron["calendar"]:
         cron.setdefault("shift", None)  # A shift cannot outlive its calendar.
@@ -283,7 +330,10 @@ def _retry(values: dict[str, Any]) -> dict[str, Any]:
     retry: dict[str, Any] = {"retries_max": values["max_retries"]} if "max_retries" in values else {}
     if "retry_delay_max" in values:
         first = format_duration(values.get("retry_delay", 1))
-        retry["exponential"] = {"initial": first, "max": format_duration(values["retry_delay_max"]), "jitter_percent": 20}
+        last, jitter = format_duration(values["retry_delay_max"]), values.get("retry_jitter_percent", 20)
+        retry["exponential"] = {"initial": first, "max": last, "jitter_percent": jitter}
+    elif "retry_jitter_percent" in values:
+        raise Rejected("retry_jitter_percent applies only to exponential backoff; pass retry_delay_max", reason="INVALID_ARGUMENT")
     elif "retry_delay" in values:
         retry["fixed"] = format_duration(values["retry_delay"])
     return retry

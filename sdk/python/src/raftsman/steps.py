@@ -10,12 +10,13 @@ from . import _serialization
 from ._time_format import Duration, format_duration
 from .errors import Rejected
 from .gates import Gate
-from .options import JobOptions, Kind, SpawnTarget, check_option_names, encode_options, resolve_kind, write_payload
+from .options import Kind, SpawnTarget, check_option_names, encode_options, merge_options, resolve_kind, write_payload
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 _INHERITED: Any = object()
+_NOT_INHERITED = ("delay", "content_type")
 
 
 class StepOptions(TypedDict, total=False):
@@ -55,6 +56,7 @@ class StepOptions(TypedDict, total=False):
     max_retries: int
     retry_delay: Duration
     retry_delay_max: Duration
+    retry_jitter_percent: int
     run_timeout: Duration
     start_deadline: Duration
     shards: int | Literal["auto"]
@@ -200,5 +202,6 @@ def _encode_work(kind: Kind | Steps | None, values: Any) -> dict[str, Any]:
     if isinstance(kind, Steps):
         return {**kind._encode(), **encode_options(values)}
     name, defaults = resolve_kind(kind)
-    options: JobOptions = {**defaults, **values}
-    return {"kind": name, **encode_options(options)}
+    # A step has only some of a job's options. Its `delay` is not a schedule, and its payload has its own media type.
+    shared: Any = {key: value for key, value in defaults.items() if key in StepOptions.__annotations__ and key not in _NOT_INHERITED}
+    return {"kind": name, **encode_options(merge_options(shared, values))}

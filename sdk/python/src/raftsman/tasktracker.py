@@ -9,25 +9,38 @@ import logging
 import os
 import signal
 import socket
+import sys
 import threading
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Callable, TypeVar, overload
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
-from . import _aliases
+from . import _aliases, _schedules
 from ._access import Access
 from ._fail_store import FailStore
 from ._job_function import JobFunction
 from ._job_log import JobLogHandler
+from ._process_pool import ChildSetup, ProcessPool, parse_memory_limit
 from ._session import Session, generate_identity
 from ._signals import is_handled_by_application, on_shutdown_signal
+from ._target import Target, find_target, stop_if_loading_program
+from ._time_format import Duration
 from ._transport import Transport
+from .client import JobClient
 from .errors import NotApplied
-from .gates import Gate
-from .options import SpawnTarget
+from .middleware import Middleware, check_middleware
+from .options import Job, JobOptions, Kind, check_option_names, encode_options, merge_options, resolve_kind
+from .steps import Steps
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 logger = logging.getLogger("raftsman")
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
+"""@private The format that applies if the application has not configured logging."""
 
 #: Background tasks of `run_async` that hold back a signal until they have drained.
 _draining_tasks: set[asyncio.Task[Any]] = set()
@@ -48,7 +61,14 @@ class TaskTracker:
     restart. During a shutdown, jobs that are still running after `drain_timeout` seconds are interrupted and run elsewhere.
     With `labels`, it also runs the jobs that require them.
 
-    A job that is blocked in a call into C cannot be stopped. About 30 seconds after its run timeout, its slot is replaced.
+    With `pool="processes"`, each job runs in one of `concurrency` child processes, which import the TaskTracker again. A child
+    is replaced after `max_jobs_per_child` jobs, and after a job that leaves it with more resident memory than
+    `max_memory_per_child` (bytes, or a size such as `"512MiB"`).
+
+    `middleware` wraps each execution and the submit of each schedule. With `register_schedules=False`, the schedules of `cron`
+    and `every` are not submitted.
+
+    With threads, a job that is blocked in a call into C cannot be stopped. About 30 seconds after its run timeout, its slot is replaced.
     With more than `blocked_max` such jobs (default: `concurrency`), the TaskTracker becomes unhealthy, drains and raises
     `TooManyBlockedJobs`.
     """
@@ -65,6 +85,11 @@ class TaskTracker:
         access: Access | None = None,
         blocked_max: int | None = None,
         labels: Mapping[str, str] | None = None,
+        pool: Literal["threads", "processes"] = "threads",
+        max_jobs_per_child: int | None = None,
+        max_memory_per_child: int | str | None = None,
+        register_schedules: bool = True,
+        middleware: Iterable[Middleware] = (),
     ) -> None: ...
     @overload
     def __init__(
@@ -78,6 +103,11 @@ class TaskTracker:
         access: Access | None = None,
         blocked_max: int | None = None,
         labels: Mapping[str, str] | None = None,
+        pool: Literal["threads", "processes"] = "threads",
+        max_jobs_per_child: int | None = None,
+        max_memory_per_child: int | str | None = None,
+        register_schedules: bool = True,
+        middleware: Iterable[Middleware] = (),
     ) -> None: ...
     @_aliases.keyword_aliases(slots="concurrency")
     def __init__(
@@ -91,14 +121,32 @@ class TaskTracker:
         access: Access | None = None,
         blocked_max: int | None = None,
         labels: Mapping[str, str] | None = None,
+        pool: Literal["threads", "processes"] = "threads",
+        max_jobs_per_child: int | None = None,
+        max_memory_per_child: int | str | None = None,
+        register_schedules: bool = True,
+        middleware: Iterable[Middleware] = (),
     ) -> None:
+        if pool not in ("threads", "processes"):
+            raise ValueError(f"invalid pool {pool!r}; use 'threads' or 'processes'")
+        if max_jobs_per_child is not None and max_jobs_per_child < 1:
+            raise ValueError(f"invalid max_jobs_per_child {max_jobs_per_child!r}; use at least 1, or None for no limit")
+        self.pool, self.max_jobs_per_child = pool, max_jobs_per_child
+        self.max_memory_per_child = None if max_memory_per_child is None else parse_memory_limit(max_memory_per_child)
+        self.register_schedules = register_schedules
+        self._middleware = check_middleware(middleware)
         self.node_group = node_group
         self.identity = identity
         self.concurrency = concurrency
         self.labels = dict(labels or {})
         self._blocked_max = blocked_max
-        self._results_dir, self._drain_timeout, self._access = results_dir, drain_timeout, access
+        self.results_dir, self.drain_timeout, self._access = results_dir, drain_timeout, access
         self._functions: dict[str | None, JobFunction] = {}
+        self._defaults: dict[str, JobOptions] = {}
+        self._schedules: dict[str, Job] = {}
+        self._registration: _schedules.ScheduleRegistration | None = None
+        #: Where child processes load this tracker from. The worker command sets it; otherwise it is searched for.
+        self._target: Target | None = None
         self._session: Session | None = None
         self._thread: threading.Thread | None = None
         self._error: Exception | None = None
@@ -113,14 +161,7 @@ class TaskTracker:
     def slots(self, concurrency: int) -> None:
         self.concurrency = concurrency
 
-    def job(
-        self,
-        kind: str | None = None,
-        *,
-        interrupt: bool = True,
-        may_spawn: Sequence[SpawnTarget] = (),
-        gate: Gate | str | None = None,
-    ) -> Callable[[F], F]:
+    def job(self, kind: str | None = None, *, interrupt: bool = True, **defaults: Unpack[JobOptions]) -> Callable[[F], F]:
         """Returns a decorator that registers a function for a job kind. Without a kind, it handles all unregistered kinds.
 
         The function may take the payload, a `JobContext` (or an unannotated parameter named `ctx`), both or neither. The
@@ -129,26 +170,61 @@ class TaskTracker:
         delay. Any other exception causes a retry if the job has retries left.
 
         When a job is asked to stop, `ctx.cancelled` becomes true, and an async job is cancelled. If a synchronous job keeps
-        running, `Stopped` is raised in it after a grace period, and `Killed` after a second one. With `interrupt=False`,
+        running, `Stopped` is raised in it after a grace period, and `Killed` after a second one; a child process is killed instead.
+        With `interrupt=False`,
         only `ctx.cancelled` is set.
 
-        A function that returns `Steps` continues as a workflow. The steps must use the kinds in the job's `may_spawn`. The list
-        given here is the default when the function itself is submitted or made a step. So is `gate`, which does not apply to
-        jobs that are submitted by the name of their kind.
+        `defaults` are `JobOptions`, such as `max_retries=3` or `gate=Gate(...)`. They apply when the function itself is
+        submitted or made a step, and to this tracker's schedules. They do not apply to a job that is submitted by the name of
+        its kind. A function that returns `Steps` continues as a workflow, whose steps must use the kinds in `may_spawn`.
         """
+        check_option_names(defaults, JobOptions, "job")
+        for name in ("may_spawn", "gate"):
+            if not defaults.get(name):
+                defaults.pop(name, None)
 
         def register(call: F) -> F:
             if kind in self._functions:
                 raise ValueError(f"a function is already registered for {kind or 'all other kinds'}")
-            self._functions[kind] = JobFunction(call, kind, interrupt)
+            self._functions[kind] = JobFunction(call, kind, interrupt, self._middleware)
             if kind is not None:
+                self._defaults[kind] = defaults
                 with contextlib.suppress(AttributeError):  # A bound method does not accept attributes.
                     call.__raftsman_job__ = (kind, self.node_group)  # type: ignore[attr-defined]
-                    call.__raftsman_may_spawn__ = may_spawn  # type: ignore[attr-defined]
-                    call.__raftsman_gate__ = gate  # type: ignore[attr-defined]
+                    call.__raftsman_options__ = defaults  # type: ignore[attr-defined]
             return call
 
         return register
+
+    def cron(
+        self, job: Kind | Steps, expression: str, payload: Any = None, *, name: str | None = None, **options: Unpack[JobOptions]
+    ) -> None:
+        """Declares a cron schedule, which the TaskTracker registers at each start.
+
+            tracker.cron(report, "0 0 2 * * ?", name="nightly", time_zone="Asia/Shanghai")
+
+        `name` is the schedule's task id, and defaults to the kind. An unchanged schedule keeps its due runs and stays suspended
+        if an operator has suspended it. If the cluster rejects a schedule, the TaskTracker drains and raises `Rejected`.
+        Removing this call does not cancel the schedule; use `client.task(name).cancel()`.
+        """
+        self._add_schedule(job, payload, name, {**options, "cron": expression})
+
+    def every(
+        self, job: Kind | Steps, interval: Duration, payload: Any = None, *, name: str | None = None, **options: Unpack[JobOptions]
+    ) -> None:
+        """Like `cron`, for a fixed interval. The first run is at the first registration, and restarts keep the interval."""
+        self._add_schedule(job, payload, name, {**options, "every": interval})
+
+    def _add_schedule(self, job: Kind | Steps, payload: Any, name: str | None, options: JobOptions) -> None:
+        if self._session:
+            raise ValueError("schedules are registered when the TaskTracker starts; declare them before that")
+        name = name or options.get("task_id") or (None if isinstance(job, Steps) else resolve_kind(job)[0])
+        if not name:
+            raise TypeError("the schedule of a workflow needs a name; pass name=...")
+        if name in self._schedules:
+            raise ValueError(f"two schedules have the name {name!r}; give each its own with name=...")
+        encode_options(options)  # Reports a wrong option at the line that has it.
+        self._schedules[name] = Job(job, payload, **merge_options(options, {"task_id": name, "on_conflict": "REPLACE"}))
 
     def run(self) -> None:
         """Runs jobs until SIGTERM, SIGINT or an operator's request to exit, and then waits for running jobs to finish.
@@ -156,7 +232,7 @@ class TaskTracker:
         If `logging` has not been configured, messages of level INFO and above are written to stderr.
         """
         if not logging.getLogger().handlers:
-            logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+            logging.basicConfig(level=logging.INFO, format=LOG_FORMAT)
         with self._open_session(None) as session, on_shutdown_signal(self._drain_on_signal):
             session.run()
 
@@ -187,8 +263,11 @@ class TaskTracker:
     def start(self, timeout: float = 10.0) -> None:
         """Starts running jobs in the background, and waits up to `timeout` seconds for the connection to the cluster.
 
-        Call `stop` to shut down. `with tracker:` calls both methods.
+        Call `stop` to shut down. `with tracker:` calls both methods. Within the same time, it waits for the registration of
+        the schedules, and raises `Rejected` if one is invalid.
         """
+        stop_if_loading_program()
+        deadline = time.monotonic() + timeout
         self._error = None
         self._ready.clear()
 
@@ -206,6 +285,11 @@ class TaskTracker:
         if not self.wait_until_ready(timeout):
             self.stop(0)
             raise NotApplied(f"the TaskTracker could not connect within {timeout} s", reason="NO_JOBTRACKER", retryable=True)
+        session = self._session
+        if self._registration:
+            self._registration.wait(max(deadline - time.monotonic(), 0))
+        if self._schedules and (session is None or session.failure):
+            self.stop()
         if self._error:
             raise self._error
 
@@ -223,7 +307,7 @@ class TaskTracker:
 
     @property
     def healthy(self) -> bool:
-        """Whether the TaskTracker is running, is connected and has at most `blocked_max` blocked jobs. For health checks."""
+        """Whether the TaskTracker is connected to the cluster, and is neither draining nor failed. For health checks."""
         session = self._session
         return session is not None and session.is_healthy
 
@@ -241,11 +325,13 @@ class TaskTracker:
     @contextlib.contextmanager
     def _open_session(self, loop: asyncio.AbstractEventLoop | None) -> Iterator[Session]:
         """Creates a session, and releases its resources afterwards."""
+        stop_if_loading_program()
         if not self._functions:
             raise TypeError("the TaskTracker has no jobs; register a function with @tracker.job(...)")
         for function in self._functions.values():
             function.resolve()
-        transport, fail_store = Transport(self._access or Access()), FailStore(self._results_dir) if self._results_dir else None
+        processes = self._process_pool()
+        transport, fail_store = Transport(self._access or Access()), FailStore(self.results_dir) if self.results_dir else None
         generated = generate_identity(socket.gethostname())
         self.identity = self.identity or (fail_store.identity(generated) if fail_store else generated)
         self._ready.clear()
@@ -260,21 +346,48 @@ class TaskTracker:
                 "concurrency": self.concurrency,
                 "labels": self.labels,
                 "fail_store": fail_store,
-                "drain_timeout": self._drain_timeout,
+                "drain_timeout": self.drain_timeout,
                 "loop": loop,
+                "processes": processes,
             }
             blocked_max = self.concurrency if self._blocked_max is None else self._blocked_max
             self._session = Session(
                 transport, identity_fields, self._functions, self._ready, blocked_max=blocked_max, **session_options
             )
+            self._registration = self._start_registration(self._session)
             yield self._session
         finally:
+            if self._registration:
+                self._registration.stop()
+            if processes:
+                processes.close()
             for handler in handlers:
                 root.removeHandler(handler)
             self._session = None
             transport.close()
             if fail_store:
                 fail_store.close()
+
+    def _process_pool(self) -> ProcessPool | None:
+        if self.pool != "processes":
+            if self.max_jobs_per_child or self.max_memory_per_child:
+                logger.warning('max_jobs_per_child and max_memory_per_child have no effect without pool="processes"')
+            return None
+        target = self._target or find_target(self, (function.call for function in self._functions.values()))
+        setup = ChildSetup(target, list(self._functions), self._access or Access(), sys.argv, logging.getLogger().level)
+        return ProcessPool(setup, self.concurrency, self.max_jobs_per_child, self.max_memory_per_child)
+
+    def _start_registration(self, session: Session) -> _schedules.ScheduleRegistration | None:
+        if not self.register_schedules or not self._schedules:
+            return None
+        jobs = {}
+        for name, job in self._schedules.items():
+            defaults = self._defaults.get(job.kind, {}) if isinstance(job.kind, str) else {}
+            jobs[name] = Job(job.kind, job.payload, **merge_options(defaults, job.options))
+        client = JobClient(
+            node_group=self.node_group, request_timeout=_schedules.REQUEST_TIMEOUT, access=self._access, middleware=self._middleware
+        )
+        return _schedules.ScheduleRegistration(client, jobs, session.fail)
 
 
 def _raise_after_last_drain(number: int, task: asyncio.Task[Any]) -> None:

@@ -1,0 +1,269 @@
+"""The parent's side of `pool="processes"`: it starts, recycles and kills children, and relays their messages.
+
+Each child runs one execution at a time; `_child.py` describes the messages. Children are new interpreters, never forks,
+because the parent has threads.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import logging
+import os
+import re
+import signal
+import subprocess
+import sys
+import threading
+from multiprocessing import Pipe
+from typing import Any, Callable, NamedTuple
+
+from ._access import Access
+from ._execution import Execution, StopCause
+from ._lifeline import ChildProcess
+from ._target import Target
+from ._time_format import now
+from .errors import WorkerSetupError
+
+logger = logging.getLogger("raftsman")
+
+#: How often, in seconds, a relay checks for a stop request and for the death of its child.
+_TICK = 0.05
+#: How long, in seconds, a child that was asked to exit may run its `atexit` handlers.
+_EXIT_TIMEOUT = 3.0
+#: No interpreter is this small, so a smaller limit is a mistake in the unit.
+_MEMORY_BYTES_MIN = 1 << 20
+_SIZE = re.compile(r"(\d+)\s*(?:([KMG])(I?))?B?")
+
+
+class ChildSetup(NamedTuple):
+    """The first message to a child."""
+
+    target: Target
+    kinds: list[str | None]
+    access: Access
+    arguments: list[str]
+    log_level: int
+
+
+class _Child(ChildProcess):
+    """A child process and its connection. One thread at a time uses the connection."""
+
+    def __init__(self, setup: ChildSetup, environment: dict[str, str]) -> None:
+        self.connection, theirs = Pipe()
+        with theirs:
+            program = f"from raftsman._child import main; main({theirs.fileno()})"
+            super().__init__(["-c", program], environment, pass_fds=[theirs.fileno()], stdin=subprocess.DEVNULL)
+        self.jobs = self.memory_bytes = 0
+        self.is_ready = False
+        self._target = setup.target
+        self.send(setup)
+
+    def send(self, message: Any) -> None:
+        """Sends a message. If the child has died, `receive` reports that."""
+        with contextlib.suppress(OSError):
+            self.connection.send(message)
+
+    def receive(self) -> tuple[Any, ...]:
+        """Returns the next message, `("idle",)` if none arrives within a tick, or `("exited", status)`."""
+        with contextlib.suppress(EOFError, OSError):
+            # A process that the job has forked may keep the connection open, so the end of the stream is not enough.
+            has_exited = self.process.poll() is not None
+            if self.connection.poll(0 if has_exited else _TICK):
+                message: tuple[Any, ...] = self.connection.recv()
+                return message
+            if not has_exited:
+                return ("idle",)
+        return ("exited", self.finish(_EXIT_TIMEOUT))
+
+    def wait_until_ready(self, should_stop: Callable[[], bool]) -> None:
+        """Waits until the child has loaded the tracker, or until `should_stop`. Raises `WorkerSetupError` if loading fails."""
+        while not self.is_ready and not should_stop():
+            name, *values = self.receive()
+            if name in ("failed", "exited"):
+                cause = values[0] if name == "failed" else f"it {_describe_exit(values[0])}"
+                raise WorkerSetupError(f"a child process cannot load {self._target}: {cause}")
+            self.is_ready = name == "ready"
+            if name == "record":
+                _log_record(*values)
+
+    def close(self) -> None:
+        """Ends the child. An idle one exits by itself when its connection closes."""
+        self.connection.close()
+        self.finish(_EXIT_TIMEOUT if self.is_ready else 0)
+
+
+class ProcessPool:
+    """Keeps `size` children running. It grows if an operator raises the concurrency."""
+
+    def __init__(self, setup: ChildSetup, size: int, jobs_max: int | None, memory_bytes_max: int | None) -> None:
+        if sys.platform == "win32":
+            raise WorkerSetupError('pool="processes" is not available on Windows; use pool="threads" and start several workers')
+        self._setup, self._size, self._jobs_max, self._memory_bytes_max = setup, size, jobs_max, memory_bytes_max
+        self._environment = dict(os.environ)
+        self._lock = threading.Lock()
+        self._idle: collections.deque[_Child] = collections.deque()
+        self._busy: set[_Child] = set()
+        self._is_closed = False
+
+    def start(self, should_stop: Callable[[], bool]) -> None:
+        """Starts the children and waits for them, so that a worker that cannot load its jobs never accepts one."""
+        for _ in range(self._size):
+            self._idle.append(_Child(self._setup, self._environment))
+        for child in self._idle:
+            child.wait_until_ready(should_stop)
+
+    def acquire(self) -> _Child:
+        """Returns an idle child, or a new one."""
+        with self._lock:
+            if self._is_closed:
+                raise WorkerSetupError("the process pool is closed")
+            while self._idle and self._idle[0].process.poll() is not None:
+                dead = self._idle.popleft()
+                logger.warning("idle child process %d %s", dead.process.pid, _describe_exit(dead.process.returncode))
+                dead.close()
+            child = self._idle.popleft() if self._idle else _Child(self._setup, self._environment)
+            self._busy.add(child)
+            return child
+
+    def release(self, child: _Child, *, is_reusable: bool) -> None:
+        """Makes a child available again, or replaces it if it is not reusable or has reached a limit."""
+        limit = self._reached_limit(child) if is_reusable else None
+        if limit:
+            logger.info("replacing child process %d: %s", child.process.pid, limit)
+        with self._lock:
+            self._busy.discard(child)
+            if is_reusable and not limit and not self._is_closed:
+                self._idle.append(child)
+                return
+            if not self._is_closed and child.is_ready:
+                with contextlib.suppress(OSError):  # `acquire` tries again, and reports the error.
+                    self._idle.append(_Child(self._setup, self._environment))
+        threading.Thread(target=child.close, name="raftsman-recycle", daemon=True).start()
+
+    def close(self) -> None:
+        """Ends the idle children and kills the busy ones."""
+        with self._lock:
+            self._is_closed = True
+            idle, busy = list(self._idle), list(self._busy)
+            self._idle.clear()
+        for child in busy:
+            child.kill()
+        for child in idle:
+            child.connection.close()
+        for child in idle:
+            child.close()
+
+    def _reached_limit(self, child: _Child) -> str | None:
+        if self._jobs_max and child.jobs >= self._jobs_max:
+            return f"it has run {child.jobs} jobs (max_jobs_per_child)"
+        if self._memory_bytes_max and child.memory_bytes > self._memory_bytes_max:
+            return f"it uses {child.memory_bytes} bytes (max_memory_per_child = {self._memory_bytes_max})"
+        return None
+
+
+class ProcessExecution(Execution):
+    """An execution whose function runs in a child. `run` relays the child's messages in a thread of the parent."""
+
+    def __init__(self, pool: ProcessPool, on_broken_pool: Callable[[Exception], None], *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._pool, self._on_broken_pool = pool, on_broken_pool
+        #: The child, only while it belongs to this execution, so that a late `kill` cannot hit another job.
+        self._child: _Child | None = None
+
+    def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
+        """Runs the job in a child, and blocks until it has ended."""
+        child, outcome = None, None
+        try:
+            child = self._pool.acquire()
+            child.wait_until_ready(lambda: self.cause is not None)
+            outcome = self._run_in(child)
+        except (WorkerSetupError, OSError) as error:
+            # The job has not started, so it goes back to the cluster without using up an attempt.
+            self.stop(StopCause.DRAINING, "", 0)
+            self._on_broken_pool(error)
+        if child:
+            self._pool.release(child, is_reusable=outcome is not None and not self._interrupted and child.process.poll() is None)
+        if outcome is None:
+            self.job._stop_observed, outcome = True, self._stopped_outcome()
+        on_finished(self, self._result_message(outcome, self._start_time))
+
+    def kill(self) -> None:
+        """Kills the child, unless the job was registered with `interrupt=False`."""
+        self.kill_at = float("inf")
+        if self._job_function.interrupt:
+            self._kill_child()
+
+    def abandon(self) -> None:
+        """Kills the child in any case, because the cluster no longer counts the execution."""
+        super().abandon()
+        self._kill_child()
+
+    def _kill_child(self) -> None:
+        with self._lock:
+            if self._child:
+                self._interrupted = self.job._stop_observed = True
+                self._child.kill()
+
+    def _run_in(self, child: _Child) -> dict[str, Any] | None:
+        """Returns the outcome, or `None` if the execution was stopped before it began."""
+        with self._lock:
+            if self.cause is not None:
+                return None
+            self._child, self._start_time = child, now()
+        try:
+            child.send(("run", self.job._push, self._limits, self._channel.execution_fields))
+            return self._relay(child)
+        finally:
+            with self._lock:
+                self._child = None
+
+    def _relay(self, child: _Child) -> dict[str, Any]:
+        has_sent_stop = False
+        while True:
+            if self.cause is not None and not has_sent_stop:
+                has_sent_stop = True
+                child.send(("stop", self.cause, self.job._reason))
+            name, *values = child.receive()
+            if name == "line":
+                self.log_buffer.add_line(*values)
+            elif name == "progress":
+                self.log_buffer.progress(*values)
+            elif name == "record":
+                _log_record(*values)
+            elif name == "exited":
+                return self._outcome_of_exit(child.process.pid, values[0])
+            elif name == "done":
+                outcome: dict[str, Any]
+                outcome, self.job._stop_observed, child.memory_bytes = values
+                child.jobs += 1
+                return outcome
+
+    def _outcome_of_exit(self, pid: int, status: int) -> dict[str, Any]:
+        if self._interrupted:
+            error = f"{self.job._reason}; child process {pid} was killed because the job did not stop within the grace period"
+        else:
+            error = f"child process {pid} {_describe_exit(status)} while it ran the job"
+            if status == -signal.SIGKILL:
+                error += "; the usual cause is the out-of-memory killer, so check the memory limit and the concurrency"
+        self._log_failure(error, None)
+        return {"action": "EXECUTE_EXCEPTION", "error": error}
+
+
+def parse_memory_limit(size: int | str) -> int:
+    """Converts bytes, or a size such as `512MiB`, to bytes."""
+    match = _SIZE.fullmatch(str(size).strip().upper())
+    value = int(match[1]) * (1024 if match[3] else 1000) ** " KMG".index(match[2] or " ") if match else 0
+    if value < _MEMORY_BYTES_MIN:
+        raise ValueError(f"invalid max_memory_per_child {size!r}; use bytes or a size such as '512MiB', and at least 1 MiB")
+    return int(value)
+
+
+def _describe_exit(status: int) -> str:
+    if status >= 0:
+        return f"exited with status {status}"
+    return f"was killed by {next((item.name for item in signal.Signals if item == -status), f'signal {-status}')}"
+
+
+def _log_record(logger_name: str, fields: dict[str, Any]) -> None:
+    logging.getLogger(logger_name).handle(logging.makeLogRecord(fields))

@@ -1,0 +1,109 @@
+"""Loads a TaskTracker from a target such as `shop.jobs:tracker`, and finds the target of a TaskTracker."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import importlib.machinery
+import sys
+from collections.abc import Iterable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple
+
+from .errors import WorkerSetupError
+
+if TYPE_CHECKING:
+    from .tasktracker import TaskTracker
+
+#: The name of the main program in a child process. It differs from `__main__`, so that guarded code does not run again.
+_MAIN_IN_CHILD = "__raftsman_main__"
+_is_loading_program = False
+
+
+class Target(NamedTuple):
+    """The location of a TaskTracker. `program` is the file of the module if that module is the main program."""
+
+    module: str
+    attribute: str
+    program: str | None = None
+
+    def __str__(self) -> str:
+        return f"{self.program or self.module}:{self.attribute}"
+
+
+class _ReachedStart(BaseException):
+    """Ends the import of a main program at the line where it starts a TaskTracker."""
+
+
+def parse_target(text: str) -> Target:
+    """Parses `module:attribute`."""
+    module, _, attribute = text.partition(":")
+    if not module or not attribute or module.startswith(".") or "/" in module:
+        raise WorkerSetupError(f"invalid target {text!r}; use module:attribute, such as shop.jobs:tracker")
+    return Target(module, attribute)
+
+
+def load_tracker(target: Target) -> TaskTracker:
+    """Imports the target. An exception in the application's own code propagates with its traceback."""
+    from .tasktracker import TaskTracker  # noqa: PLC0415 (that module imports this one)
+
+    value: Any = _import_program(target.module, target.program) if target.program else _import_module(target.module)
+    for name in target.attribute.split("."):
+        if not hasattr(value, name):
+            fix = 'define the TaskTracker at module level, outside `if __name__ == "__main__":`'
+            raise WorkerSetupError(f"cannot load {target}: there is no attribute {name!r}; {fix}")
+        value = getattr(value, name)
+    if not isinstance(value, TaskTracker) and callable(value):
+        value = value()
+    if not isinstance(value, TaskTracker):
+        fix = "name a TaskTracker, or a function without arguments that returns one"
+        raise WorkerSetupError(f"cannot load {target}: its type is {type(value).__name__}; {fix}")
+    return value
+
+
+def find_target(tracker: TaskTracker, functions: Iterable[Callable[..., Any]]) -> Target:
+    """Returns a global variable through which a child process can load the tracker with all its jobs."""
+    modules = list(dict.fromkeys(getattr(function, "__module__", "") for function in functions))
+    # Jobs from several modules are complete only if something imports them all, as the main program has done.
+    for name in [*modules, "__main__"] if len(modules) == 1 else ["__main__", *modules]:
+        module = sys.modules.get(name)
+        attribute = next((key for key, value in getattr(module, "__dict__", {}).items() if value is tracker), None)
+        if attribute and name != "__main__":
+            return Target(name, attribute)
+        file = getattr(module, "__file__", None)
+        if attribute and file and Path(file).is_file():
+            return Target(getattr(module, "__package__", None) or "", attribute, str(Path(file).resolve()))
+    raise WorkerSetupError(
+        'pool="processes" loads the TaskTracker again in each child process, but it is not a global variable of a module or'
+        " script; make it one, or run `python -m raftsman worker module:function` with a function that returns it"
+    )
+
+
+def stop_if_loading_program() -> None:
+    """Called when a TaskTracker starts. A child process that imports an unguarded script must not become another worker."""
+    if _is_loading_program:
+        raise _ReachedStart
+
+
+def _import_module(name: str) -> Any:
+    try:
+        return importlib.import_module(name)
+    except ModuleNotFoundError as error:
+        if not f"{name}.".startswith(f"{error.name}."):
+            raise
+        raise WorkerSetupError(f"cannot import {name}: {error}; start in the project's directory, or set PYTHONPATH") from None
+
+
+def _import_program(package: str, file: str) -> Any:
+    global _is_loading_program  # noqa: PLW0603
+    loader = importlib.machinery.SourceFileLoader(_MAIN_IN_CHILD, file)
+    module = type(sys)(_MAIN_IN_CHILD)
+    module.__file__, module.__package__, module.__loader__ = file, package, loader
+    sys.modules[_MAIN_IN_CHILD] = sys.modules["__main__"] = module
+    _is_loading_program = True
+    try:
+        with contextlib.suppress(_ReachedStart):
+            loader.exec_module(module)
+    finally:
+        _is_loading_program = False
+    return module
