@@ -7,7 +7,6 @@ import java.util.Map;
 /** A finished execution that the cluster has not acknowledged yet. */
 final class Completion {
     private static final int ERROR_BYTES_MAX = 8 << 10;
-    private static final int RESULT_BYTES_MAX = 64 << 10;
 
     final String token;
     /** The job log lines, which must be sent before the result. */
@@ -33,7 +32,7 @@ final class Completion {
         json.put("execution", execution.token);
         json.put("run_id", execution.runId());
         json.put("action", result.action().name());
-        byte[] value = Excerpt.of(result.bytes(), RESULT_BYTES_MAX);
+        byte[] value = Excerpt.of(result.bytes(), Result.BYTES_MAX);
         if (value.length > 0) {
             json.put("result_base64", Json.base64(value));
         }

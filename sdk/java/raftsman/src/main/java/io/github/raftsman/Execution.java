@@ -11,6 +11,7 @@ import java.util.function.Supplier;
 
 /** One execution of a job. Provides the runner's {@link JobContext} and handles cancellation. */
 final class Execution implements JobContext, BizLogger {
+    private static final Log LOG = Log.of(TaskTracker.class);
     private static final byte[] EMPTY = {};
     private static final int TRACE_CHARS_MAX = 4_000;
 
@@ -65,7 +66,17 @@ final class Execution implements JobContext, BizLogger {
 
     /** Runs the job's code on the current thread and returns the completion to report. */
     Completion run() {
+        JobScope scope = new JobScope(this);
+        try {
+            return runInScope();
+        } finally {
+            scope.close();
+        }
+    }
+
+    private Completion runInScope() {
         Result result;
+        Throwable thrown = null;
         synchronized (this) {
             thread = Thread.currentThread();
             if (cancelReason != null) {
@@ -75,7 +86,8 @@ final class Execution implements JobContext, BizLogger {
         try {
             result = runner.run(this);
         } catch (Throwable failure) {
-            result = Result.exception(cancelReason != null ? cancelReason + " (" + failure + ")" : describe(failure));
+            thrown = failure;
+            result = resultOf(failure);
         }
         // An interrupt flag that the runner left behind would end the retries of the last items.
         Thread.interrupted();
@@ -88,7 +100,32 @@ final class Execution implements JobContext, BizLogger {
         // Clear the interrupt flag, which was meant only for the job's code.
         Thread.interrupted();
         lines.end();
+        logFailure(reported, thrown);
         return new Completion(this, reported, isReturned && reported.action() == Action.EXECUTE_EXCEPTION);
+    }
+
+    private Result resultOf(Throwable failure) {
+        Action action = Result.actionOf(failure);
+        if (action == Action.EXECUTE_EXCEPTION) {
+            return Result.exception(cancelReason != null ? cancelReason + " (" + failure + ")" : describe(failure));
+        }
+        Duration retryAfter = action == Action.EXECUTE_LATER ? ((RetryLaterException) failure).retryAfter() : null;
+        return Result.of(action, null, failure.getMessage(), retryAfter);
+    }
+
+    private void logFailure(Result result, Throwable thrown) {
+        if (result.action() == Action.EXECUTE_SUCCESS) {
+            return;
+        }
+        // The logger prints the stack of an exception, so the message omits it.
+        String error = thrown == null ? result.error() : result.error().split("\\R", 2)[0];
+        String text = Secrets.redact("job " + kind() + " (run " + runId() + ", attempt " + attempt() + ") ended with "
+                + result.action() + ": " + Excerpt.of(error, TRACE_CHARS_MAX));
+        if (result.action() == Action.EXECUTE_LATER || cancelReason != null) {
+            LOG.warn(text, Secrets.redact(thrown));
+        } else {
+            LOG.error(text, Secrets.redact(thrown));
+        }
     }
 
     /** Formats an exception with its stack trace, omitting the SDK's frames below the job's code. */
@@ -96,7 +133,7 @@ final class Execution implements JobContext, BizLogger {
         StringWriter output = new StringWriter();
         failure.printStackTrace(new PrintWriter(output, true));
         String trace = output.toString();
-        int sdkFrame = trace.indexOf("\tat " + Execution.class.getName() + ".run(");
+        int sdkFrame = trace.indexOf("\tat " + Execution.class.getName() + ".runInScope(");
         String trimmed = sdkFrame > 0 ? trace.substring(0, sdkFrame) : trace;
         return (trimmed.length() > TRACE_CHARS_MAX ? trimmed.substring(0, TRACE_CHARS_MAX) + "..." : trimmed).trim();
     }

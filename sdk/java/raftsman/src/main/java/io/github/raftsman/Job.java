@@ -185,6 +185,19 @@ public final class Job {
     }
 
     /**
+     * Adds or replaces a parameter that only the executing TaskTracker receives, as one of {@link JobContext#params}.
+     * The cluster never returns it, and {@link #toString} hides it.
+     *
+     * @param name the parameter's name
+     * @param value the parameter's value
+     * @return a modified copy
+     */
+    public Job secretParam(String name, String value) {
+        return withNested(
+                "secret_params", Objects.requireNonNull(name, "name"), Objects.requireNonNull(value, "value"));
+    }
+
+    /**
      * Sets the job's priority. Default: 100.
      *
      * @param priority the priority; jobs with lower values run first
@@ -196,6 +209,16 @@ public final class Job {
 
     private Job unscheduled() {
         return without("real_time", "trigger_time", "trigger_delay", "cron", "repeat");
+    }
+
+    /**
+     * Schedules the job to run once, as soon as a TaskTracker has a free slot. This is the default. Replaces any earlier
+     * schedule.
+     *
+     * @return a modified copy
+     */
+    public Job realTime() {
+        return unscheduled().with("real_time", Collections.emptyMap());
     }
 
     /**
@@ -322,6 +345,21 @@ public final class Job {
         Map<String, Object> exponential = new LinkedHashMap<>();
         exponential.put("initial", Json.duration(first));
         exponential.put("max", Json.duration(max));
+        return retryPolicy("exponential", exponential);
+    }
+
+    /**
+     * Sets exponential backoff with jitter, so that jobs that failed together do not retry together.
+     *
+     * @param first the delay before the first retry
+     * @param max the longest delay; at most 30 days
+     * @param jitterPercent the largest random reduction of each delay, from 0 to 100
+     * @return a modified copy
+     */
+    public Job retryBackoff(Duration first, Duration max, int jitterPercent) {
+        Map<String, Object> retry = Json.object(retryBackoff(first, max).spec, "retry");
+        Map<String, Object> exponential = new LinkedHashMap<>(Json.object(retry, "exponential"));
+        exponential.put("jitter_percent", jitterPercent);
         return retryPolicy("exponential", exponential);
     }
 
@@ -954,7 +992,25 @@ public final class Job {
     }
 
     /**
-     * Returns the job in the format of the HTTP API.
+     * Returns whether the job runs repeatedly.
+     *
+     * @return true if it has a cron or repeat schedule
+     */
+    public boolean isPeriodic() {
+        return spec.get("cron") != null || spec.get("repeat") != null;
+    }
+
+    /**
+     * Returns the W3C {@code traceparent} that is attached to the job.
+     *
+     * @return the header value, or null if none was set
+     */
+    public String traceparent() {
+        return Json.text(Json.object(spec, "trace"), "traceparent", null);
+    }
+
+    /**
+     * Returns the job in the format of the HTTP API, including the values of its secret params.
      *
      * @return a JSON object
      */
@@ -1001,6 +1057,10 @@ public final class Job {
 
     @Override
     public String toString() {
-        return toJson();
+        Job shown = this;
+        for (String name : Json.object(spec, "secret_params").keySet()) {
+            shown = shown.secretParam(name, "***");
+        }
+        return shown.toJson();
     }
 }

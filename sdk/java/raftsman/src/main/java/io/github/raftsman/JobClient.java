@@ -9,6 +9,8 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.UnaryOperator;
+import java.util.regex.Pattern;
 
 /**
  * Submits and manages jobs, waits for their results and receives feedback.
@@ -23,6 +25,10 @@ public final class JobClient implements AutoCloseable {
     /** The feature level that introduced workflows and routing. */
     private static final int WORKFLOWS_LEVEL = 9;
 
+    private static final Pattern REQUEST_ID = Pattern.compile("[!-~]{1,50}");
+
+    private final SubmitPipeline pipeline;
+    private final Payloads payloads;
     private final Access access;
     private final ApiClient api;
     private final String nodeGroup;
@@ -33,6 +39,8 @@ public final class JobClient implements AutoCloseable {
     private volatile long knownLevel;
 
     private JobClient(Builder builder) {
+        this.pipeline = new SubmitPipeline(builder.defaults, builder.middleware);
+        this.payloads = new Payloads(builder.codec);
         this.access = builder.access;
         this.api = new ApiClient(access, builder.requestTimeout);
         this.nodeGroup = builder.nodeGroup;
@@ -77,10 +85,99 @@ public final class JobClient implements AutoCloseable {
      *     {@link OnConflict#REJECT}
      */
     public SubmittedJob submit(Job job) {
+        return submitOne(job, null);
+    }
+
+    /**
+     * Submits a job under an idempotency key. For 24 hours, a repetition returns the first response and creates no
+     * second job, even if the first one has finished. A different job under the same key is rejected with the reason
+     * {@code IDEMPOTENCY_MISMATCH}.
+     *
+     * @param job the job to submit; its default task id is the request id
+     * @param requestId 1 to 50 printable ASCII characters without spaces, unique in the whole cluster
+     * @return a handle whose outcome is ACCEPTED, EXISTS or REPLACED
+     */
+    public SubmittedJob submit(Job job, String requestId) {
+        if (!REQUEST_ID.matcher(requestId).matches()) {
+            throw new InvalidRequestException(
+                    "INVALID_ARGUMENT",
+                    "invalid request id \"" + requestId + "\"; use 1 to 50 printable ASCII characters without spaces",
+                    Collections.singletonMap("request_id", "is invalid"));
+        }
+        return submitOne(job, requestId);
+    }
+
+    /**
+     * Submits a typed job with its default options.
+     *
+     * @param <P> the payload type
+     * @param <R> the result type
+     * @param definition the job's definition
+     * @param payload the payload, or null for {@code Void}
+     * @return a handle that decodes the result
+     */
+    public <P, R> TypedHandle<R> submit(JobDefinition<P, R> definition, P payload) {
+        return submit(definition, payload, UnaryOperator.identity());
+    }
+
+    /**
+     * Submits a typed job with options that override its defaults.
+     *
+     * @param <P> the payload type
+     * @param <R> the result type
+     * @param definition the job's definition
+     * @param payload the payload, or null for {@code Void}
+     * @param options a function such as {@code job -> job.taskId("ship-7")}
+     * @return a handle that decodes the result
+     */
+    public <P, R> TypedHandle<R> submit(JobDefinition<P, R> definition, P payload, UnaryOperator<Job> options) {
+        return typed(definition, submit(options.apply(prepare(definition, payload))));
+    }
+
+    /**
+     * Submits a typed job under an idempotency key; see {@link #submit(Job, String)}.
+     *
+     * @param <P> the payload type
+     * @param <R> the result type
+     * @param definition the job's definition
+     * @param payload the payload, or null for {@code Void}
+     * @param options a function that sets options, or {@code job -> job} for none
+     * @param requestId the idempotency key
+     * @return a handle that decodes the result
+     */
+    public <P, R> TypedHandle<R> submit(
+            JobDefinition<P, R> definition, P payload, UnaryOperator<Job> options, String requestId) {
+        return typed(definition, submit(options.apply(prepare(definition, payload)), requestId));
+    }
+
+    /**
+     * Encodes a typed job without submitting it, for a batch or an outbox.
+     *
+     * @param <P> the payload type
+     * @param definition the job's definition
+     * @param payload the payload, or null for {@code Void}
+     * @return the job, with the definition's default options
+     */
+    public <P> Job prepare(JobDefinition<P, ?> definition, P payload) {
+        return definition.job(payload, payloads);
+    }
+
+    private <R> TypedHandle<R> typed(JobDefinition<?, R> definition, SubmittedJob job) {
+        return new TypedHandle<>(this, job.jobId(), job.outcome(), definition, payloads);
+    }
+
+    private SubmittedJob submitOne(Job job, String requestId) {
+        return pipeline.submit(
+                        Collections.singletonList(job), jobs -> Collections.singletonList(send(jobs.get(0), requestId)))
+                .get(0);
+    }
+
+    private SubmittedJob send(Job job, String requestId) {
         checkSubmit(job);
-        Map<String, Object> response =
-                api.post("/v1/jobs", job.withDefaults(nodeGroup).json());
-        return toSubmittedJob(response, null);
+        String key = requestId == null ? Ids.random() : requestId;
+        // A random task id would make each repetition a different request.
+        Job named = requestId != null && job.taskId() == null ? job.taskId(requestId) : job;
+        return toSubmittedJob(api.post("/v1/jobs", named.withDefaults(nodeGroup).json(), key), null);
     }
 
     private SubmittedJob toSubmittedJob(Map<String, Object> response, RaftsmanException rejection) {
@@ -118,6 +215,10 @@ public final class JobClient implements AutoCloseable {
      * @throws RaftsmanException if the first request fails as a whole
      */
     public List<SubmittedJob> submitAll(Collection<Job> jobs, String requestId) {
+        return pipeline.submit(jobs, changed -> sendAll(changed, requestId));
+    }
+
+    private List<SubmittedJob> sendAll(List<Job> jobs, String requestId) {
         jobs.forEach(this::checkSubmit);
         List<SubmittedJob> submitted = new ArrayList<>();
         for (List<Map<String, Object>> batch : Batches.of(jobs, nodeGroup)) {
@@ -155,6 +256,18 @@ public final class JobClient implements AutoCloseable {
      */
     public JobHandle job(String jobId) {
         return JobHandle.ofId(this, Objects.requireNonNull(jobId, "jobId"));
+    }
+
+    /**
+     * Returns a typed handle for a job id. No request is sent.
+     *
+     * @param <R> the result type
+     * @param definition the job's definition
+     * @param jobId an id such as {@code 42.0}
+     * @return a handle that decodes the result
+     */
+    public <R> TypedHandle<R> job(JobDefinition<?, R> definition, String jobId) {
+        return new TypedHandle<>(this, Objects.requireNonNull(jobId, "jobId"), Outcome.UNKNOWN, definition, payloads);
     }
 
     /**
@@ -371,6 +484,9 @@ public final class JobClient implements AutoCloseable {
 
     /** Configures and creates a {@link JobClient}. */
     public static final class Builder {
+        private final KindDefaults defaults = new KindDefaults();
+        private final List<JobMiddleware> middleware = new ArrayList<>();
+        private JsonCodec codec;
         private Access access = Access.fromEnvironment();
         private Duration requestTimeout = Duration.ofSeconds(30);
         private String nodeGroup;
@@ -442,6 +558,51 @@ public final class JobClient implements AutoCloseable {
          */
         public Builder identity(String identity) {
             this.identity = identity;
+            return this;
+        }
+
+        /**
+         * Adds middleware around every submit. The first one is outermost.
+         *
+         * @param middleware the middleware
+         * @return this builder
+         */
+        public Builder middleware(JobMiddleware middleware) {
+            this.middleware.add(Objects.requireNonNull(middleware, "middleware"));
+            return this;
+        }
+
+        /**
+         * Sets the codec for typed payloads and results. Default: {@link JsonCodec#detect}.
+         *
+         * @param codec the codec, or null for the default
+         * @return this builder
+         */
+        public Builder codec(JsonCodec codec) {
+            this.codec = codec;
+            return this;
+        }
+
+        /**
+         * Sets default options for every submitted job of one kind. A job's own options override them field by field.
+         *
+         * @param template a job that has the kind and the options
+         * @return this builder
+         */
+        public Builder defaults(Job template) {
+            defaults.add(template);
+            return this;
+        }
+
+        /**
+         * Uses the default options that the {@link JobRunnerItem} methods of a class declare.
+         *
+         * @param runners a class with annotated methods
+         * @return this builder
+         * @throws SettingException if the class has no annotated method, or an attribute is invalid
+         */
+        public Builder defaultsOf(Class<?> runners) {
+            JobMethod.in(runners).forEach(method -> method.defaults(null).forEach(defaults::add));
             return this;
         }
 

@@ -8,6 +8,15 @@ import java.util.Map;
 /** The job data and execution state that a {@link JobRunner} receives. */
 public interface JobContext {
     /**
+     * Returns the job that the calling thread is executing. Threads that the job starts do not inherit it.
+     *
+     * @return the job, or null outside a job
+     */
+    static JobContext current() {
+        return JobScope.current();
+    }
+
+    /**
      * Returns the task id, which is the submitter's name for the job.
      *
      * @return an id such as {@code ship-1}

@@ -196,7 +196,7 @@ final class Json {
         return value == null ? null : parseDuration(value.toString());
     }
 
-    private static Duration parseDuration(String text) {
+    static Duration parseDuration(String text) {
         Matcher parts = DURATION_PART.matcher(text);
         long ms = 0;
         int at = 0;

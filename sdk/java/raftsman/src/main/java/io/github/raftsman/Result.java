@@ -10,6 +10,9 @@ import java.util.Objects;
 
 /** The return value of a runner: an {@link Action} with an optional result or error message. */
 public final class Result {
+    /** The cluster's limit for a result. */
+    static final int BYTES_MAX = 64 << 10;
+
     private static final byte[] EMPTY = {};
 
     private final Action action;
@@ -17,12 +20,20 @@ public final class Result {
     private final String error;
     private final Duration retryAfter;
     private final Map<String, Object> stepFields;
+    private final boolean isUntruncated;
 
     private Result(Action action, byte[] value, String error, Duration retryAfter) {
-        this(action, value, error, retryAfter, Collections.<String, Object>emptyMap());
+        this(action, value, error, retryAfter, Collections.<String, Object>emptyMap(), false);
     }
 
-    private Result(Action action, byte[] value, String error, Duration retryAfter, Map<String, Object> stepFields) {
+    private Result(
+            Action action,
+            byte[] value,
+            String error,
+            Duration retryAfter,
+            Map<String, Object> stepFields,
+            boolean isUntruncated) {
+        this.isUntruncated = isUntruncated;
         this.stepFields = stepFields;
         this.action = Objects.requireNonNull(action, "action");
         this.value = value;
@@ -42,7 +53,8 @@ public final class Result {
     /**
      * Reports success with a text result.
      *
-     * @param text the result, or null for none; above 64 KiB in UTF-8, only the beginning and end are retained
+     * @param text the result, or null for none; above 64 KiB in UTF-8, only the beginning and end are retained,
+     *     but a JSON object or array fails as with {@link #untruncated}
      * @return an {@link Action#EXECUTE_SUCCESS} result
      */
     public static Result success(String text) {
@@ -53,11 +65,21 @@ public final class Result {
     /**
      * Reports success with a binary result.
      *
-     * @param bytes the result; above 64 KiB, only the beginning and end are retained
+     * @param bytes the result; above 64 KiB, it is treated as in {@link #success(String)}
      * @return an {@link Action#EXECUTE_SUCCESS} result
      */
     public static Result success(byte[] bytes) {
         return new Result(Action.EXECUTE_SUCCESS, bytes.clone(), "", null);
+    }
+
+    /**
+     * Reports success with a message for people to read, which is truncated above 64 KiB even if it is JSON.
+     *
+     * @param text the message, or null for none
+     * @return an {@link Action#EXECUTE_SUCCESS} result
+     */
+    public static Result excerpt(String text) {
+        return success(text == null ? null : Excerpt.of(text, BYTES_MAX));
     }
 
     /**
@@ -82,7 +104,7 @@ public final class Result {
             return success();
         }
         Job workflow = Job.changes().steps(steps).onFailure(rule);
-        return new Result(Action.EXECUTE_SUCCESS, EMPTY, "", null, workflow.json());
+        return new Result(Action.EXECUTE_SUCCESS, EMPTY, "", null, workflow.json(), false);
     }
 
     /**
@@ -137,6 +159,45 @@ public final class Result {
      */
     public static Result of(Action action, byte[] value, String error, Duration retryAfter) {
         return new Result(action, value == null ? EMPTY : value.clone(), error, retryAfter);
+    }
+
+    /**
+     * Returns the action with which an execution ends if its runner throws an exception.
+     *
+     * @param thrown the exception
+     * @return {@link Action#EXECUTE_EXCEPTION}, except for a {@link PermanentFailureException} or a
+     *     {@link RetryLaterException}
+     */
+    public static Action actionOf(Throwable thrown) {
+        return thrown instanceof PermanentFailureException
+                ? Action.EXECUTE_FAILED
+                : thrown instanceof RetryLaterException ? Action.EXECUTE_LATER : Action.EXECUTE_EXCEPTION;
+    }
+
+    /**
+     * Forbids truncation. A value above 65,536 bytes then ends the run as {@link Action#EXECUTE_FAILED}, without a
+     * retry. The results of typed jobs always behave this way.
+     *
+     * @return a modified copy
+     */
+    public Result untruncated() {
+        return new Result(action, value, error, retryAfter, stepFields, true);
+    }
+
+    /** Returns a failure if the value is too large and must not be truncated, and otherwise this result. */
+    Result withinLimit() {
+        return value.length > BYTES_MAX && (isUntruncated || isJsonContainer())
+                ? failed("the result has " + value.length + " bytes; at most " + BYTES_MAX + " are allowed")
+                : this;
+    }
+
+    private boolean isJsonContainer() {
+        try {
+            Object parsed = new JsonReader(text()).readDocument();
+            return parsed instanceof Map || parsed instanceof List;
+        } catch (IllegalArgumentException notJson) {
+            return false;
+        }
     }
 
     /**

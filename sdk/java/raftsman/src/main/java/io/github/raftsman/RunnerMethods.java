@@ -3,68 +3,81 @@ package io.github.raftsman;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
-import java.util.LinkedHashMap;
-import java.util.Map;
+import java.lang.reflect.Type;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Future;
+import java.util.function.Function;
 
-/** Adapts methods annotated with {@link JobRunnerItem} to {@link JobRunner}s. */
+/** Adapts methods with a signature that {@link JobRunnerItem} allows to {@link JobRunner}s. */
 final class RunnerMethods {
     private RunnerMethods() {}
 
-    /** Returns an object's runners by kind, including the annotated methods of its superclasses. */
-    static Map<String, JobRunner> of(Object bean) {
-        Map<String, JobRunner> runners = new LinkedHashMap<>();
-        for (Class<?> type = bean.getClass(); type != null; type = type.getSuperclass()) {
-            for (Method method : type.getDeclaredMethods()) {
-                JobRunnerItem item = method.getAnnotation(JobRunnerItem.class);
-                // Bridge and synthetic methods carry a copy of the original method's annotation, so skip them.
-                if (item != null && !method.isBridge() && !method.isSynthetic()) {
-                    JobRunner runner = of(bean, method);
-                    for (String kind : item.value()) {
-                        runners.putIfAbsent(kind, runner);
-                    }
-                }
-            }
+    /**
+     * Returns a function that creates the runner once the codec is known. The types come from {@code declared}, and
+     * {@code invocable} is the same method on the bean, which may be a proxy.
+     */
+    static Function<Payloads, JobRunner> of(Object bean, Method declared, Method invocable) {
+        Type payloadType = payloadType(declared);
+        Type resultType = Payloads.requireConcrete(declared.getGenericReturnType(), declared);
+        if (isAsynchronous(declared.getReturnType())) {
+            throw new SettingException(declared + " returns before its work is done; wait for the "
+                    + declared.getReturnType().getSimpleName() + " in the method and return its value");
         }
-        if (runners.isEmpty()) {
-            throw new SettingException(bean.getClass().getName() + " has no method with @JobRunnerItem");
-        }
-        return runners;
-    }
-
-    static JobRunner of(Object bean, Method method) {
-        for (Class<?> parameter : method.getParameterTypes()) {
-            if (parameter != JobContext.class && parameter != BizLogger.class) {
-                throw new SettingException(method + " takes a " + parameter.getName()
-                        + "; a runner takes a JobContext, a BizLogger, both or no parameters");
-            }
-        }
-        Class<?> returned = method.getReturnType();
-        if (returned != Result.class
-                && returned != String.class
-                && returned != byte[].class
-                && returned != void.class) {
-            throw new SettingException(method + " returns a " + returned.getName()
-                    + "; a runner returns a Result, a String, a byte[] or void");
-        }
-        if (Modifier.isPrivate(method.getModifiers())) {
-            throw new SettingException(method + " is private; a runner method must be visible to other classes");
+        if (Modifier.isPrivate(invocable.getModifiers())) {
+            throw new SettingException(declared + " is private; a runner method must be visible to other classes");
         }
         try {
-            method.setAccessible(true);
+            invocable.setAccessible(true);
         } catch (RuntimeException e) {
             throw new SettingException(
-                    method
+                    declared
                             + " cannot be called; make it and its class public, or open its module to io.github.raftsman",
                     e);
         }
-        return job -> result(call(bean, method, job));
+        Class<?>[] parameters = declared.getParameterTypes();
+        TypedRunner<Object, Object> call = (payload, job) -> call(bean, invocable, parameters, payload, job);
+        if (isTyped(declared)) {
+            return payloads -> new ConvertingRunner(payloadType, resultType, call, payloads);
+        }
+        return payloads -> job -> untypedResult(call.run(null, job));
     }
 
-    private static Object call(Object bean, Method method, JobContext job) throws Exception {
-        Class<?>[] parameterTypes = method.getParameterTypes();
-        Object[] arguments = new Object[parameterTypes.length];
-        for (int i = 0; i < parameterTypes.length; i++) {
-            arguments[i] = parameterTypes[i] == JobContext.class ? job : job.bizLogger();
+    private static boolean isAsynchronous(Class<?> returned) {
+        return Future.class.isAssignableFrom(returned)
+                || CompletionStage.class.isAssignableFrom(returned)
+                || returned.getName().startsWith("reactor.core.publisher.");
+    }
+
+    /** Returns whether the method takes a payload or returns an object. Its result is then never truncated. */
+    static boolean isTyped(Method method) {
+        Class<?> returned = method.getReturnType();
+        return payloadType(method) != Void.class || (returned != Result.class && Payloads.isJson(returned));
+    }
+
+    /** Returns the type of the payload parameter, or {@code Void} if there is none. */
+    static Type payloadType(Method method) {
+        List<Type> payloads = new ArrayList<>();
+        for (Type parameter : method.getGenericParameterTypes()) {
+            if (parameter != JobContext.class && parameter != BizLogger.class) {
+                payloads.add(Payloads.requireConcrete(parameter, method));
+            }
+        }
+        if (payloads.size() > 1) {
+            throw new SettingException(method + " has " + payloads.size() + " payload parameters; a runner takes at"
+                    + " most one, besides a JobContext and a BizLogger");
+        }
+        return payloads.isEmpty() ? Void.class : payloads.get(0);
+    }
+
+    private static Object call(Object bean, Method method, Class<?>[] parameters, Object payload, JobContext job)
+            throws Exception {
+        Object[] arguments = new Object[parameters.length];
+        for (int i = 0; i < parameters.length; i++) {
+            arguments[i] = parameters[i] == JobContext.class
+                    ? job
+                    : parameters[i] == BizLogger.class ? job.bizLogger() : payload;
         }
         try {
             return method.invoke(bean, arguments);
@@ -79,7 +92,7 @@ final class RunnerMethods {
         }
     }
 
-    private static Result result(Object returned) {
+    private static Result untypedResult(Object returned) {
         if (returned instanceof Result) {
             return (Result) returned;
         }

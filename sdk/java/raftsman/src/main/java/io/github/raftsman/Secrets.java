@@ -1,5 +1,8 @@
 package io.github.raftsman;
 
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.Set;
 import java.util.regex.Pattern;
 
 /** Redacts tokens from messages, for example a token that was mistakenly passed as a file name. */
@@ -14,7 +17,9 @@ final class Secrets {
 
     /** Returns the cause, or null if its stack trace would contain a token. */
     static Throwable redact(Throwable cause) {
-        for (Throwable current = cause; current != null; current = current.getCause()) {
+        // The causes of an application's exception can form a cycle.
+        Set<Throwable> seen = Collections.newSetFromMap(new IdentityHashMap<>());
+        for (Throwable current = cause; current != null && seen.add(current); current = current.getCause()) {
             if (TOKEN.matcher(current.toString()).find()) {
                 return null;
             }

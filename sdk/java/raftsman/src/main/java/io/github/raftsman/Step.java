@@ -316,6 +316,18 @@ public final class Step {
     }
 
     /**
+     * Sets exponential backoff with jitter; see {@link Job#retryBackoff(Duration, Duration, int)}.
+     *
+     * @param first the delay before the first retry
+     * @param max the longest delay
+     * @param jitterPercent the largest random reduction of each delay, from 0 to 100
+     * @return a modified copy
+     */
+    public Step retryBackoff(Duration first, Duration max, int jitterPercent) {
+        return new Step(fields.retryBackoff(first, max, jitterPercent));
+    }
+
+    /**
      * Limits each execution or, for nested steps, each child as a whole. Default: no timeout.
      *
      * @param timeout at most 10 years

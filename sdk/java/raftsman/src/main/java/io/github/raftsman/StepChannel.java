@@ -6,6 +6,7 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.BinaryOperator;
 import java.util.function.Supplier;
 
 /** The calls of one execution that concern workflows: it sends items and returned steps, and reads inputs. */
@@ -17,21 +18,25 @@ final class StepChannel {
     private static final int PAGE_SIZE = 1_000;
     private static final Duration READ_TIMEOUT = Duration.ofSeconds(5);
 
-    private final ApiClient api;
+    /** Sends a request, given its path and its body, which is null for a GET request. */
+    private final BinaryOperator<String> transport;
+
     private final Map<String, Object> executionFields;
     /** Returns why the execution should stop, or null. Calls are retried until there is a reason. */
-    private final Supplier<String> cancelReason;
-
     private final List<Map<String, Object>> batch = new ArrayList<>();
+
     private long batchBytes;
     private int committedItems;
     /** Set once an item or step is lost. The execution must not succeed then, even if the runner catches the error. */
     private RuntimeException failure;
 
     StepChannel(ApiClient api, Map<String, Object> executionFields, Supplier<String> cancelReason) {
-        this.api = api;
+        this((path, json) -> call(api, cancelReason, path, json), executionFields);
+    }
+
+    StepChannel(BinaryOperator<String> transport, Map<String, Object> executionFields) {
+        this.transport = transport;
         this.executionFields = executionFields;
-        this.cancelReason = cancelReason;
     }
 
     /** Buffers an item, after sending the current batch if the item does not fit into it. */
@@ -86,7 +91,7 @@ final class StepChannel {
         body.put("step", step);
         body.put("page_size", PAGE_SIZE);
         body.put("page_token", token);
-        return Json.read(call("/v1/inputs", Json.write(body)));
+        return Json.read(transport.apply("/v1/inputs", Json.write(body)));
     }
 
     private static Item toItem(Object value) {
@@ -119,7 +124,7 @@ final class StepChannel {
         Map<String, Object> body = new LinkedHashMap<>(executionFields);
         body.put("first", committedItems);
         body.putAll(fields);
-        call("/v1/emit", Json.write(body));
+        transport.apply("/v1/emit", Json.write(body));
     }
 
     private void requireSupport(Map<String, Object> stepFields) {
@@ -128,7 +133,7 @@ final class StepChannel {
         }
         long level;
         try {
-            level = FeatureLevels.read(this::call);
+            level = FeatureLevels.read(transport);
         } catch (AccessException taskTrackerToken) {
             // Such a token may not read the level. The JobTracker still rejects a gate that it does not support.
             return;
@@ -139,7 +144,7 @@ final class StepChannel {
     }
 
     /** Makes at least one attempt, so that a runner can still succeed during its grace period. No body means GET. */
-    private String call(String path, String json) {
+    private static String call(ApiClient api, Supplier<String> cancelReason, String path, String json) {
         boolean[] isRetry = new boolean[1];
         Supplier<String> attempt = () -> {
             String reason = isRetry[0] ? cancelReason.get() : null;

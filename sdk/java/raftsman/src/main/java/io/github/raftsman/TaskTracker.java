@@ -7,6 +7,7 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.ThreadFactory;
+import java.util.function.UnaryOperator;
 
 /**
  * A worker that executes the jobs of one node group.
@@ -108,7 +109,18 @@ public final class TaskTracker implements AutoCloseable {
     }
 
     /**
-     * Returns the error that stopped the TaskTracker: a permanent rejection by the cluster, or too many blocked jobs.
+     * Returns whether the TaskTracker takes jobs. Use this for a readiness probe.
+     *
+     * @return true only while it is connected, is not draining and has not failed
+     */
+    public boolean isHealthy() {
+        TaskTrackerSession current = session;
+        return current.isConnected() && !current.isDraining();
+    }
+
+    /**
+     * Returns the error that stopped the TaskTracker: a permanent rejection of the TaskTracker or one of its schedules, or
+     * too many blocked jobs.
      *
      * @return the error, or null if the TaskTracker has not failed
      */
@@ -189,13 +201,17 @@ public final class TaskTracker implements AutoCloseable {
         session.close();
     }
 
+    Builder config() {
+        return session.config();
+    }
+
     /** Configures and creates a {@link TaskTracker}. */
     public static final class Builder {
         final String nodeGroup;
-        final Map<String, JobRunner> runners = new LinkedHashMap<>();
+        final JobRegistry registry = new JobRegistry();
         final Map<String, String> labels = new LinkedHashMap<>();
         Access access = Access.fromEnvironment();
-        JobRunner fallbackRunner;
+        boolean registersSchedules = true;
         String identity;
         int concurrency = 4;
         Integer blockedMax;
@@ -241,10 +257,24 @@ public final class TaskTracker implements AutoCloseable {
          * @throws SettingException if the kind already has a runner
          */
         public Builder runner(String kind, JobRunner runner) {
-            if (runners.putIfAbsent(Objects.requireNonNull(kind, "kind"), Objects.requireNonNull(runner, "runner"))
-                    != null) {
-                throw new SettingException("kind " + kind + " already has a runner; register only one per kind");
-            }
+            Objects.requireNonNull(runner, "runner");
+            registry.add(kind, payloads -> runner);
+            return this;
+        }
+
+        /**
+         * Registers the runner for a typed job. A payload that cannot be decoded ends its run as
+         * {@link Action#EXECUTE_FAILED}.
+         *
+         * @param <P> the payload type
+         * @param <R> the result type
+         * @param definition the job's kind and types
+         * @param runner called concurrently for all jobs of this kind
+         * @return this builder
+         * @throws SettingException if the kind already has a runner
+         */
+        public <P, R> Builder runner(JobDefinition<P, R> definition, TypedRunner<P, R> runner) {
+            registry.add(definition, Objects.requireNonNull(runner, "runner"));
             return this;
         }
 
@@ -256,19 +286,20 @@ public final class TaskTracker implements AutoCloseable {
          * @return this builder
          */
         public Builder runner(JobRunner runner) {
-            fallbackRunner = Objects.requireNonNull(runner, "runner");
+            registry.fallback = Objects.requireNonNull(runner, "runner");
             return this;
         }
 
         /**
-         * Registers each method that is annotated with {@link JobRunnerItem} as the runner for its kinds.
+         * Registers each method that is annotated with {@link JobRunnerItem} as the runner for its kinds, and its
+         * {@link JobCron} schedules.
          *
          * @param bean an object with annotated methods
          * @return this builder
          * @throws SettingException if the object has no annotated method, or one is not a valid runner
          */
         public Builder runners(Object bean) {
-            RunnerMethods.of(bean).forEach(this::runner);
+            JobMethod.in(bean.getClass()).forEach(method -> registry.add(bean, method.method, method));
             return this;
         }
 
@@ -283,10 +314,86 @@ public final class TaskTracker implements AutoCloseable {
          * @throws SettingException if the method is not a valid runner
          */
         public Builder runner(Object bean, Method method, String... kinds) {
-            JobRunner runner = RunnerMethods.of(bean, method);
             for (String kind : kinds) {
-                runner(kind, runner);
+                registry.add(kind, RunnerMethods.of(bean, method, method));
             }
+            return this;
+        }
+
+        /**
+         * Registers an annotated method and its schedules. This is intended for frameworks.
+         *
+         * @param bean the object on which to invoke the method, which may be a proxy
+         * @param invocable the method as the bean exposes it
+         * @param method the method's declaration
+         * @return this builder
+         * @throws SettingException if the method is not a valid runner, or a schedule is invalid
+         */
+        public Builder runner(Object bean, Method invocable, JobMethod method) {
+            registry.add(bean, invocable, method);
+            return this;
+        }
+
+        /**
+         * Adds middleware around executions and around the registration of schedules. The first one is outermost.
+         *
+         * @param middleware the middleware
+         * @return this builder
+         */
+        public Builder middleware(JobMiddleware middleware) {
+            registry.middleware.add(Objects.requireNonNull(middleware, "middleware"));
+            return this;
+        }
+
+        /**
+         * Sets the codec for typed payloads and results. Default: {@link JsonCodec#detect}.
+         *
+         * @param codec the codec, or null for the default
+         * @return this builder
+         */
+        public Builder codec(JsonCodec codec) {
+            registry.payloads = new Payloads(codec);
+            return this;
+        }
+
+        /**
+         * Declares a schedule, which the TaskTracker registers in the background at each start. Nothing changes if the
+         * cluster has an identical one. The registration is retried while the cluster is unavailable. If it is rejected,
+         * the TaskTracker drains and fails with the reason {@code SCHEDULE_REJECTED}.
+         *
+         * @param name a stable name, which becomes the task id
+         * @param job a cron or repeat job; it takes the defaults of its kind's runner and the TaskTracker's node group
+         * @return this builder
+         * @throws SettingException if the name is taken or the job is not periodic
+         */
+        public Builder schedule(String name, Job job) {
+            registry.schedule(job.taskId(Objects.requireNonNull(name, "name")));
+            return this;
+        }
+
+        /**
+         * Declares the schedule of a typed job; see {@link #schedule(String, Job)}. Set the {@link #codec} first.
+         *
+         * @param <P> the payload type
+         * @param name a stable name, which becomes the task id
+         * @param definition the job's definition
+         * @param payload the payload of each run
+         * @param options sets the cron or repeat schedule and any other options
+         * @return this builder
+         */
+        public <P> Builder schedule(
+                String name, JobDefinition<P, ?> definition, P payload, UnaryOperator<Job> options) {
+            return schedule(name, options.apply(definition.job(payload, registry.payloads)));
+        }
+
+        /**
+         * Sets whether the TaskTracker registers its schedules. Default: true.
+         *
+         * @param registers false if another process registers them, or the token may not submit jobs
+         * @return this builder
+         */
+        public Builder registersSchedules(boolean registers) {
+            this.registersSchedules = registers;
             return this;
         }
 

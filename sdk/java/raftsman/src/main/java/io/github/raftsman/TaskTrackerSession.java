@@ -36,6 +36,8 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private static final long IDLE_THREAD_SECONDS = 30;
 
     private final TaskTracker.Builder config;
+    private final Map<String, JobRunner> runners;
+    private final JobRunner fallbackRunner;
     private final String identity;
     private final Map<String, String> labels;
     private final ResultStore store;
@@ -59,6 +61,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private volatile RaftsmanException failure;
     private boolean isStarted;
     private Subscription leaderWatch;
+    private volatile ScheduleRegistrar registrar;
 
     /** Creates the successor of a stopped session, with the same identity and concurrency. */
     TaskTrackerSession(TaskTrackerSession previous) {
@@ -70,9 +73,8 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     }
 
     private TaskTrackerSession(TaskTracker.Builder config, String name, int concurrency) {
-        if (config.runners.isEmpty() && config.fallbackRunner == null) {
-            throw new SettingException("the TaskTracker has no runner; register one with runner(\"kind\", job -> ...)");
-        }
+        this.runners = config.registry.buildRunners();
+        this.fallbackRunner = config.registry.buildFallback();
         this.config = config;
         this.labels = Collections.unmodifiableMap(new LinkedHashMap<>(config.labels));
         this.concurrency = concurrency;
@@ -107,6 +109,11 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         if (config.stopsWithProcess) {
             Runtime.getRuntime().addShutdownHook(shutdownHook);
         }
+        List<Job> schedules = config.registry.schedules(config.nodeGroup);
+        if (config.registersSchedules && !schedules.isEmpty()) {
+            registrar = new ScheduleRegistrar(schedules, config.access, config.registry.middleware, this::fail);
+            Threads.start(threadName("schedules"), registrar);
+        }
         Threads.start(threadName("poll"), this::poll);
         Threads.start(threadName("report"), reporter);
         Threads.start(threadName("watch"), this::watch);
@@ -139,6 +146,9 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private void stopSession() {
         for (Execution execution : executions.running()) {
             execution.cancel("the TaskTracker has stopped", true, INTERRUPT_GRACE);
+        }
+        if (registrar != null) {
+            registrar.close();
         }
         executions.close();
         threads.shutdown();
@@ -211,10 +221,15 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         if (blocked.size() > blockedMax && !isDraining && failure == null) {
             String message = blocked.size() + " jobs are blocked past their run timeout (blockedMax = " + blockedMax
                     + "); restart the process, and give blocking calls a timeout";
-            failure = new RaftsmanException("TOO_MANY_BLOCKED_JOBS", message, false, false, null);
-            LOG.error("TaskTracker " + identity + " is shutting down", failure);
-            Threads.start(threadName("close"), this::close);
+            fail(new RaftsmanException("TOO_MANY_BLOCKED_JOBS", message, false, false, null));
         }
+    }
+
+    /** Drains and stops with an error. */
+    private void fail(RaftsmanException cause) {
+        failure = cause;
+        LOG.error("TaskTracker " + identity + " is shutting down", cause);
+        Threads.start(threadName("close"), this::close);
     }
 
     /** Stops accepting new jobs. A later call can shorten the drain deadline but not extend it. */
@@ -292,6 +307,10 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         this.concurrency = concurrency;
     }
 
+    TaskTracker.Builder config() {
+        return config;
+    }
+
     String identity() {
         return identity;
     }
@@ -307,7 +326,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
 
     @Override
     public List<String> kinds() {
-        return config.fallbackRunner != null ? new ArrayList<>() : new ArrayList<>(config.runners.keySet());
+        return fallbackRunner != null ? new ArrayList<>() : new ArrayList<>(runners.keySet());
     }
 
     @Override
@@ -336,7 +355,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
 
     @Override
     public boolean start(Map<String, Object> push, int logBytesMax) {
-        JobRunner runner = config.runners.getOrDefault(Json.text(push, "kind", ""), config.fallbackRunner);
+        JobRunner runner = runners.getOrDefault(Json.text(push, "kind", ""), fallbackRunner);
         Execution execution = new Execution(push, runner, logBytesMax, this);
         if (runner == null) {
             poller.returnExecution(execution.token, "UNKNOWN_KIND");

@@ -17,6 +17,6 @@ record HealthReport(String status, Map<String, Object> details) {
         if (tracker.failure() != null) {
             details.put("error", tracker.failure().toString());
         }
-        return new HealthReport(tracker.isConnected() ? "UP" : "DOWN", details);
+        return new HealthReport(tracker.isHealthy() ? "UP" : "DOWN", details);
     }
 }

@@ -2,7 +2,10 @@ package io.github.raftsman.spring;
 
 import io.github.raftsman.FeedbackHandler;
 import io.github.raftsman.JobClient;
+import io.github.raftsman.JobMiddleware;
 import io.github.raftsman.TaskTracker;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.beans.factory.BeanFactoryAware;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
@@ -11,16 +14,38 @@ import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Import;
+import org.springframework.core.env.Environment;
 
 /** Creates the Raftsman beans. A {@link JobClient} or {@link TaskTracker} bean of the application takes precedence. */
 @AutoConfiguration
 @EnableConfigurationProperties(RaftsmanProperties.class)
-public class RaftsmanAutoConfiguration {
+@Import(ObservabilityConfiguration.class)
+public class RaftsmanAutoConfiguration implements BeanFactoryAware {
+    private ConfigurableListableBeanFactory beanFactory;
+    private RunnerBeans runners;
+
     /** Called by Spring. */
     public RaftsmanAutoConfiguration() {}
 
+    @Override
+    public void setBeanFactory(BeanFactory beanFactory) {
+        this.beanFactory = (ConfigurableListableBeanFactory) beanFactory;
+    }
+
+    private RunnerBeans runners() {
+        if (runners == null) {
+            runners = RunnerBeans.in(beanFactory);
+        }
+        return runners;
+    }
+
+    private boolean isEnabled(String property) {
+        return beanFactory.getBean(Environment.class).getProperty(property, Boolean.class, true);
+    }
+
     /**
-     * Creates the client that submits jobs.
+     * Creates the client that submits jobs, with the middleware beans and the defaults of the annotated methods.
      *
      * @param properties the {@code raftsman.*} properties
      * @return a client that is closed with the application context
@@ -29,8 +54,10 @@ public class RaftsmanAutoConfiguration {
     @ConditionalOnMissingBean
     public JobClient raftsmanJobClient(RaftsmanProperties properties) {
         RaftsmanProperties.Client client = properties.client();
-        return JobClient.builder()
-                .access(properties.access())
+        JobClient.Builder builder = JobClient.builder().codec(ApplicationCodec.in(beanFactory));
+        runners().addDefaultsTo(builder, properties.tasktracker().nodeGroup());
+        beanFactory.getBeanProvider(JobMiddleware.class).orderedStream().forEach(builder::middleware);
+        return builder.access(properties.access())
                 .nodeGroup(client.nodeGroup())
                 .requestTimeout(client.requestTimeout())
                 .build();
@@ -40,7 +67,7 @@ public class RaftsmanAutoConfiguration {
      * Creates the TaskTracker that runs the bean methods annotated with {@link io.github.raftsman.JobRunnerItem}.
      *
      * @param properties the {@code raftsman.*} properties
-     * @param beans the bean factory to search for annotated methods
+     * @param beans the bean factory that has the middleware and the JSON mapper
      * @return the TaskTracker, or null if there is no annotated method or {@code raftsman.tasktracker.enabled} is false
      */
     @Bean(destroyMethod = "close")
@@ -48,12 +75,15 @@ public class RaftsmanAutoConfiguration {
     public TaskTracker raftsmanTaskTracker(RaftsmanProperties properties, ConfigurableListableBeanFactory beans) {
         RaftsmanProperties.Tasktracker settings = properties.tasktracker();
         TaskTracker.Builder builder = TaskTracker.builder(settings.nodeGroup()).access(properties.access());
-        if (!settings.enabled() || !RunnerBeans.in(beans).addTo(builder)) {
+        if (!settings.enabled() || !runners().addTo(builder)) {
             return null;
         }
         if (settings.blockedMax() != null) {
             builder.blockedMax(settings.blockedMax());
         }
+        beans.getBeanProvider(JobMiddleware.class).orderedStream().forEach(builder::middleware);
+        builder.codec(ApplicationCodec.in(beans))
+                .registersSchedules(isEnabled("raftsman.tasktracker.register-schedules"));
         settings.labels().forEach(builder::label);
         // No shutdown hook: Spring stops the TaskTracker before it destroys the beans that jobs use.
         builder.stopsWithProcess(false)
@@ -82,7 +112,11 @@ public class RaftsmanAutoConfiguration {
             ObjectProvider<TaskTracker> tracker,
             ObjectProvider<JobClient> client,
             ObjectProvider<FeedbackHandler> handler) {
+        // Only SpringApplication registers this bean, and any other context never receives the ready event.
+        boolean waitsForReady = beanFactory.containsLocalBean("springApplicationArguments")
+                && isEnabled("raftsman.tasktracker.wait-for-ready");
         return new RaftsmanLifecycle(
+                waitsForReady ? beanFactory : null,
                 properties.client().nodeGroup(),
                 tracker.getIfAvailable(),
                 client.getIfAvailable(),

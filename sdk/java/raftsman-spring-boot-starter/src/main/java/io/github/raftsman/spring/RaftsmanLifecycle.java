@@ -5,23 +5,39 @@ import io.github.raftsman.JobClient;
 import io.github.raftsman.RaftsmanException;
 import io.github.raftsman.Subscription;
 import io.github.raftsman.TaskTracker;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
+import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.DisposableBean;
+import org.springframework.boot.context.event.ApplicationReadyEvent;
+import org.springframework.context.ApplicationListener;
 import org.springframework.context.EnvironmentAware;
 import org.springframework.context.SmartLifecycle;
+import org.springframework.core.Ordered;
 import org.springframework.core.env.Environment;
 
 /**
- * Takes jobs and feedback while the context is running, including after a restart. Running jobs finish before it stops.
+ * Takes jobs and feedback once the application is ready and while the context is running, including after a restart. Running jobs finish
+ * before it stops.
  *
  * <p>The SDK's threads are daemons, so one more thread keeps the JVM alive until the context closes or the TaskTracker ends by itself.
  */
-public final class RaftsmanLifecycle implements SmartLifecycle, DisposableBean, EnvironmentAware {
+public final class RaftsmanLifecycle
+        implements SmartLifecycle,
+                DisposableBean,
+                EnvironmentAware,
+                ApplicationListener<ApplicationReadyEvent>,
+                Ordered {
+    private static final Log LOG = LogFactory.getLog(RaftsmanLifecycle.class);
     private static final long STARTING_THREAD_CHECK_MS = 100;
 
     private final String nodeGroup;
     private final TaskTracker tracker;
     private final JobClient client;
     private final FeedbackHandler handler;
+    /** The bean factory of the application whose ready event is awaited, or null if there is nothing to wait for. */
+    private BeanFactory awaitedApplication;
+
     private Environment environment;
     private Subscription feedback;
     private volatile boolean isRunning;
@@ -29,7 +45,13 @@ public final class RaftsmanLifecycle implements SmartLifecycle, DisposableBean, 
     private boolean isKeptAlive;
     private int starts;
 
-    RaftsmanLifecycle(String nodeGroup, TaskTracker tracker, JobClient client, FeedbackHandler handler) {
+    RaftsmanLifecycle(
+            BeanFactory awaitedApplication,
+            String nodeGroup,
+            TaskTracker tracker,
+            JobClient client,
+            FeedbackHandler handler) {
+        this.awaitedApplication = awaitedApplication;
         this.nodeGroup = nodeGroup;
         this.tracker = tracker;
         this.client = client;
@@ -47,6 +69,32 @@ public final class RaftsmanLifecycle implements SmartLifecycle, DisposableBean, 
             return;
         }
         isRunning = true;
+        if (awaitedApplication == null) {
+            takeWork();
+        } else if (tracker != null) {
+            LOG.info("jobs start when the application is ready, after all ApplicationRunners have returned; set"
+                    + " raftsman.tasktracker.wait-for-ready=false to start them earlier");
+        }
+    }
+
+    @Override
+    public synchronized void onApplicationEvent(ApplicationReadyEvent event) {
+        // The events of child contexts arrive here too.
+        if (event.getApplicationContext().getBeanFactory() == awaitedApplication) {
+            awaitedApplication = null;
+            if (isRunning) {
+                takeWork();
+            }
+        }
+    }
+
+    /** Comes first, so that the application's own listeners for the ready event can wait for a job. */
+    @Override
+    public int getOrder() {
+        return HIGHEST_PRECEDENCE;
+    }
+
+    private void takeWork() {
         if (tracker != null) {
             if (starts++ == 0) {
                 tracker.start();
@@ -66,7 +114,7 @@ public final class RaftsmanLifecycle implements SmartLifecycle, DisposableBean, 
             feedback.close();
             feedback = null;
         }
-        if (tracker != null) {
+        if (starts > 0) {
             tracker.close();
         }
         isRunning = false;

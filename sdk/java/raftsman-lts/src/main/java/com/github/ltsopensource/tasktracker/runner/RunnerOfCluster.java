@@ -84,7 +84,7 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
 
     private static io.github.raftsman.Result result(Result returned) {
         if (returned == null || returned.getAction() == null) {
-            return io.github.raftsman.Result.success(returned == null ? null : returned.getMsg());
+            return io.github.raftsman.Result.excerpt(returned == null ? null : returned.getMsg());
         }
         String msg = returned.getMsg() == null ? "" : returned.getMsg();
         switch (returned.getAction()) {
@@ -95,7 +95,7 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
             case EXECUTE_EXCEPTION:
                 return io.github.raftsman.Result.exception(msg);
             default:
-                return io.github.raftsman.Result.success(returned.getMsg());
+                return io.github.raftsman.Result.excerpt(returned.getMsg());
         }
     }
 }

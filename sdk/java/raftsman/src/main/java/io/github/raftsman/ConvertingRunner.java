@@ -1,0 +1,47 @@
+package io.github.raftsman;
+
+import java.lang.reflect.Type;
+
+/**
+ * Decodes the payload for a typed runner and encodes its result. A conversion error is permanent, because a retry would
+ * meet the same payload, or repeat work that has succeeded.
+ */
+final class ConvertingRunner implements JobRunner {
+    private final Type payloadType;
+    private final Type resultType;
+    private final TypedRunner<Object, ?> runner;
+    private final Payloads payloads;
+
+    ConvertingRunner(Type payloadType, Type resultType, TypedRunner<Object, ?> runner, Payloads payloads) {
+        payloads.requireSupport(payloadType);
+        if (resultType != Result.class) {
+            payloads.requireSupport(resultType);
+        }
+        this.payloadType = payloadType;
+        this.resultType = resultType;
+        this.runner = runner;
+        this.payloads = payloads;
+    }
+
+    @Override
+    public Result run(JobContext job) throws Exception {
+        Object payload;
+        try {
+            payload = payloads.decode(job.payload(), payloadType);
+        } catch (RaftsmanException e) {
+            throw new PermanentFailureException("invalid payload: " + e.getMessage(), e);
+        }
+        Object returned = runner.run(payload, job);
+        if (returned instanceof Result) {
+            return ((Result) returned).untruncated();
+        }
+        if (resultType == Result.class) {
+            return Result.success();
+        }
+        try {
+            return Result.success(payloads.encode(returned, resultType)).untruncated();
+        } catch (RaftsmanException e) {
+            throw new PermanentFailureException("invalid result: " + e.getMessage(), e);
+        }
+    }
+}

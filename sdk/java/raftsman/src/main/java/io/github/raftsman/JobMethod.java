@@ -1,0 +1,184 @@
+package io.github.raftsman;
+
+import java.lang.reflect.Method;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.function.UnaryOperator;
+
+/**
+ * A runner method with the default options and schedules that its annotations declare. This class is intended for
+ * frameworks that discover methods themselves.
+ */
+public final class JobMethod {
+    private static final int SPRING_CRON_FIELDS = 6;
+
+    final Method method;
+    final List<String> kinds;
+
+    private final List<JobCron> crons;
+    private final UnaryOperator<String> placeholders;
+    private final Job options;
+
+    private JobMethod(
+            Method method, JobRunnerItem item, Collection<JobCron> crons, UnaryOperator<String> placeholders) {
+        this.method = method;
+        this.kinds = new ArrayList<>(Arrays.asList(item.value()));
+        this.crons = new ArrayList<>(crons);
+        this.placeholders = placeholders;
+        this.options = withGate(optionsOf(item), item);
+    }
+
+    /**
+     * Reads a method's annotations.
+     *
+     * @param method the method as its class declares it
+     * @param item its runner annotation, or null if it has none
+     * @param crons its schedule annotations
+     * @param placeholders resolves the placeholders in an attribute
+     * @return the description of the method
+     * @throws SettingException if an attribute is invalid or the runner annotation is missing
+     */
+    public static JobMethod of(
+            Method method, JobRunnerItem item, Collection<JobCron> crons, UnaryOperator<String> placeholders) {
+        if (item == null || (item.value().length == 0 && !crons.isEmpty())) {
+            throw new SettingException(method + " has a schedule but no kind; add @JobRunnerItem(\"kind\")");
+        }
+        return new JobMethod(method, item, crons, placeholders);
+    }
+
+    /** Returns the annotated methods of a class and its superclasses. The first method for a kind keeps that kind. */
+    static List<JobMethod> in(Class<?> beanType) {
+        List<JobMethod> methods = new ArrayList<>();
+        Set<String> taken = new HashSet<>();
+        for (Class<?> type = beanType; type != null; type = type.getSuperclass()) {
+            for (Method method : type.getDeclaredMethods()) {
+                JobRunnerItem item = method.getAnnotation(JobRunnerItem.class);
+                List<JobCron> crons = Arrays.asList(method.getAnnotationsByType(JobCron.class));
+                // Bridge and synthetic methods carry a copy of the original method's annotation, so skip them.
+                if ((item != null || !crons.isEmpty()) && !method.isBridge() && !method.isSynthetic()) {
+                    JobMethod found = of(method, item, crons, UnaryOperator.identity());
+                    found.kinds.removeIf(kind -> !taken.add(kind));
+                    if (!found.kinds.isEmpty()) {
+                        methods.add(found);
+                    }
+                }
+            }
+        }
+        if (methods.isEmpty()) {
+            throw new SettingException(beanType.getName() + " has no method with @JobRunnerItem");
+        }
+        return methods;
+    }
+
+    /**
+     * Returns the default options for {@link JobClient.Builder#defaults}.
+     *
+     * @param nodeGroup the node group that executes the method, or null if it is unknown. It becomes a default if the
+     *     method is typed, has a schedule or declares any default.
+     * @return one job per kind
+     */
+    public List<Job> defaults(String nodeGroup) {
+        boolean isDeclarative = !options.json().isEmpty() || !crons.isEmpty() || RunnerMethods.isTyped(method);
+        Job template = nodeGroup != null && isDeclarative && !options.json().containsKey("node_group")
+                ? options.nodeGroup(nodeGroup)
+                : options;
+        List<Job> defaults = new ArrayList<>();
+        kinds.forEach(kind -> defaults.add(template.kind(kind)));
+        return defaults;
+    }
+
+    /** Returns the enabled schedules, each with its name as the task id. */
+    List<Job> schedules() {
+        List<Job> schedules = new ArrayList<>();
+        for (JobCron cron : crons) {
+            String expression = resolve(cron.value());
+            if (expression.equals(JobCron.DISABLED)) {
+                continue;
+            }
+            rejectNumericWeekday(expression);
+            String name = resolve(cron.name());
+            String zone = resolve(cron.zone());
+            String payload = resolve(cron.payload());
+            if (payload.isEmpty() && Payloads.isJson(RunnerMethods.payloadType(method))) {
+                throw new SettingException(method + " takes a payload, but its @JobCron has none; set payload to JSON");
+            }
+            Job job = Job.of(kinds.get(0))
+                    .taskId(name.isEmpty() ? kinds.get(0) : name)
+                    .cron(expression);
+            job = zone.isEmpty() ? job : job.withNested("cron", "time_zone", zone);
+            schedules.add(payload.isEmpty() ? job : job.payload(payload));
+        }
+        return schedules;
+    }
+
+    /**
+     * The cluster reads {@code 0 0 9 ? * 2} as Quartz does (Monday), but an expression that was copied from Spring's
+     * annotation means Tuesday. Steps differ too. Only the number after {@code #} means the same in both.
+     */
+    private void rejectNumericWeekday(String expression) {
+        String[] fields = expression.split("(?U)\\s+", -1);
+        if (fields.length != SPRING_CRON_FIELDS) {
+            return;
+        }
+        String weekday = fields[SPRING_CRON_FIELDS - 1];
+        if (weekday.replaceAll("#[0-9]", "").chars().anyMatch(Character::isDigit)) {
+            throw new SettingException("@JobCron(\"" + expression + "\") of " + method + " has the numeric weekday "
+                    + weekday + ", which is ambiguous: 1 is Monday in Spring and Sunday in Quartz; write names such"
+                    + " as MON-FRI");
+        }
+    }
+
+    private Job optionsOf(JobRunnerItem item) {
+        Duration backoff = duration("backoff", item.backoff());
+        Duration backoffMax = duration("backoffMax", item.backoffMax());
+        Duration timeout = duration("timeout", item.timeout());
+        String nodeGroup = resolve(item.nodeGroup());
+        if (backoff == null && backoffMax != null) {
+            throw new SettingException(method + " has backoffMax without backoff; set the first delay in backoff");
+        }
+        Job changed = item.retries() == -1 ? Job.changes() : Job.changes().retries(item.retries());
+        if (backoff != null) {
+            changed = backoffMax == null ? changed.retryDelay(backoff) : changed.retryBackoff(backoff, backoffMax);
+        }
+        changed = timeout == null ? changed : changed.timeout(timeout);
+        return nodeGroup.isEmpty() ? changed : changed.nodeGroup(nodeGroup);
+    }
+
+    private Job withGate(Job job, JobRunnerItem item) {
+        String name = resolve(item.gate());
+        String rate = resolve(item.gateRate());
+        String totalRate = resolve(item.gateTotalRate());
+        Gate gate = Gate.of(name);
+        gate = item.gateConcurrency() == -1 ? gate : gate.concurrency(item.gateConcurrency());
+        gate = item.gateTotalConcurrency() == -1 ? gate : gate.totalConcurrency(item.gateTotalConcurrency());
+        gate = rate.isEmpty() ? gate : gate.rate(rate);
+        gate = totalRate.isEmpty() ? gate : gate.totalRate(totalRate);
+        if (gate.json().isEmpty()) {
+            return name.isEmpty() ? job : job.gate(name);
+        }
+        if (name.isEmpty()) {
+            throw new SettingException(method + " has gate limits without a gate; set the gate's name in gate");
+        }
+        return job.gate(gate);
+    }
+
+    private Duration duration(String attribute, String value) {
+        String text = resolve(value);
+        try {
+            return text.isEmpty() ? null : Json.parseDuration(text);
+        } catch (IllegalArgumentException e) {
+            throw new SettingException(
+                    method + " has the invalid " + attribute + " \"" + text + "\"; write 500ms, 30s, 5m, 1h30m or 2d",
+                    e);
+        }
+    }
+
+    private String resolve(String attribute) {
+        return placeholders.apply(attribute).trim();
+    }
+}

@@ -1,0 +1,96 @@
+package io.github.raftsman;
+
+import java.lang.reflect.Method;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.function.Function;
+
+/** Collects the runners, middleware and schedules of a {@link TaskTracker.Builder}, in any order. */
+final class JobRegistry {
+    final List<JobMiddleware> middleware = new ArrayList<>();
+    final KindDefaults defaults = new KindDefaults();
+    Payloads payloads = Payloads.DEFAULT;
+    JobRunner fallback;
+
+    private final Map<String, Function<Payloads, JobRunner>> runners = new LinkedHashMap<>();
+    private final Map<String, Job> schedules = new LinkedHashMap<>();
+
+    void add(String kind, Function<Payloads, JobRunner> runner) {
+        if (runners.putIfAbsent(Objects.requireNonNull(kind, "kind"), runner) != null) {
+            throw new SettingException("kind " + kind + " already has a runner; register only one per kind");
+        }
+    }
+
+    @SuppressWarnings("unchecked") // The payload is decoded as the definition's type, which is P.
+    <P, R> void add(JobDefinition<P, R> definition, TypedRunner<P, R> runner) {
+        TypedRunner<Object, R> untyped = (payload, job) -> runner.run((P) payload, job);
+        add(
+                definition.kind(),
+                codec -> new ConvertingRunner(definition.payloadType(), definition.resultType(), untyped, codec));
+        defaults.add(definition.template());
+    }
+
+    void add(Object bean, Method invocable, JobMethod method) {
+        Function<Payloads, JobRunner> runner = RunnerMethods.of(bean, method.method, invocable);
+        method.kinds.forEach(kind -> add(kind, runner));
+        method.defaults(null).forEach(defaults::add);
+        method.schedules().forEach(this::schedule);
+    }
+
+    void schedule(Job job) {
+        String name = job.taskId();
+        if (!job.isPeriodic()) {
+            throw new SettingException(
+                    "schedule " + name + " would run again at every start; give its job a cron or repeat schedule");
+        }
+        if (schedules.putIfAbsent(name, job.onConflict(OnConflict.REPLACE)) != null) {
+            throw new SettingException("two schedules are named " + name + "; give each one a name of its own");
+        }
+    }
+
+    /** Returns the schedules with the defaults of their kinds, in the given node group unless they name another. */
+    List<Job> schedules(String nodeGroup) {
+        List<Job> jobs = new ArrayList<>();
+        for (Job schedule : schedules.values()) {
+            Job job = defaults.applyTo(schedule);
+            jobs.add(job.json().containsKey("node_group") ? job : job.nodeGroup(nodeGroup));
+        }
+        return jobs;
+    }
+
+    /** Returns the runners by kind, each inside the middleware. */
+    Map<String, JobRunner> buildRunners() {
+        if (runners.isEmpty() && fallback == null) {
+            throw new SettingException("the TaskTracker has no runner; register one with runner(\"kind\", job -> ...)");
+        }
+        Map<String, JobRunner> built = new LinkedHashMap<>();
+        runners.forEach((kind, runner) -> built.put(kind, wrap(runner.apply(payloads))));
+        return built;
+    }
+
+    /** Returns the fallback runner inside the middleware, or null if there is none. */
+    JobRunner buildFallback() {
+        return fallback == null ? null : wrap(fallback);
+    }
+
+    private JobRunner wrap(JobRunner runner) {
+        JobRunner chain = normalized(runner);
+        for (int i = middleware.size() - 1; i >= 0; i--) {
+            JobMiddleware outer = middleware.get(i);
+            JobRunner next = chain;
+            chain = normalized(job -> outer.execute(job, next));
+        }
+        return chain;
+    }
+
+    /** Lets each middleware see the result that would be reported. */
+    private static JobRunner normalized(JobRunner runner) {
+        return job -> {
+            Result result = runner.run(job);
+            return result == null ? Result.success() : result.withinLimit();
+        };
+    }
+}

@@ -1,0 +1,68 @@
+package io.github.raftsman;
+
+import java.lang.reflect.Method;
+import java.util.LinkedHashMap;
+import java.util.Map;
+
+/** Marks the current thread as executing a job, for {@link JobContext#current} and for SLF4J's MDC if it is present. */
+final class JobScope {
+    private static final ThreadLocal<JobContext> CURRENT = new ThreadLocal<>();
+    private static final Method MDC_GET = mdc("get", String.class);
+    private static final Method MDC_PUT = mdc("put", String.class, String.class);
+    private static final Method MDC_REMOVE = mdc("remove", String.class);
+
+    private final JobContext outer = CURRENT.get();
+    private final Map<String, Object> outerMdc = new LinkedHashMap<>();
+
+    JobScope(JobContext job) {
+        CURRENT.set(job);
+        put("raftsman.kind", job.kind());
+        put("raftsman.node_group", job.nodeGroup());
+        put("raftsman.task_id", job.taskId());
+        put("raftsman.job_id", job.jobId());
+        put("raftsman.run_id", job.runId());
+        put("raftsman.attempt", Integer.toString(job.attempt()));
+    }
+
+    static JobContext current() {
+        return CURRENT.get();
+    }
+
+    /** Restores the thread's earlier state, because the thread is reused. */
+    void close() {
+        outerMdc.forEach((key, value) -> {
+            if (value == null) {
+                call(MDC_REMOVE, key);
+            } else {
+                call(MDC_PUT, key, value);
+            }
+        });
+        if (outer == null) {
+            CURRENT.remove();
+        } else {
+            CURRENT.set(outer);
+        }
+    }
+
+    private void put(String key, String value) {
+        outerMdc.put(key, call(MDC_GET, key));
+        call(MDC_PUT, key, value);
+    }
+
+    private static Method mdc(String name, Class<?>... parameters) {
+        try {
+            return Class.forName("org.slf4j.MDC").getMethod(name, parameters);
+        } catch (ReflectiveOperationException | LinkageError absent) {
+            return null;
+        }
+    }
+
+    private static Object call(Method method, Object... arguments) {
+        try {
+            return method == null ? null : method.invoke(null, arguments);
+        } catch (ReflectiveOperationException e) {
+            // A broken logging backend must not fail the job.
+            return null;
+        }
+    }
+}

@@ -1,0 +1,166 @@
+package io.github.raftsman;
+
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Supplier;
+
+/**
+ * Runs jobs on the calling thread, without a cluster, for unit tests. It uses the real payload decoding, execution
+ * middleware, error mapping and result limit. It does not retry and does not enforce timeouts.
+ *
+ * <pre>{@code
+ * TestRun<Label> run = JobTester.ofMethods(new Shipping()).run(SHIP, new Order(7));
+ * assertEquals(new Label("7"), run.value());
+ * }</pre>
+ */
+public final class JobTester {
+    /** The cluster's default limit for the log of one execution. */
+    private static final int LOG_BYTES_MAX = 64 << 10;
+
+    private final TaskTracker.Builder worker;
+    private final int attempt;
+
+    private JobTester(TaskTracker.Builder worker, int attempt) {
+        this.worker = worker;
+        this.attempt = attempt;
+    }
+
+    /**
+     * Creates a tester for the runners, middleware and codec of a builder.
+     *
+     * @param worker the builder, which is not started
+     * @return the tester
+     */
+    public static JobTester of(TaskTracker.Builder worker) {
+        return new JobTester(worker, 1);
+    }
+
+    /**
+     * Creates a tester for the runners, middleware and codec of a TaskTracker, such as Spring's bean.
+     *
+     * @param tracker the TaskTracker, whether or not it is running
+     * @return the tester
+     */
+    public static JobTester of(TaskTracker tracker) {
+        return of(tracker.config());
+    }
+
+    /**
+     * Creates a tester for the {@link JobRunnerItem} methods of an object.
+     *
+     * @param bean an object with annotated methods
+     * @return the tester
+     */
+    public static JobTester ofMethods(Object bean) {
+        return of(TaskTracker.builder(Job.DEFAULT_GROUP).runners(bean));
+    }
+
+    /**
+     * Sets the attempt that jobs see. All earlier attempts count as retries. Default: 1.
+     *
+     * @param attempt 1 or more
+     * @return a modified copy
+     */
+    public JobTester attempt(int attempt) {
+        return new JobTester(worker, attempt);
+    }
+
+    /**
+     * Runs a typed job once.
+     *
+     * @param <P> the payload type
+     * @param <R> the result type
+     * @param definition the job's definition
+     * @param payload the payload, which is encoded and decoded again
+     * @return the outcome, result and log lines
+     * @throws SettingException if the kind has no runner
+     */
+    public <P, R> TestRun<R> run(JobDefinition<P, R> definition, P payload) {
+        return run(definition.job(payload, worker.registry.payloads), definition);
+    }
+
+    /**
+     * Runs a job once.
+     *
+     * @param job the job, with any payload, params and trace context
+     * @return the outcome, the result as text, and the log lines
+     * @throws SettingException if the kind has no runner
+     */
+    public TestRun<String> run(Job job) {
+        return run(job, JobDefinition.of(job.kind(), Void.class, String.class));
+    }
+
+    private <R> TestRun<R> run(Job job, JobDefinition<?, R> definition) {
+        JobRegistry registry = worker.registry;
+        JobRunner runner = registry.buildRunners().getOrDefault(job.kind(), registry.buildFallback());
+        if (runner == null) {
+            throw new SettingException("kind " + job.kind() + " has no runner; register one before you run the job");
+        }
+        Recorder recorder = new Recorder();
+        Execution execution = new Execution(push(registry.defaults.applyTo(job)), runner, LOG_BYTES_MAX, recorder);
+        Map<String, Object> completed = execution.run().json;
+        Result result = Result.of(
+                Action.valueOf(Json.text(completed, "action", "")),
+                Json.bytes(completed, "result"),
+                Json.text(completed, "error", ""),
+                Json.duration(completed, "retry_after"));
+        List<JobLogLine> lines = new ArrayList<>();
+        execution.lines.unacknowledged().forEach(line -> lines.add(new JobLogLine(line)));
+        return new TestRun<>(
+                result, () -> registry.payloads.decodeResult(result.bytes(), definition), lines, recorder.items);
+    }
+
+    private Map<String, Object> push(Job job) {
+        Map<String, Object> params = new LinkedHashMap<>(job.params());
+        params.putAll(Json.object(job.json(), "secret_params"));
+        Map<String, Object> push = new LinkedHashMap<>(job.json());
+        push.putIfAbsent("task_id", Ids.random());
+        push.put("node_group", worker.nodeGroup);
+        push.put("params", params);
+        push.put("job_id", "1.0");
+        push.put("run_id", "1.0/1");
+        push.put("execution", attempt);
+        push.put("execution_id", attempt + ".0");
+        push.put("attempt", attempt);
+        push.put("retries", attempt - 1);
+        push.put("planned_time", Json.time(Instant.now()));
+        return push;
+    }
+
+    /** Takes the place of the TaskTracker and the cluster. */
+    private final class Recorder implements Execution.Owner {
+        final List<byte[]> items = new ArrayList<>();
+
+        @Override
+        public LogLevel bizLogLevel() {
+            return worker.bizLogLevel;
+        }
+
+        @Override
+        public boolean isCutOff() {
+            return false;
+        }
+
+        @Override
+        public void signalUpdate() {
+            // The log lines are read when the job has ended.
+        }
+
+        @Override
+        public StepChannel openChannel(String token, Supplier<String> cancelReason) {
+            return new StepChannel(this::respond, Collections.<String, Object>emptyMap());
+        }
+
+        /** Records emitted items. The response is an empty page of inputs from a cluster that has every feature. */
+        private String respond(String path, String body) {
+            if (path.equals("/v1/emit")) {
+                Json.objects(Json.read(body), "items").forEach(item -> items.add(Json.bytes(item, "payload")));
+            }
+            return "{\"feature_level\":" + Integer.MAX_VALUE + '}';
+        }
+    }
+}

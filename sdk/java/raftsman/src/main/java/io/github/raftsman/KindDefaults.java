@@ -1,0 +1,64 @@
+package io.github.raftsman;
+
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+
+/** The default options of job kinds. A job's own options override them field by field. */
+final class KindDefaults {
+    /** Groups of fields that exclude each other. Setting one of them overrides the defaults of the whole group. */
+    private static final List<List<String>> ALTERNATIVES = Arrays.asList(
+            Arrays.asList("payload", "payload_base64"),
+            Arrays.asList("real_time", "trigger_time", "trigger_delay", "cron", "repeat"),
+            Arrays.asList("shards", "auto_shards", "broadcast"),
+            Arrays.asList("fixed", "exponential"));
+    /** The objects whose fields have separate setters. Every other value is overridden as a whole. */
+    private static final List<String> MERGED = Arrays.asList("retry", "gate", "notify", "cron");
+
+    private static final List<String> STRING_MAPS = Arrays.asList("params", "secret_params", "labels");
+
+    private final Map<String, Job> byKind;
+
+    KindDefaults() {
+        this.byKind = new HashMap<>();
+    }
+
+    KindDefaults(KindDefaults other) {
+        this.byKind = new HashMap<>(other.byKind);
+    }
+
+    /** Adds defaults, which override earlier ones for the same kind. */
+    void add(Job defaults) {
+        byKind.put(defaults.kind(), applyTo(defaults));
+    }
+
+    Job applyTo(Job job) {
+        Job defaults = byKind.get(job.kind());
+        return defaults == null ? job : Job.ofJson(merge(job.json(), defaults.json()));
+    }
+
+    private static Map<String, Object> merge(Map<String, Object> own, Map<String, Object> defaults) {
+        Map<String, Object> merged = new LinkedHashMap<>(own);
+        for (String field : defaults.keySet()) {
+            if (own.get(field) != null && MERGED.contains(field)) {
+                merged.put(field, merge(Json.object(own, field), Json.object(defaults, field)));
+            } else if (STRING_MAPS.contains(field)) {
+                Map<String, Object> entries = new LinkedHashMap<>(Json.object(defaults, field));
+                entries.putAll(Json.object(own, field));
+                merged.put(field, entries);
+            } else if (!isOverridden(field, own)) {
+                merged.put(field, defaults.get(field));
+            }
+        }
+        return merged;
+    }
+
+    private static boolean isOverridden(String field, Map<String, Object> own) {
+        return own.containsKey(field)
+                || ALTERNATIVES.stream()
+                        .anyMatch(
+                                group -> group.contains(field) && group.stream().anyMatch(own::containsKey));
+    }
+}

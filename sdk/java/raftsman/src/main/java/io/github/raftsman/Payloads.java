@@ -1,0 +1,138 @@
+package io.github.raftsman;
+
+import java.io.IOException;
+import java.lang.reflect.GenericArrayType;
+import java.lang.reflect.ParameterizedType;
+import java.lang.reflect.Type;
+import java.lang.reflect.TypeVariable;
+import java.lang.reflect.WildcardType;
+import java.nio.charset.StandardCharsets;
+import java.util.Arrays;
+
+/**
+ * Encodes and decodes typed payloads and results. A {@code String} is UTF-8 text, a {@code byte[]} is unchanged,
+ * {@code Void} is empty, and every other type is JSON.
+ */
+final class Payloads {
+    /** Uses Jackson if the application has it. */
+    static final Payloads DEFAULT = new Payloads(null);
+
+    private static final byte[] EMPTY = {};
+
+    /** The application's codec, or null for the default. */
+    private final JsonCodec codec;
+
+    Payloads(JsonCodec codec) {
+        this.codec = codec;
+    }
+
+    /** Loads Jackson on first use, and by name, so that the core compiles and runs without it. */
+    private static final class Jackson {
+        static final JsonCodec CODEC = load();
+
+        private static JsonCodec load() {
+            for (String name : Arrays.asList("Jackson3Codec", "Jackson2Codec")) {
+                try {
+                    return (JsonCodec) Class.forName("io.github.raftsman.jackson." + name)
+                            .getConstructor()
+                            .newInstance();
+                } catch (ReflectiveOperationException | LinkageError absent) {
+                    continue;
+                }
+            }
+            return null;
+        }
+    }
+
+    JsonCodec codec(String user) {
+        JsonCodec found = codec != null ? codec : Jackson.CODEC;
+        if (found == null) {
+            throw new SettingException(user + " needs Jackson, which is not on the class path; add the dependency"
+                    + " com.fasterxml.jackson.core:jackson-databind or tools.jackson.core:jackson-databind, or pass a"
+                    + " JsonCodec to the builder");
+        }
+        return found;
+    }
+
+    /** Fails early if the type needs a codec and there is none. */
+    void requireSupport(Type type) {
+        if (isJson(type)) {
+            codecFor(type);
+        }
+    }
+
+    private JsonCodec codecFor(Type type) {
+        return codec("the JSON conversion of " + type.getTypeName());
+    }
+
+    static boolean isVoid(Type type) {
+        return type == Void.class || type == void.class;
+    }
+
+    static boolean isJson(Type type) {
+        return !isVoid(type) && type != String.class && type != byte[].class;
+    }
+
+    byte[] encode(Object value, Type type) {
+        if (!isJson(type)) {
+            return value == null
+                    ? EMPTY
+                    : type == String.class ? ((String) value).getBytes(StandardCharsets.UTF_8) : (byte[]) value;
+        }
+        JsonCodec json = codecFor(type);
+        try {
+            return json.encode(value, type);
+        } catch (IOException | RuntimeException e) {
+            throw failure("cannot encode " + type.getTypeName() + " as JSON", e);
+        }
+    }
+
+    Object decode(byte[] bytes, Type type) {
+        if (!isJson(type)) {
+            return isVoid(type) ? null : type == String.class ? new String(bytes, StandardCharsets.UTF_8) : bytes;
+        }
+        JsonCodec json = codecFor(type);
+        try {
+            if (bytes.length == 0) {
+                throw new IOException("it is empty");
+            }
+            return json.decode(bytes, type);
+        } catch (IOException | RuntimeException e) {
+            throw failure("cannot decode the JSON as " + type.getTypeName(), e);
+        }
+    }
+
+    /** Decodes the result of a successful run, which is empty if the runner returned none. */
+    @SuppressWarnings("unchecked") // The definition ties the type to R.
+    <R> R decodeResult(byte[] bytes, JobDefinition<?, R> definition) {
+        Type type = definition.resultType();
+        return bytes.length == 0 && isJson(type) ? null : (R) decode(bytes, type);
+    }
+
+    private static RaftsmanException failure(String text, Exception cause) {
+        return new RaftsmanException("CONVERSION_FAILED", text + ": " + cause.getMessage(), false, false, cause);
+    }
+
+    /** Rejects a type variable, for which a codec would create maps instead of the expected objects. */
+    static Type requireConcrete(Type type, Object user) {
+        if (hasVariable(type)) {
+            throw new SettingException(
+                    user + " uses " + type.getTypeName() + ", which has a type variable; name a concrete type");
+        }
+        return type;
+    }
+
+    private static boolean hasVariable(Type type) {
+        if (type instanceof ParameterizedType) {
+            return Arrays.stream(((ParameterizedType) type).getActualTypeArguments())
+                    .anyMatch(Payloads::hasVariable);
+        }
+        if (type instanceof WildcardType) {
+            return hasVariable(((WildcardType) type).getUpperBounds()[0]);
+        }
+        if (type instanceof GenericArrayType) {
+            return hasVariable(((GenericArrayType) type).getGenericComponentType());
+        }
+        return type instanceof TypeVariable;
+    }
+}
