@@ -6,14 +6,11 @@ import { register } from 'node:module'
 const CONSOLE = new URL('../../../console/', import.meta.url)
 register('./console-modules.mjs', import.meta.url, { data: CONSOLE.href })
 
-// The console's modules read these while they load.
-const ignore = () => {}
+// The console's modules use these browser objects while they load. `anything` accepts every call and has every property.
+const anything = new Proxy(function () {}, { get: (_, name) => (name === Symbol.toPrimitive ? () => '' : anything), set: () => true, apply: () => anything, construct: () => anything })
+for (const name of ['addEventListener', 'document', 'EventSource', 'history', 'matchMedia']) globalThis[name] = anything
 const storage = { getItem: () => null }
-Object.assign(globalThis, {
-  addEventListener: ignore, localStorage: storage, sessionStorage: storage, location: new URL('http://localhost/'),
-  EventSource: class { addEventListener() {} }, document: { addEventListener: ignore, documentElement: {} },
-  matchMedia: () => ({ addEventListener: ignore }),
-})
+Object.assign(globalThis, { localStorage: storage, sessionStorage: storage, location: new URL('http://localhost/') })
 globalThis.navigator ??= { language: 'en', languages: ['en'] }
 const { emptyDraft, jobOf } = await import(new URL('components/job-draft.js', CONSOLE).href)
 
