@@ -19,6 +19,8 @@ from typing import Any, Callable
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).parent / "src"))
 
+from conformance_examples import submit_examples  # noqa: E402
+
 from raftsman import Failed, Feedback, Job, JobClient, JobContext, JobHandle, Later, RaftsmanError, TaskTracker  # noqa: E402
 
 stdout_lock = threading.Lock()
@@ -95,6 +97,7 @@ def terminate(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
 CALLS: dict[str, Callable[[JobClient, dict[str, Any]], dict[str, Any]]] = {
     "submit": submit,
     "submit_many": submit_many,
+    "submit_examples": lambda client, line: submit_examples(client, line["node_group"]),
     "result": result,
     "cancel": cancel,
     "terminate": terminate,
@@ -130,6 +133,8 @@ def work(ctx: JobContext) -> bytes | None:
     inbox = inboxes[execution] = queue.SimpleQueue()
     details = {"run_id": ctx.run_id, "task_id": ctx.task_id, "kind": ctx.kind, "params": ctx.params, "attempt": ctx.attempt}
     payload = base64.b64encode(ctx.payload).decode()
+    if traceparent := ctx.trace.get("traceparent"):
+        details["traceparent"] = traceparent
     emit(event="began", execution=execution, fencing_token=execution, payload_base64=payload, **details)
     stop_reported = False
     while True:

@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-PACKAGES=(ruff==0.17.8 mypy==2.5.0 pytest==9.2.0 pydantic==2.14.4)
+PACKAGES=(ruff==0.17.8 mypy==2.5.0 pytest==9.2.0 pydantic==2.14.4 opentelemetry-sdk==1.41.1)
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/python-lint
 
 if [ "$(cat "$TOOLS/installed" 2> /dev/null)" != "${PACKAGES[*]}" ]; then
@@ -15,8 +15,11 @@ if [ "$(cat "$TOOLS/installed" 2> /dev/null)" != "${PACKAGES[*]}" ]; then
 fi
 
 export RUFF_CACHE_DIR=$TOOLS/ruff-cache
-"$TOOLS/bin/ruff" check --quiet .
-"$TOOLS/bin/ruff" format --quiet --check .
-"$TOOLS/bin/mypy" --strict --cache-dir "$TOOLS/mypy-cache" --no-error-summary src tests conformance_driver.py \
-    ../../benches/sdk_python.py
+# The Django integration has its own script, which installs Django.
+django=src/raftsman/django,django_tests
+"$TOOLS/bin/ruff" check --quiet --exclude "$django" .
+"$TOOLS/bin/ruff" format --quiet --check --exclude "$django" .
+"$TOOLS/bin/mypy" --strict --cache-dir "$TOOLS/mypy-cache" --no-error-summary --exclude src/raftsman/django/ \
+    src tests conformance_*.py ../../benches/sdk_python*.py
+django_tests/lint.sh
 echo "Python SDK lint: ok"

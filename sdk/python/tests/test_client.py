@@ -124,7 +124,7 @@ def test_wait_polls_until_the_job_finishes_or_the_timeout_expires() -> None:
 def test_options_are_encoded_as_api_fields() -> None:
     at = datetime(2031, 4, 5, 6, 7, 8, 9000, tzinfo=timezone(timedelta(hours=2)))
     tracker = TaskTracker("trade")
-    ship = tracker.job("order.ship")(lambda: None)
+    ship = tracker.job("order.ship")(lambda payload=None: None)
     with jobtracker(lambda _: ACCEPTED) as mock:
         client = JobClient(mock.address, node_group="shop")
         client.submit(ship, b"\xff", at=at, max_retries=3, retry_delay=5, retry_delay_max="1h", feedback="shop")
@@ -150,7 +150,7 @@ def test_options_are_encoded_as_api_fields() -> None:
     assert second["rely_on_previous_cycle"] is False
     assert (third["repeat"], third["misfire"]) == ({"interval": "500ms", "count": 3}, {"catch_up": 2})
     with pytest.raises(TypeError, match="did you mean 'max_retries'"):
-        client.submit("k", max_retrys=3)  # type: ignore[call-arg]
+        client.submit("k", max_retrys=3)  # type: ignore[call-overload]
     with pytest.raises(Rejected, match="one schedule"):
         client.submit("k", cron="@daily", delay=3)
     with pytest.raises(Rejected, match="is not a job"):

@@ -40,7 +40,7 @@ def test_a_declared_gate_holds_a_job_until_an_operator_opens_it(client: JobClien
     assert job.result(TIMEOUT) == "hello"
     gates.delete("echoes")
     with pytest.raises(NotFound):
-        client.submit(echo, gate="echoes")
+        client.submit(echo, "hello", gate="echoes")
 
 
 def test_debounced_submits_merge(client: JobClient) -> None:

@@ -124,9 +124,9 @@ def test_django_recovers_from_a_dropped_connection(raftsman_cluster: DevCluster,
     assert run(program, tmp_path) == (0, [str([1] * 7)])
 
 
-def test_a_cancelled_await_frees_its_thread(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman.aio._CALLS_MAX", 1)
-    monkeypatch.setattr("raftsman.client._WAIT_POLL_TIMEOUT", 10 * TIMEOUT)
+def test_a_cancelled_await_frees_its_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftsman._async_transport._REQUESTS_MAX", 1)
+    monkeypatch.setattr("raftsman._job_operations._WAIT_POLL_TIMEOUT", 10 * TIMEOUT)
     release = threading.Event()
 
     def hold(_: Request) -> Any:
@@ -138,7 +138,9 @@ def test_a_cancelled_await_frees_its_thread(monkeypatch: pytest.MonkeyPatch) -> 
             waiting = asyncio.create_task(client.job("1.0").result())
             await asyncio.to_thread(server.next)
             waiting.cancel()
-            assert await asyncio.wait_for(client.call(lambda: "free"), TIMEOUT) == "free"
+            second = asyncio.create_task(client.job("2.0").result())
+            assert "2.0" in (await asyncio.to_thread(server.next)).path
+            second.cancel()
 
     with jobtracker(hold) as server:
         try:

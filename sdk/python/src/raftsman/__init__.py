@@ -6,7 +6,7 @@ RAFTSMAN_CERT_FILE, RAFTSMAN_KEY_FILE, and RAFTSMAN_TOKEN_FILE or RAFTSMAN_TOKEN
 
 from ._access import Access
 from .aio import AsyncJobClient, AsyncJobHandle
-from .calendars import Calendar, Calendars
+from .calendars import AsyncCalendars, Calendar, Calendars
 from .client import JobClient, JobHandle, JobInfo, JobResult, LogLine
 from .context import Failed, JobContext, Killed, Later, Stopped, current_job
 from .errors import (
@@ -23,8 +23,8 @@ from .errors import (
     UnreadableValue,
     WorkerSetupError,
 )
-from .feedback import Feedback, Listener
-from .gates import Gate, GateKeyStatus, Gates, GateStatus, GateWait, KeyLimits
+from .feedback import AsyncListener, Feedback, Listener
+from .gates import AsyncGates, Gate, GateKeyStatus, Gates, GateStatus, GateWait, KeyLimits
 from .items import Input, Item
 from .middleware import Middleware
 from .options import Job, JobOptions, SubmitOptions
@@ -41,8 +41,11 @@ Refused = Rejected
 
 __all__ = [
     "Access",
+    "AsyncCalendars",
+    "AsyncGates",
     "AsyncJobClient",
     "AsyncJobHandle",
+    "AsyncListener",
     "Backfill",
     "Calendar",
     "Calendars",

@@ -17,7 +17,7 @@ from pathlib import Path
 from .errors import Rejected, redact
 
 _ADDRESS_DEFAULT = "127.0.0.1:5870"
-_CONNECT_TIMEOUT = 1.0
+CONNECT_TIMEOUT = 1.0
 _ADDRESS = re.compile(r"(?:https?://)?(?P<host>\[[0-9A-Fa-f:.%]+\]|[^/@\s,\[\]]+):(?P<port>\d{1,5})/?")
 
 
@@ -76,8 +76,7 @@ class Dialer:
         self._context_lock = threading.Lock()
         try:  # Read the token and TLS files once now, so that a wrong path fails early.
             self.authorization()
-            if self._mode != "off":
-                self._context()
+            self.tls_context()
         except OSError as error:
             raise _invalid_setting("access", str(error)) from None
 
@@ -95,25 +94,33 @@ class Dialer:
         """Opens a connection. With `has_token`, a plain-text connection is allowed only to a loopback address."""
         connection = _open(address)
         try:
-            if self._mode != "off":
+            if context := self.tls_context():
                 try:
-                    return self._context().wrap_socket(connection, server_hostname=_host(address))
+                    return context.wrap_socket(connection, server_hostname=split_address(address)[0])
                 except ssl.SSLError as error:
                     connection.close()
-                    if self._mode != "prefer" or not _is_plaintext_peer(error):
-                        raise ConnectionSetupError(f"TLS handshake with {address} failed: {_describe_tls_error(error)}") from None
+                    self.check_fallback(address, error)
                     connection = _open(address)
-            if has_token and not _is_loopback(connection.getpeername()[0]):
-                raise ConnectionSetupError(
-                    f"cannot send a token to {address} in plain text; use TLS (https://, RAFTSMAN_CA_FILE)"
-                )
+            self.check_plain_text(address, connection.getpeername()[0], has_token=has_token)
         except BaseException:
             connection.close()
             raise
         return connection
 
-    def _context(self) -> ssl.SSLContext:
-        """Returns the TLS context, and rebuilds it if one of its files has changed."""
+    def check_fallback(self, address: str, error: ssl.SSLError) -> None:
+        """Raises `ConnectionSetupError` unless plain text may be tried after this failed TLS handshake."""
+        if self._mode != "prefer" or not _is_plaintext_peer(error):
+            raise ConnectionSetupError(f"TLS handshake with {address} failed: {_describe_tls_error(error)}") from None
+
+    def check_plain_text(self, address: str, peer: str, *, has_token: bool) -> None:
+        """Raises `ConnectionSetupError` if a token would leave this host unencrypted."""
+        if has_token and not _is_loopback(peer):
+            raise ConnectionSetupError(f"cannot send a token to {address} in plain text; use TLS (https://, RAFTSMAN_CA_FILE)")
+
+    def tls_context(self) -> ssl.SSLContext | None:
+        """Returns the TLS context unless TLS is off, and rebuilds it if one of its files has changed."""
+        if self._mode == "off":
+            return None
         files = [file for file in (self._ca, self._cert, self._key) if file]
         modified_times = [Path(file).stat().st_mtime_ns for file in files]
         with self._context_lock:
@@ -140,13 +147,14 @@ def _parse_address(text: str) -> str:
     return f"{match['host']}:{match['port']}"
 
 
-def _host(address: str) -> str:
-    return address.rpartition(":")[0].strip("[]")
+def split_address(address: str) -> tuple[str, int]:
+    """Returns the host and the port of a valid address."""
+    host, _, port = address.rpartition(":")
+    return host.strip("[]"), int(port)
 
 
 def _open(address: str) -> socket.socket:
-    host, port = _host(address), int(address.rpartition(":")[2])
-    connection = socket.create_connection((host, port), timeout=_CONNECT_TIMEOUT)
+    connection = socket.create_connection(split_address(address), timeout=CONNECT_TIMEOUT)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return connection
 

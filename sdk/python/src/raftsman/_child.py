@@ -51,12 +51,14 @@ def main(descriptor: int) -> None:
         parent.connection.poll(None)  # The parent ends this process once it has read the error.
         return
     root = logging.getLogger()
+    root.setLevel(setup.log_level)
     if not root.handlers:
-        root.setLevel(setup.log_level)
         root.addHandler(_ForwardingHandler(parent))
     root.addHandler(JobLogHandler())
     executions: queue.SimpleQueue[Execution | None] = queue.SimpleQueue()
-    threading.Thread(target=_receive, args=(parent, functions, transport, executions), name="raftsman-parent", daemon=True).start()
+    threading.Thread(
+        target=_receive, args=(parent, functions, transport, executions), name="raftsman-parent", daemon=True
+    ).start()
     parent.send("ready")
     # The loop outlives each job, so that async jobs can share connection pools.
     with contextlib.closing(asyncio.new_event_loop()) as loop:

@@ -78,7 +78,7 @@ class JobFunction:
 def result_type(call: Callable[..., Any]) -> Any:
     """Returns the declared result type of a job's function, or `Any` if it has none or the job continues as a workflow."""
     function = inspect.unwrap(call)
-    annotation = Any
+    annotation: Any = Any
     with contextlib.suppress(ValueError):  # A built-in function may have no signature.
         annotation = inspect.signature(function).return_annotation
     if isinstance(annotation, str):

@@ -2,15 +2,61 @@
 
 from __future__ import annotations
 
-from typing import Any, Callable
+from typing import Any
 
-from ._transport import path
+from ._operation import Operation, get
+from ._transport import Request, path
 from .errors import Conflict, NotAllowed
 
+#: The feature level that introduced run overrides.
+_OVERRIDES_LEVEL = 8
+#: The feature level that introduced workflows and routing, and the fields of a job that require it.
+_WORKFLOWS_LEVEL = 9
+_WORKFLOW_FIELDS = ("steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn")
 #: The feature level that introduced gates, debouncing, calendars, start and end times, and spread.
 GATES_LEVEL = 10
 #: The top-level fields of a job that require that level.
 GATE_FIELDS = ("gate", "debounce", "start_time", "end_time", "spread")
+
+
+class FeatureLevel:
+    """What a client knows about the cluster's level. Its operations raise `Conflict` if the level is too low."""
+
+    def __init__(self) -> None:
+        self._known = 0
+
+    def require_for(self, job: dict[str, Any]) -> Operation[None]:
+        """Requires the level for the fields of an encoded job."""
+        if uses_gate_fields(job):
+            yield from self.require_gates()
+        elif any(name in job for name in _WORKFLOW_FIELDS):
+            yield from self.require_workflows()
+
+    def require_gates(self) -> Operation[None]:
+        """An older leader would run the job without its gate."""
+        return self._require(GATES_LEVEL, "gates, debounce, calendars, start and end times, and spread")
+
+    def require_workflows(self) -> Operation[None]:
+        """An older leader would store a workflow as a plain job."""
+        return self._require(_WORKFLOWS_LEVEL, "workflows and routing")
+
+    def require_overrides(self) -> Operation[None]:
+        """An older leader would ignore the overrides of a trigger."""
+        try:
+            level = (yield get("cluster")).get("feature_level", 0)
+        except NotAllowed:
+            # A scoped token may not read the level. An older JobTracker still rejects the unknown field.
+            return
+        if level < _OVERRIDES_LEVEL:
+            raise level_error("run overrides")
+
+    def _require(self, level: int, feature: str) -> Operation[None]:
+        """The level never decreases, so it is read again only while it is too low."""
+        if self._known < level:
+            current = yield from read_level()
+            self._known = max(self._known, current)
+        if self._known < level:
+            raise level_error(feature)
 
 
 def uses_gate_fields(job: dict[str, Any]) -> bool:
@@ -20,13 +66,13 @@ def uses_gate_fields(job: dict[str, Any]) -> bool:
     return is_used or any(map(uses_gate_fields, job.get("steps", ())))
 
 
-def read_level(request: Callable[[str, str, dict[str, Any] | None], Any]) -> int:
+def read_level() -> Operation[int]:
     """Returns the cluster's feature level. Raises `NotAllowed` if the token can neither read the cluster nor submit."""
     try:
-        response = request("GET", path("cluster"), None)
+        response = yield get("cluster")
     except NotAllowed:
         # A scoped token may not read the cluster, but it learns the level when it opens a client session.
-        response = request("POST", path("clients"), {"identity": "python-sdk"})
+        response = yield Request("POST", path("clients"), {"identity": "python-sdk"})
     return int(response.get("feature_level", 0))
 
 

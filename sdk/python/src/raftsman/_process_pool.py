@@ -173,17 +173,21 @@ class ProcessExecution(Execution):
 
     def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         """Runs the job in a child, and blocks until it has ended."""
-        child, outcome = None, None
+        child, outcome, is_reusable = None, None, False
         try:
             child = self._pool.acquire()
             child.wait_until_ready(lambda: self.cause is not None)
             outcome = self._run_in(child)
+            is_reusable = not self._interrupted and child.process.poll() is None
         except (WorkerSetupError, OSError) as error:
             # The job has not started, so it goes back to the cluster without using up an attempt.
             self.stop(StopCause.DRAINING, "", 0)
-            self._on_broken_pool(error)
+            if child and child.process.returncode == -signal.SIGKILL:  # A lack of memory may pass, unlike an import error.
+                logger.warning("%s", error)
+            else:
+                self._on_broken_pool(error)
         if child:
-            self._pool.release(child, is_reusable=outcome is not None and not self._interrupted and child.process.poll() is None)
+            self._pool.release(child, is_reusable=is_reusable)
         if outcome is None:
             self.job._stop_observed, outcome = True, self._stopped_outcome()
         on_finished(self, self._result_message(outcome, self._start_time))
@@ -234,10 +238,9 @@ class ProcessExecution(Execution):
             elif name == "exited":
                 return self._outcome_of_exit(child.process.pid, values[0])
             elif name == "done":
-                outcome: dict[str, Any]
-                outcome, self.job._stop_observed, child.memory_bytes = values
+                self.job._stop_observed, child.memory_bytes = values[1:]
                 child.jobs += 1
-                return outcome
+                return dict(values[0])
 
     def _outcome_of_exit(self, pid: int, status: int) -> dict[str, Any]:
         if self._interrupted:

@@ -10,7 +10,7 @@ from typing import Callable
 
 from ._throttled_log import ThrottledLog
 from .client import JobClient
-from .errors import NotApplied, OutcomeUnknown, RaftsmanError, Rejected
+from .errors import Conflict, NotAllowed, NotApplied, NotFound, OutcomeUnknown, RaftsmanError, Rejected
 from .options import Job
 
 logger = logging.getLogger("raftsman")
@@ -67,7 +67,7 @@ class ScheduleRegistration:
 
 def _rejection(name: str, cause: Exception) -> Rejected:
     fix = "correct the schedule or the token, or start this worker with register_schedules=False"
-    kind = type(cause) if type(cause).__module__ == Rejected.__module__ and isinstance(cause, Rejected) else Rejected
+    kind = type(cause) if isinstance(cause, (NotAllowed, NotFound, Conflict)) else Rejected
     error = kind(f"cannot register schedule {name!r}: {cause}; {fix}", fields=getattr(cause, "fields", None))
     error.reason, error.__cause__ = getattr(cause, "reason", "INVALID_ARGUMENT"), cause
     return error

@@ -9,7 +9,8 @@ from typing import Any
 
 from . import _serialization
 from ._levels import GATES_LEVEL, level_error, read_level, uses_gate_fields
-from ._transport import RequestAborted, Transport, path
+from ._operation import perform
+from ._transport import Request, RequestAborted, Transport, path
 from .errors import NotAllowed, NotApplied, RaftsmanError, UnreadableValue
 from .items import Input, Item
 
@@ -90,7 +91,7 @@ class StepChannel:
 
     def _require_gate_support(self) -> None:
         try:
-            level = read_level(self._request)
+            level = perform(read_level(), self._request)
         except NotAllowed:
             # A TaskTracker's token may not read the level. The JobTracker still rejects a gate that it does not support.
             return
@@ -98,12 +99,12 @@ class StepChannel:
             raise level_error("steps with gates")
 
     def _call(self, route: str, fields: dict[str, Any]) -> Any:
-        return self._request("POST", path(route), {**self.execution_fields, **fields})
+        return self._request(Request("POST", path(route), {**self.execution_fields, **fields}))
 
-    def _request(self, method: str, target: str, body: dict[str, Any] | None) -> Any:
+    def _request(self, request: Request) -> Any:
         while True:
             try:
-                return self._transport.call(method, target, body, timeout=None, abort=self._stop).value
+                return self._transport.send(request, None, self._stop).value
             except NotApplied:
                 if self._stop.wait(_RETRY_DELAY):
                     raise RequestAborted from None

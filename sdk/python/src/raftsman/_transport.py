@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import contextlib
 import http.client
 import json
 import os
 import random
 import select
-import socket
 import threading
 import time
 import urllib.parse
-from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from ._access import Access, ConnectionSetupError, Dialer
@@ -46,37 +43,31 @@ class RequestAborted(Exception):
     """The caller aborted the request."""
 
 
-class Cancellation(threading.Event):
-    """An `abort` event that also shuts down the request in flight, so that the calling thread is free at once."""
+class Request(NamedTuple):
+    """An API request. `mutates` marks one that changes state. `time_left` is set for a wait, and limits the client's timeout."""
 
-    def __init__(self) -> None:
-        super().__init__()
-        self._lock = threading.Lock()
-        self._socket: socket.socket | None = None
+    method: str
+    target: str
+    body: dict[str, Any] | None = None
+    mutates: bool = False
+    request_id: str | None = None
+    attempt_timeout: float = ATTEMPT_TIMEOUT
+    time_left: float | None = None
 
-    def set(self) -> None:
-        """Cancels the call."""
-        with self._lock:
-            super().set()
-            if self._socket is not None:
-                with contextlib.suppress(OSError):
-                    socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # Bypasses the TLS layer, which the reader is using.
+    def encode_body(self) -> bytes | None:
+        """Returns the body as JSON. Raises `ValueError` if the request cannot be sent at all."""
+        if any(character in "\r\n" or character > "\xff" for character in self.request_id or ""):
+            raise ValueError(f"invalid request_id {self.request_id!r}; it is an HTTP header, so use printable ASCII")
+        return None if self.body is None else json.dumps(self.body).encode()
 
-    @contextlib.contextmanager
-    def aborting(self, connection: socket.socket) -> Iterator[None]:
-        """Shuts the connection down if the call is cancelled during the block."""
-        with self._lock:
-            if self.is_set():
-                raise ConnectionAbortedError("cancelled")
-            self._socket = connection
-        try:
-            yield
-        finally:
-            with self._lock:
-                self._socket = None
+    def headers(self, authorization: str | None) -> dict[str, str]:
+        """Returns the headers, other than those for the host and the length."""
+        content_type = None if self.body is None else "application/json"
+        headers = {"Content-Type": content_type, "Idempotency-Key": self.request_id, "Authorization": authorization}
+        return {name: value for name, value in headers.items() if value}
 
 
-class _AttemptFailed(Exception):
+class AttemptFailed(Exception):
     """One attempt failed with a retryable error."""
 
     def __init__(self, error: RaftsmanError, *, retry_after: float = 0.0) -> None:
@@ -84,21 +75,80 @@ class _AttemptFailed(Exception):
         self.error, self.retry_after = error, retry_after
 
 
+class Router:
+    """Chooses the JobTracker for the next attempt, and interprets the outcome of each attempt. It performs no I/O."""
+
+    def __init__(self, access: Access) -> None:
+        self.dialer = Dialer(access)
+        self.addresses = self.dialer.addresses
+        self.current = 0
+        self._unreachable_until: dict[str, float] = {}
+
+    def parse(self, response: HttpResponse) -> dict[str, Any]:
+        """Returns the body of a successful response. Raises `AttemptFailed` or a permanent error for any other."""
+        value = response.value()
+        if response.status >= 300 or not isinstance(value, dict):
+            raise _response_error(response, value)
+        # Later requests go straight to the leader that a follower has named, if it has a configured address.
+        leader = response.headers.get("x-raftsman-leader")
+        if leader and leader in self.addresses and time.monotonic() >= self._unreachable_until.get(leader, 0.0):
+            self.current = self.addresses.index(leader)
+        return value
+
+    def no_response(self, address: str, error: Exception, *, was_sent: bool) -> Exception:
+        """Records a failed connection, and returns the exception for the attempt."""
+        self._unreachable_until[address] = time.monotonic() + _UNREACHABLE_FOR
+        if isinstance(error, ConnectionSetupError):
+            return error
+        cause = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
+        text = f"no response from {address} ({cause})"
+        return AttemptFailed(NotApplied(text, reason="NO_JOBTRACKER", retryable=True, maybe_done=was_sent))
+
+
+class Retries:
+    """The retry policy of one request: round robin, with exponential backoff after each round. It performs no I/O."""
+
+    def __init__(self, router: Router, request: Request, timeout: float | None) -> None:
+        self._router, self._request = router, request
+        limits = [limit for limit in (timeout, request.time_left) if limit is not None]
+        self._deadline = time.monotonic() + min(limits, default=float("inf"))
+        self._index = self._attempts = self._setup_failures = 0
+        self._maybe_done, self._backoff = False, _BACKOFF_MIN
+
+    def next_attempt(self) -> tuple[str, float]:
+        """Returns the address and the timeout of the next attempt."""
+        self._index, self._attempts = self._router.current, self._attempts + 1
+        remaining = max(self._deadline - time.monotonic(), 0.001)
+        return self._router.addresses[self._index], min(remaining, self._request.attempt_timeout)
+
+    def delay_after(self, error: ConnectionSetupError | AttemptFailed) -> float:
+        """Returns how long to wait before the next attempt. Raises the request's error if there is none."""
+        count = len(self._router.addresses)
+        if isinstance(error, ConnectionSetupError):
+            self._setup_failures += 1
+            error = AttemptFailed(NotApplied(str(error), reason="NO_JOBTRACKER"))
+            if self._setup_failures == count:
+                raise error.error from None
+        self._maybe_done |= self._request.mutates and error.error.maybe_done
+        if self._index == self._router.current:
+            self._router.current = (self._index + 1) % count
+        delay = error.retry_after
+        if self._attempts % count == 0:
+            delay = max(delay, self._backoff * random.uniform(0.5, 1))  # noqa: S311
+            self._backoff, self._setup_failures = min(2 * self._backoff, _BACKOFF_MAX), 0
+        if time.monotonic() + delay >= self._deadline:
+            raise _timeout_error(error.error, self._maybe_done) from None
+        return delay
+
+
 class Transport:
     """A thread-safe connection pool for the JobTrackers of one cluster."""
 
     def __init__(self, access: Access) -> None:
-        self._dialer = Dialer(access)
+        self.router = Router(access)
         self._idle: list[_Connection] = []
         self._lock = threading.Lock()
         self._pid = os.getpid()
-        self._current = 0
-        self._unreachable_until: dict[str, float] = {}
-
-    @property
-    def addresses(self) -> list[str]:
-        """The configured JobTracker addresses."""
-        return self._dialer.addresses
 
     def call(
         self,
@@ -107,47 +157,28 @@ class Transport:
         body: dict[str, Any] | None = None,
         *,
         timeout: float | None,
-        mutates: bool = False,
-        request_id: str | None = None,
         attempt_timeout: float = ATTEMPT_TIMEOUT,
         abort: threading.Event | None = None,
     ) -> Response:
-        """Sends a request, and retries it until a JobTracker responds. `mutates` marks a request that changes state.
+        """Like `send`, for the requests of a TaskTracker or listener, which need no idempotency key."""
+        return self.send(Request(method, path, body, attempt_timeout=attempt_timeout), timeout, abort)
+
+    def send(self, request: Request, timeout: float | None, abort: threading.Event | None = None) -> Response:
+        """Sends a request, and retries it until a JobTracker responds.
 
         Raises `Rejected` for a permanent rejection, `NotApplied` or `OutcomeUnknown` when `timeout` expires, and
         `RequestAborted` when `abort` is set. A `timeout` of `None` retries indefinitely.
         """
         abort = abort or threading.Event()
-        deadline = float("inf") if timeout is None else time.monotonic() + timeout
-        cancellation = abort if isinstance(abort, Cancellation) else None
-        request = _Request(method, path, None if body is None else json.dumps(body).encode(), request_id, cancellation)
-        maybe_done, backoff, setup_failures = False, _BACKOFF_MIN, 0
-        for attempts in range(1, 1 << 62):
-            remaining = deadline - time.monotonic()
-            index = self._current
+        retries, body = Retries(self.router, request, timeout), request.encode_body()
+        while True:
+            address, attempt_timeout = retries.next_attempt()
             try:
-                return self._attempt(index, request, min(max(remaining, 0.001), attempt_timeout))
-            except ConnectionSetupError as error:
-                setup_failures += 1
-                failed = _AttemptFailed(NotApplied(str(error), reason="NO_JOBTRACKER"))
-                if setup_failures == len(self.addresses):
-                    raise failed.error from None
-            except _AttemptFailed as error:
-                failed = error
-                maybe_done |= mutates and failed.error.maybe_done
-            if cancellation and cancellation.is_set():
+                return self._attempt(address, request, body, attempt_timeout)
+            except (ConnectionSetupError, AttemptFailed) as error:
+                delay = retries.delay_after(error)
+            if abort.wait(delay):
                 raise RequestAborted
-            if index == self._current:
-                self._current = (index + 1) % len(self.addresses)
-            tried_all = attempts % len(self.addresses) == 0
-            wait = max(failed.retry_after, backoff * random.uniform(0.5, 1) if tried_all else 0.0)  # noqa: S311
-            if time.monotonic() + wait >= deadline:
-                raise _timeout_error(failed.error, maybe_done) from None
-            if abort.wait(wait):
-                raise RequestAborted
-            if tried_all:
-                backoff, setup_failures = min(2 * backoff, _BACKOFF_MAX), 0
-        raise AssertionError("unreachable: the retry loop never ends")
 
     def close(self) -> None:
         """Closes the idle connections."""
@@ -156,41 +187,23 @@ class Transport:
         for connection in idle:
             connection.close()
 
-    def _attempt(self, index: int, request: _Request, timeout: float) -> Response:
-        address = self.addresses[index]
+    def _attempt(self, address: str, request: Request, body: bytes | None, timeout: float) -> Response:
         connection = self._connection(address)
         was_open = connection.sock is not None
         sent_at = time.monotonic()
         try:
-            response = connection.send_request(request, timeout)
+            response = connection.send_request(request, body, timeout)
         except (OSError, http.client.HTTPException) as error:
-            was_sent = connection.was_sent
-            self._unreachable_until[address] = time.monotonic() + _UNREACHABLE_FOR
             connection.close()
-            if isinstance(error, ConnectionSetupError):
-                raise
-            cause = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
-            failure = NotApplied(
-                f"no response from {address} ({cause})", reason="NO_JOBTRACKER", retryable=True, maybe_done=was_sent
-            )
-            raise _AttemptFailed(failure) from None
+            raise self.router.no_response(address, error, was_sent=connection.was_sent) from None
         if response.status == 401:
             # The token may have been rotated. Each new connection reads it again.
             connection.close()
             self.close()
             if was_open:
-                return self._attempt(index, request, timeout)
+                return self._attempt(address, request, body, timeout)
         self._release(connection)
-        value = response.value()
-        if response.status < 300 and isinstance(value, dict):
-            self._prefer_leader(response.headers.get("x-raftsman-leader"))
-            return Response(value, sent_at)
-        raise _response_error(response, value)
-
-    def _prefer_leader(self, address: str | None) -> None:
-        """Sends later requests straight to the leader that a follower has named, if it has a configured address."""
-        if address and address in self.addresses and time.monotonic() >= self._unreachable_until.get(address, 0.0):
-            self._current = self.addresses.index(address)
+        return Response(self.router.parse(response), sent_at)
 
     def _connection(self, address: str) -> _Connection:
         if self._pid != os.getpid():
@@ -203,7 +216,7 @@ class Transport:
                     if connection.is_alive():
                         return connection
                     connection.close()
-        return _Connection(address, self._dialer)
+        return _Connection(address, self.router.dialer)
 
     def _release(self, connection: _Connection) -> None:
         if connection.sock is None:
@@ -215,15 +228,9 @@ class Transport:
             evicted.close()
 
 
-class _Request(NamedTuple):
-    method: str
-    path: str
-    body: bytes | None
-    request_id: str | None
-    cancellation: Cancellation | None
+class HttpResponse(NamedTuple):
+    """A complete response."""
 
-
-class _HttpResponse(NamedTuple):
     status: int
     text: str
     headers: http.client.HTTPMessage
@@ -249,21 +256,15 @@ class _Connection(http.client.HTTPConnection):
         self._authorization = self._dialer.authorization()
         self.sock = self._dialer.connect(self.address, has_token=self._authorization is not None)
 
-    def send_request(self, request: _Request, timeout: float) -> _HttpResponse:
+    def send_request(self, request: Request, body: bytes | None, timeout: float) -> HttpResponse:
         self.was_sent = False
         if self.sock is None:
             self.connect()
         self.sock.settimeout(timeout)
-        headers = {"Content-Type": "application/json"} if request.body is not None else {}
-        if request.request_id:
-            headers["Idempotency-Key"] = request.request_id
-        if self._authorization:
-            headers["Authorization"] = self._authorization
         self.was_sent = True
-        with request.cancellation.aborting(self.sock) if request.cancellation else contextlib.nullcontext():
-            self.request(request.method, request.path, request.body, headers)
-            response = self.getresponse()
-            return _HttpResponse(response.status, response.read().decode("utf-8", "replace"), response.headers)
+        self.request(request.method, request.target, body, request.headers(self._authorization))
+        response = self.getresponse()
+        return HttpResponse(response.status, response.read().decode("utf-8", "replace"), response.headers)
 
     def is_alive(self) -> bool:
         """Whether the connection is still open. An idle connection becomes readable only when the server closes it."""
@@ -284,7 +285,7 @@ def _timeout_error(last: RaftsmanError, maybe_done: bool) -> RaftsmanError:
     return error
 
 
-def _response_error(response: _HttpResponse, value: Any) -> Exception:
+def _response_error(response: HttpResponse, value: Any) -> Exception:
     """Converts an error response, or a response that is not valid for the API, to an exception."""
     try:
         error = value["error"]
@@ -300,7 +301,7 @@ def _response_error(response: _HttpResponse, value: Any) -> Exception:
     if response.status in _RETRYABLE_STATUSES or reason == "STREAM_REPLACED":
         retry_after = response.headers.get("retry-after") or ""
         retryable = NotApplied(message, reason=reason, retryable=True, maybe_done=maybe_done)
-        return _AttemptFailed(retryable, retry_after=min(float(retry_after), _RETRY_AFTER_MAX) if retry_after.isdigit() else 0.0)
+        return AttemptFailed(retryable, retry_after=min(float(retry_after), _RETRY_AFTER_MAX) if retry_after.isdigit() else 0.0)
     if response.status >= 500 or response.status < 300:
         return OutcomeUnknown(message, reason=reason, maybe_done=maybe_done)
     return rejection(reason, message, status=response.status, fields=fields)

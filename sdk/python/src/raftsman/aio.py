@@ -1,18 +1,29 @@
-"""The asyncio version of the JobClient. It runs the blocking calls in a thread pool."""
+"""The asyncio version of the JobClient. It performs the same operations on asyncio sockets."""
 
 from __future__ import annotations
 
 import asyncio
 import concurrent.futures
-import functools
-from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Callable, TypeVar, overload
+from collections.abc import AsyncIterator, Iterable, Sequence
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
-from ._transport import Cancellation
-from .client import JobClient, JobHandle, JobInfo
+from . import _job_operations, _submit
+from ._access import Access
+from ._async_transport import AsyncTransport
+from ._job_operations import NOT_GIVEN
+from ._operation import Operation, Pages, perform_async
+from ._typing import Generic, Payload, Plain, Result, Returns, Typed, Value
+from .calendars import AsyncCalendars
+from .client import JobClient, JobHandle
+from .context import JobContext
 from .errors import Rejected
-from .options import Job, JobOptions, Kind
-from .progress import Explanation, StepStatus
+from .feedback import AsyncListener, Feedback
+from .gates import AsyncGates
+from .job_info import JobInfo, JobResult, LogLine
+from .middleware import Middleware
+from .options import Job, JobOptions, Kind, SubmitOptions
+from .progress import Backfill, Child, Explanation, StepStatus
 from .steps import StepRef, Steps
 
 if TYPE_CHECKING:
@@ -20,98 +31,272 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-#: The maximum number of concurrent calls. Further calls, including waits for results, queue until a thread is free.
+#: The maximum number of functions that `AsyncJobClient.call` runs at a time.
 _CALLS_MAX = 256
 
 
-class AsyncJobClient:
-    """An awaitable `JobClient`. It takes the same arguments, and `client` is the underlying `JobClient`."""
+class AsyncJobClient(Generic[Typed]):
+    """An awaitable `JobClient`, with the same arguments and calls. `client` is a blocking client with the same settings.
 
+    Every call can be cancelled. A cancelled submit may still take effect, so repeat it with the same `request_id`.
+    """
+
+    @overload
+    def __init__(
+        self: AsyncJobClient[Literal[True]],
+        addresses: str | None = None,
+        *,
+        node_group: str = "default",
+        identity: str | None = None,
+        request_timeout: float = 30.0,
+        access: Access | None = None,
+        middleware: Iterable[Middleware] = (),
+        typed_results: Literal[True],
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: AsyncJobClient[bool],
+        addresses: str | None = None,
+        *,
+        node_group: str = "default",
+        identity: str | None = None,
+        request_timeout: float = 30.0,
+        access: Access | None = None,
+        middleware: Iterable[Middleware] = (),
+        typed_results: bool = False,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: AsyncJobClient[bool],
+        addresses: str | None = None,
+        *,
+        node_group: str = "default",
+        identity: str | None = None,
+        patience: float,
+        access: Access | None = None,
+        middleware: Iterable[Middleware] = (),
+        typed_results: bool = False,
+    ) -> None: ...
     def __init__(self, *args: Any, **kwargs: Any) -> None:
-        self.client = JobClient(*args, **kwargs)
+        self.client: JobClient[Any] = JobClient(*args, **kwargs)
+        self._transport = AsyncTransport()
         self._threads = concurrent.futures.ThreadPoolExecutor(_CALLS_MAX, "raftsman-call")
 
+    # One overload for each shape of a job function lets type checkers compare the payload with its parameter.
+    @overload
+    async def submit(
+        self, kind: Callable[[JobContext, Payload], Returns[Value]], payload: Payload, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Value, Typed]: ...
+    @overload
+    async def submit(
+        self, kind: Callable[[Payload, JobContext], Returns[Value]], payload: Payload, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Value, Typed]: ...
+    @overload
+    async def submit(
+        self, kind: Callable[[JobContext], Returns[Value]], payload: Any = None, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Value, Typed]: ...
+    @overload
+    async def submit(
+        self, kind: Callable[[Payload], Returns[Value]], payload: Payload, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Value, Typed]: ...
+    @overload
+    async def submit(
+        self, kind: Callable[[], Returns[Value]], payload: None = None, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Value, Typed]: ...
+    @overload
+    async def submit(
+        self, kind: str | Steps, payload: Any = None, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Any, Typed]: ...
     async def submit(
         self, kind: Kind | Steps, payload: Any = None, *, request_id: str | None = None, **options: Unpack[JobOptions]
     ) -> AsyncJobHandle:
         """See `JobClient.submit`."""
-        call = functools.partial(self.client.submit, kind, payload, request_id=request_id, **options)
-        return AsyncJobHandle(self, await self.call(call))
-
-    async def submit_many(self, jobs: Iterable[Job], *, request_id: str | None = None) -> list[AsyncJobHandle | Rejected]:
-        """See `JobClient.submit_many`."""
-        results = await self.call(functools.partial(self.client.submit_many, jobs, request_id=request_id))
-        return [item if isinstance(item, Rejected) else AsyncJobHandle(self, item) for item in results]
+        result = await self._perform(_submit.submit(self.client._submitter, Job(kind, payload, **options), request_id))
+        return self._handle_for(kind, result)
 
     async def cron(
         self, kind: Kind | Steps, expression: str, payload: Any = None, **options: Unpack[JobOptions]
     ) -> AsyncJobHandle:
         """See `JobClient.cron`."""
-        return AsyncJobHandle(self, await self.call(functools.partial(self.client.cron, kind, expression, payload, **options)))
+        return await self.submit(kind, payload, **_submit.cron_options(expression, options))
+
+    async def submit_many(self, jobs: Iterable[Job], *, request_id: str | None = None) -> list[AsyncJobHandle | Rejected]:
+        """See `JobClient.submit_many`."""
+        batch = list(jobs)
+        results = await self._perform(_submit.submit_many(self.client._submitter, batch, request_id))
+        return [item if isinstance(item, Rejected) else self._handle_for(job.kind, item) for job, item in zip(batch, results)]
 
     def job(self, job_id: str) -> AsyncJobHandle:
-        """Returns a handle for the job with this id."""
+        """See `JobClient.job`."""
         return AsyncJobHandle(self, self.client.job(job_id))
 
+    async def task(self, task_id: str, node_group: str | None = None) -> AsyncJobHandle:
+        """See `JobClient.task`."""
+        return self.job(await self._perform(_job_operations.find_task(node_group or self.client.node_group, task_id)))
+
+    def jobs(self, **filters: Any) -> AsyncIterator[JobInfo]:
+        """See `JobClient.jobs`. Use it with `async for`."""
+        return self._iterate(_job_operations.jobs(filters))
+
+    def gates(self, node_group: str | None = None) -> AsyncGates:
+        """See `JobClient.gates`."""
+        return AsyncGates(self, node_group or self.client.node_group)
+
+    def calendars(self) -> AsyncCalendars:
+        """See `JobClient.calendars`."""
+        return AsyncCalendars(self)
+
+    def listen(self, group: str, handler: Callable[[Feedback], Any], *, concurrency: int = 8) -> AsyncListener:
+        """See `JobClient.listen`. The handler runs on the current event loop, and background threads poll for feedback."""
+        return AsyncListener(lambda blocking: self.client.listen(group, blocking, concurrency=concurrency), handler)
+
     async def call(self, call: Callable[[], T]) -> T:
-        """Runs any other blocking call in the thread pool: `await client.call(lambda: list(client.client.jobs()))`."""
+        """Runs a blocking function in a thread. No other call of this client needs it."""
         return await asyncio.get_running_loop().run_in_executor(self._threads, call)
 
     async def close(self) -> None:
-        """Closes the connections. The threads exit when their calls have finished."""
+        """Closes the connections. The threads of `call` exit when their functions have returned."""
         self._threads.shutdown(wait=False)
         self.client.close()
+        await self._transport.close()
 
-    async def __aenter__(self) -> AsyncJobClient:
+    async def __aenter__(self) -> AsyncJobClient[Typed]:
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
+    def _handle_for(self, kind: Kind | Steps, result: dict[str, Any]) -> AsyncJobHandle:
+        return AsyncJobHandle(self, self.client._handle_for(kind, result))
 
-class AsyncJobHandle:
-    """An awaitable `JobHandle`. `job` is the underlying `JobHandle`."""
+    async def _perform(self, operation: Operation[T]) -> T:
+        router, timeout = self.client._transport.router, self.client.request_timeout
+        return await perform_async(operation, lambda request: self._transport.call(router, request, timeout))
+
+    async def _iterate(self, pages: Pages[T] | None) -> AsyncIterator[T]:
+        token = None
+        while pages and token != "":
+            page, token = await self._perform(pages.fetch(token))
+            for item in page:
+                yield item
+
+
+class AsyncJobHandle(Generic[Result, Typed]):
+    """An awaitable `JobHandle`. `job` is a blocking handle for the same job."""
 
     def __init__(self, client: AsyncJobClient, job: JobHandle) -> None:
         self._client, self.job = client, job
-        self.id, self.outcome, self.unchanged = job.id, job.outcome, job.unchanged
+        self.id, self.outcome, self.revision, self.unchanged = job.id, job.outcome, job.revision, job.unchanged
 
+    @overload
+    async def result(self: AsyncJobHandle[Value, Literal[True]], timeout: float | None = None) -> Value: ...  # type: ignore[overload-overlap]
+    @overload
+    async def result(self: AsyncJobHandle[Plain, bool], timeout: float | None = None) -> Plain: ...
     @overload
     async def result(self, timeout: float | None = None) -> Any: ...
     @overload
     async def result(self, timeout: float | None = None, *, returns: type[T]) -> T: ...
-    async def result(self, timeout: float | None = None, *, returns: Any = Any) -> Any:
-        """See `JobHandle.result`. Cancelling the `await` ends the wait and frees its thread; the job continues."""
-        cancellation = Cancellation()
-        try:
-            return await self._client.call(lambda: self.job._result_of(self.job._wait(timeout, cancellation), returns))
-        finally:
-            cancellation.set()
+    async def result(self, timeout: float | None = None, *, returns: Any = NOT_GIVEN) -> Any:
+        """See `JobHandle.result`. Cancelling the `await` ends the wait; the job continues."""
+        return await self._client._perform(_job_operations.result(self.id, timeout, returns, self.job._function))
+
+    async def wait(self, timeout: float | None = None) -> JobResult:
+        """See `JobHandle.wait`."""
+        return await self._client._perform(_job_operations.wait(self.id, timeout))
 
     async def info(self) -> JobInfo:
         """See `JobHandle.info`."""
-        return await self._client.call(self.job.info)
+        return await self._client._perform(_job_operations.info(self.id))
+
+    def logs(self) -> AsyncIterator[LogLine]:
+        """See `JobHandle.logs`. Use it with `async for`."""
+        return self._client._iterate(_job_operations.logs(self.id))
 
     async def steps(self, *, run_id: str | None = None) -> dict[str, StepStatus]:
         """See `JobHandle.steps`."""
-        return await self._client.call(lambda: self.job.steps(run_id=run_id))
+        return await self._client._perform(_job_operations.steps(self.id, run_id))
+
+    async def children(
+        self, step: StepRef = "shards", *, only: Literal["ACTIVE", "SUCCEEDED", "FAILED"] | None = None, run_id: str | None = None
+    ) -> AsyncIterator[Child]:
+        """See `JobHandle.children`. Use it with `async for`."""
+        async for child in self._client._iterate(
+            await self._client._perform(_job_operations.children(self.id, step, only, run_id))
+        ):
+            yield child
 
     async def explain(self, step: StepRef | None = None, *, run_id: str | None = None) -> Explanation:
         """See `JobHandle.explain`."""
-        return await self._client.call(lambda: self.job.explain(step, run_id=run_id))
+        return await self._client._perform(_job_operations.explain(self.id, step, run_id))
 
     async def approve(self, step: StepRef, reason: str = "", *, run_id: str | None = None) -> None:
         """See `JobHandle.approve`."""
-        await self._client.call(lambda: self.job.approve(step, reason, run_id=run_id))
+        await self._client._perform(_job_operations.decide_approval(self.id, step, run_id, "resume", reason))
 
     async def reject(self, step: StepRef, reason: str = "", *, run_id: str | None = None) -> None:
         """See `JobHandle.reject`."""
-        await self._client.call(lambda: self.job.reject(step, reason, run_id=run_id))
+        await self._client._perform(_job_operations.decide_approval(self.id, step, run_id, "cancel", reason))
 
-    async def retry(self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = ()) -> str:
-        """See `JobHandle.retry`."""
-        return await self._client.call(lambda: self.job.retry(reason, rerun=rerun, skip=skip))
+    async def backfill(
+        self,
+        start: datetime,
+        end: datetime,
+        *,
+        parallel: int = 1,
+        missing: bool = False,
+        priority: int | None = None,
+        dry_run: bool = False,
+        request_id: str | None = None,
+    ) -> Backfill[AsyncJobHandle]:
+        """See `JobHandle.backfill`."""
+        fields = {"parallel": parallel, "missing": missing, "priority": priority, "dry_run": dry_run}
+        return await self._client._perform(
+            _job_operations.backfill(
+                self.job.client._level, self.id, (start, end), self._client.job, request_id=request_id, **fields
+            )
+        )
 
     async def cancel(self, reason: str = "") -> str:
         """See `JobHandle.cancel`."""
-        return await self._client.call(functools.partial(self.job.cancel, reason))
+        return await self._client._perform(_job_operations.change(self.id, "cancel", reason))
+
+    async def terminate(self, reason: str = "", *, run_id: str | None = None) -> str:
+        """See `JobHandle.terminate`."""
+        return await self._client._perform(_job_operations.terminate(self.id, reason, run_id))
+
+    async def suspend(self, reason: str = "") -> str:
+        """See `JobHandle.suspend`."""
+        return await self._client._perform(_job_operations.change(self.id, "suspend", reason))
+
+    async def resume(self, reason: str = "") -> str:
+        """See `JobHandle.resume`."""
+        return await self._client._perform(_job_operations.change(self.id, "resume", reason))
+
+    async def trigger(
+        self,
+        reason: str = "",
+        *,
+        payload: Any = NOT_GIVEN,
+        content_type: str | None = None,
+        params: dict[str, str] | None = None,
+    ) -> str:
+        """See `JobHandle.trigger`."""
+        return await self._client._perform(
+            _job_operations.trigger(
+                self.job.client._level, self.id, reason, payload=payload, content_type=content_type, params=params
+            )
+        )
+
+    async def retry(self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = ()) -> str:
+        """See `JobHandle.retry`."""
+        return await self._client._perform(_job_operations.retry(self.job.client._level, self.id, reason, rerun, skip))
+
+    async def update(
+        self, *, payload: Any = NOT_GIVEN, expected_revision: int = 0, reason: str = "", **options: Unpack[JobOptions]
+    ) -> str:
+        """See `JobHandle.update`."""
+        return await self._client._perform(
+            _job_operations.update(
+                self.job.client._level, self.id, reason, payload=payload, expected_revision=expected_revision, options=options
+            )
+        )

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import builtins
-import uuid
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import TYPE_CHECKING, Any
 
-from ._transport import path
+from ._levels import FeatureLevel
+from ._operation import Operation, delete, get, post
 
 if TYPE_CHECKING:
+    from .aio import AsyncJobClient
     from .client import JobClient
 
 
@@ -52,15 +53,15 @@ class Calendars:
     """The cluster's calendars; see `JobClient.calendars`. Changes require an unscoped operator and feature level 10."""
 
     def __init__(self, client: JobClient) -> None:
-        self._client = client
+        self._perform, self._level = client._perform, client._level
 
     def list(self) -> builtins.list[Calendar]:
         """Returns the calendars without their days, sorted by name."""
-        return [Calendar.of(data) for data in self._client._read("calendars").get("calendars", [])]
+        return self._perform(_list())
 
     def get(self, name: str) -> Calendar:
         """Returns a calendar with its days. Raises `NotFound` if it does not exist."""
-        return Calendar.of(self._client._read("calendars", name)["calendar"])
+        return self._perform(_get(name))
 
     def set(
         self,
@@ -78,20 +79,98 @@ class Calendars:
         `covered_until` defaults to the end of the year of the last date. Raises `Conflict` unless the calendar has
         `expected_revision`, if that is given; 0 requires that the calendar does not exist.
         """
-        body = {
-            "weekend": sorted(weekend),
-            "no_weekend": not weekend,
-            "days": [*_encode_days(holidays, working=False), *_encode_days(workdays, working=True)],
-            "covered_until": _format_date(covered_until) if covered_until else "",
-            "expected_revision": expected_revision,
-        }
-        self._client._require_gate_support()
-        return bool(self._client._mutate("calendars", name, body=body).get("changed"))
+        return self._perform(
+            _set(
+                self._level,
+                name,
+                holidays=holidays,
+                workdays=workdays,
+                weekend=weekend,
+                covered_until=covered_until,
+                expected_revision=expected_revision,
+            )
+        )
 
     def delete(self, name: str) -> None:
         """Deletes a calendar. Raises `Conflict` if an active job uses it."""
-        self._client._require_gate_support()
-        self._client._request("DELETE", path("calendars", name), mutates=True, request_id=uuid.uuid4().hex)
+        self._perform(_delete(self._level, name))
+
+
+class AsyncCalendars:
+    """The awaitable version of `Calendars`; see `AsyncJobClient.calendars`."""
+
+    def __init__(self, client: AsyncJobClient) -> None:
+        self._perform, self._level = client._perform, client.client._level
+
+    async def list(self) -> builtins.list[Calendar]:
+        """See `Calendars.list`."""
+        return await self._perform(_list())
+
+    async def get(self, name: str) -> Calendar:
+        """See `Calendars.get`."""
+        return await self._perform(_get(name))
+
+    async def set(
+        self,
+        name: str,
+        *,
+        holidays: Mapping[date, str] | Iterable[date] = (),
+        workdays: Mapping[date, str] | Iterable[date] = (),
+        weekend: Collection[int] = (6, 7),
+        covered_until: date | None = None,
+        expected_revision: int | None = None,
+    ) -> bool:
+        """See `Calendars.set`."""
+        return await self._perform(
+            _set(
+                self._level,
+                name,
+                holidays=holidays,
+                workdays=workdays,
+                weekend=weekend,
+                covered_until=covered_until,
+                expected_revision=expected_revision,
+            )
+        )
+
+    async def delete(self, name: str) -> None:
+        """See `Calendars.delete`."""
+        await self._perform(_delete(self._level, name))
+
+
+def _list() -> Operation[list[Calendar]]:
+    response = yield get("calendars")
+    return [Calendar.of(data) for data in response.get("calendars", [])]
+
+
+def _get(name: str) -> Operation[Calendar]:
+    return Calendar.of((yield get("calendars", name))["calendar"])
+
+
+def _set(
+    level: FeatureLevel,
+    name: str,
+    *,
+    holidays: Mapping[date, str] | Iterable[date],
+    workdays: Mapping[date, str] | Iterable[date],
+    weekend: Collection[int],
+    covered_until: date | None,
+    expected_revision: int | None,
+) -> Operation[bool]:
+    body = {
+        "weekend": sorted(weekend),
+        "no_weekend": not weekend,
+        "days": [*_encode_days(holidays, working=False), *_encode_days(workdays, working=True)],
+        "covered_until": _format_date(covered_until) if covered_until else "",
+        "expected_revision": expected_revision,
+    }
+    yield from level.require_gates()
+    return bool((yield post("calendars", name, body=body)).get("changed"))
+
+
+def _delete(level: FeatureLevel, name: str) -> Operation[None]:
+    yield from level.require_gates()
+    yield delete("calendars", name)
 
 
 def _encode_days(days: Mapping[date, str] | Iterable[date], *, working: bool) -> list[dict[str, Any]]:

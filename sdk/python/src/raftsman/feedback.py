@@ -255,6 +255,38 @@ class Listener:
             self._changed.notify_all()
 
 
+class AsyncListener:
+    """The awaitable version of `Listener`. Create it with `AsyncJobClient.listen`, and use it with `async with`."""
+
+    def __init__(self, listen: Callable[[Callable[[Feedback], None]], Listener], handler: Callable[[Feedback], Any]) -> None:
+        loop = asyncio.get_running_loop()
+
+        async def handle(feedback: Feedback) -> None:
+            result = handler(feedback)
+            if inspect.isawaitable(result):
+                await _awaited(result)
+
+        self._listener = listen(lambda feedback: asyncio.run_coroutine_threadsafe(handle(feedback), loop).result())
+
+    async def run(self) -> None:
+        """Waits until the task is cancelled or the cluster rejects the listener, and then calls `stop`."""
+        try:
+            while not self._listener._stopped:  # noqa: ASYNC110 (another thread sets the flag)
+                await asyncio.sleep(0.2)
+        finally:
+            await self.stop()
+
+    async def stop(self, timeout: float = 25.0) -> None:
+        """See `Listener.stop`."""
+        await asyncio.to_thread(self._listener.stop, timeout)
+
+    async def __aenter__(self) -> AsyncListener:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.stop()
+
+
 async def _awaited(result: Any) -> Any:
     async with _django.around_async_job():
         return await result

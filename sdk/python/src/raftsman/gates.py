@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import builtins
 import dataclasses
-import uuid
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal
 
+from ._levels import FeatureLevel
+from ._operation import Operation, delete, get, post
 from ._time_format import parse_timestamp
-from ._transport import path, query
 
 if TYPE_CHECKING:
+    from .aio import AsyncJobClient
     from .client import JobClient
 
 
@@ -156,43 +157,105 @@ class Gates:
     """The gates of one node group; see `JobClient.gates`. Changes require the operator role and feature level 10."""
 
     def __init__(self, client: JobClient, node_group: str) -> None:
-        self._client, self._path = client, ("groups", node_group, "gates")
+        self._perform, self._operations = client._perform, _Operations(client._level, node_group)
 
     def list(self) -> builtins.list[GateStatus]:
         """Returns the gates, sorted by name."""
-        return [GateStatus.of({"gate": gate}) for gate in self._client._read(*self._path).get("gates", [])]
+        return self._perform(self._operations.list())
 
     def get(self, name: str, *, keys_max: int = 10) -> GateStatus:
         """Returns a gate with up to `keys_max` keys in each of its lists. Raises `NotFound` if it does not exist."""
-        return GateStatus.of(self._client._request("GET", path(*self._path, name) + query(keys_max=keys_max)))
+        return self._perform(self._operations.get(name, keys_max))
 
     def key(self, name: str, key: str) -> GateKeyStatus:
         """Returns the state of one key."""
-        return GateKeyStatus.of(self._client._request("GET", path(*self._path, name) + query(key=key)).get("key") or {})
+        return self._perform(self._operations.key(name, key))
 
     def set(self, gate: Gate, *, expected_revision: int | None = None) -> bool:
         """Creates a gate or replaces all its limits, and returns whether that changed it. Jobs' declarations are then ignored.
 
         Raises `Conflict` unless the gate has `expected_revision`, if that is given. 0 requires that the gate does not exist.
         """
-        return self._change(gate.name, body={"limits": gate._limits(), "expected_revision": expected_revision})
+        return self._perform(self._operations.set(gate, expected_revision))
 
     def set_key(self, name: str, key: str, limits: KeyLimits | None) -> bool:
         """Replaces the override of one key, or removes it if `limits` is `None`. Returns whether that changed it."""
-        return self._change(name, "override", body={"key": key, "limits": limits and dataclasses.asdict(limits)})
+        return self._perform(self._operations.set_key(name, key, limits))
 
     def release(self, name: str, key: str) -> bool:
         """Reopens a key that a failed run has halted. Returns false if it was not halted."""
-        return self._change(name, "release", body={"key": key})
+        return self._perform(self._operations.release(name, key))
 
     def delete(self, name: str) -> None:
         """Deletes a gate and its overrides. Raises `Conflict` if it has active runs or halted keys."""
-        self._client._require_gate_support()
-        self._client._request("DELETE", path(*self._path, name), mutates=True, request_id=uuid.uuid4().hex)
+        self._perform(self._operations.delete(name))
 
-    def _change(self, *parts: str, body: dict[str, Any]) -> bool:
-        self._client._require_gate_support()
-        return bool(self._client._mutate(*self._path, *parts, body=body).get("changed"))
+
+class AsyncGates:
+    """The awaitable version of `Gates`; see `AsyncJobClient.gates`."""
+
+    def __init__(self, client: AsyncJobClient, node_group: str) -> None:
+        self._perform, self._operations = client._perform, _Operations(client.client._level, node_group)
+
+    async def list(self) -> builtins.list[GateStatus]:
+        """See `Gates.list`."""
+        return await self._perform(self._operations.list())
+
+    async def get(self, name: str, *, keys_max: int = 10) -> GateStatus:
+        """See `Gates.get`."""
+        return await self._perform(self._operations.get(name, keys_max))
+
+    async def key(self, name: str, key: str) -> GateKeyStatus:
+        """See `Gates.key`."""
+        return await self._perform(self._operations.key(name, key))
+
+    async def set(self, gate: Gate, *, expected_revision: int | None = None) -> bool:
+        """See `Gates.set`."""
+        return await self._perform(self._operations.set(gate, expected_revision))
+
+    async def set_key(self, name: str, key: str, limits: KeyLimits | None) -> bool:
+        """See `Gates.set_key`."""
+        return await self._perform(self._operations.set_key(name, key, limits))
+
+    async def release(self, name: str, key: str) -> bool:
+        """See `Gates.release`."""
+        return await self._perform(self._operations.release(name, key))
+
+    async def delete(self, name: str) -> None:
+        """See `Gates.delete`."""
+        await self._perform(self._operations.delete(name))
+
+
+class _Operations:
+    def __init__(self, level: FeatureLevel, node_group: str) -> None:
+        self._level, self._path = level, ("groups", node_group, "gates")
+
+    def list(self) -> Operation[builtins.list[GateStatus]]:
+        response = yield get(*self._path)
+        return [GateStatus.of({"gate": gate}) for gate in response.get("gates", [])]
+
+    def get(self, name: str, keys_max: int) -> Operation[GateStatus]:
+        return GateStatus.of((yield get(*self._path, name, keys_max=keys_max)))
+
+    def key(self, name: str, key: str) -> Operation[GateKeyStatus]:
+        return GateKeyStatus.of((yield get(*self._path, name, key=key)).get("key") or {})
+
+    def set(self, gate: Gate, expected_revision: int | None) -> Operation[bool]:
+        return self._change(gate.name, body={"limits": gate._limits(), "expected_revision": expected_revision})
+
+    def set_key(self, name: str, key: str, limits: KeyLimits | None) -> Operation[bool]:
+        return self._change(name, "override", body={"key": key, "limits": limits and dataclasses.asdict(limits)})
+
+    def release(self, name: str, key: str) -> Operation[bool]:
+        return self._change(name, "release", body={"key": key})
+
+    def delete(self, name: str) -> Operation[None]:
+        yield from self._level.require_gates()
+        yield delete(*self._path, name)
+
+    def _change(self, *parts: str, body: dict[str, Any]) -> Operation[bool]:
+        yield from self._level.require_gates()
+        return bool((yield post(*self._path, *parts, body=body)).get("changed"))
 
 
 def _is_set(value: Any) -> bool:

@@ -1,4 +1,4 @@
-"""The state and settings of a job, as the cluster reports them."""
+"""The state, settings, result and log of a job, as the cluster reports them."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from . import _aliases
+from . import _aliases, _serialization
 from ._time_format import parse_duration, parse_timestamp
 from .gates import Gate, GateWait
 
@@ -89,6 +89,43 @@ class JobInfo:
     def spread(self) -> float | None:
         """The bound of the job's fixed delay, in seconds."""
         return _seconds(self.all["spec"].get("spread"))
+
+
+@dataclass(frozen=True)
+class LogLine:
+    """An entry in the job log. `type` is `BIZ` for a line that the job's own code logged."""
+
+    time: datetime | None
+    level: str
+    type: str
+    text: str
+    run_id: str
+
+    @staticmethod
+    def of(data: dict[str, Any]) -> LogLine:
+        """Parses an entry of `GET /v1/jobs/{job_id}/logs`."""
+        return LogLine(
+            parse_timestamp(data.get("time")), data["level"], data["type"], data.get("text", ""), data.get("run_id", "")
+        )
+
+
+@dataclass(frozen=True)
+class JobResult:
+    """A finished job's final state, with the result or error of its last run and that run's number of attempts."""
+
+    state: str
+    result_bytes: bytes = field(repr=False)
+    error: str
+    attempts: int
+
+    @staticmethod
+    @_aliases.keyword_aliases(told="data")
+    def of(data: dict[str, Any]) -> JobResult:
+        """Parses the response of `GET /v1/jobs/{job_id}/result`."""
+        run = data.get("run", {})
+        return JobResult(
+            data["state"], _serialization.decode_field(run, "result"), run.get("error", ""), len(run.get("attempts", []))
+        )
 
 
 def _seconds(duration: str | None) -> float | None:

@@ -52,7 +52,7 @@ async def _as_async(manager: contextlib.AbstractContextManager[object]) -> Async
 
 
 def check_middleware(middleware: Iterable[Middleware]) -> list[Middleware]:
-    """@private Returns the middleware as a list. Raises `TypeError` for anything else, such as a class in place of an instance."""
+    """@private Returns the middleware as a list. Raises `TypeError` for anything else, such as a class."""
     checked = list(middleware)
     for item in checked:
         if not isinstance(item, Middleware):

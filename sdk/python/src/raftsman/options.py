@@ -166,8 +166,8 @@ def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
         )
     name, node_group = job
     options: JobOptions = {"node_group": node_group}
-    options.update(getattr(kind, "__raftsman_options__", None) or {})
-    return name, options
+    defaults: JobOptions = getattr(kind, "__raftsman_options__", options)
+    return name, {**options, **defaults}
 
 
 def merge_options(defaults: JobOptions, options: Mapping[str, Any]) -> JobOptions:
@@ -235,7 +235,18 @@ def encode_options(options: JobOptions) -> dict[str, Any]:
     return job
 
 
-_PASS_THROUGH = ("node_group", "task_id", "on_conflict", "params", "secret_params", "priority", "content_type", "description", "owner", "tags")
+_PASS_THROUGH = (
+    "node_group",
+    "task_id",
+    "on_conflict",
+    "params",
+    "secret_params",
+    "priority",
+    "content_type",
+    "description",
+    "owner",
+    "tags",
+)
 
 
 def _schedule(values: dict[str, Any]) -> dict[str, Any]:
@@ -333,7 +344,9 @@ def _retry(values: dict[str, Any]) -> dict[str, Any]:
         last, jitter = format_duration(values["retry_delay_max"]), values.get("retry_jitter_percent", 20)
         retry["exponential"] = {"initial": first, "max": last, "jitter_percent": jitter}
     elif "retry_jitter_percent" in values:
-        raise Rejected("retry_jitter_percent applies only to exponential backoff; pass retry_delay_max", reason="INVALID_ARGUMENT")
+        raise Rejected(
+            "retry_jitter_percent applies only to exponential backoff; pass retry_delay_max", reason="INVALID_ARGUMENT"
+        )
     elif "retry_delay" in values:
         retry["fixed"] = format_duration(values["retry_delay"])
     return retry

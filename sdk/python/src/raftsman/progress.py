@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from . import _serialization
-
-if TYPE_CHECKING:
-    from .client import JobHandle
+from ._typing import Generic, Handle
 
 
 @dataclass(frozen=True)
@@ -100,14 +98,14 @@ class Explanation:
 
 
 @dataclass(frozen=True)
-class Backfill:
+class Backfill(Generic[Handle]):
     """A backfill of `count` scheduled times. `job` is `None` after a dry run, and if there is nothing to run.
 
     `exists` is true if a backfill of the same range was still active. `already_succeeded` counts the times that `missing`
     left out.
     """
 
-    job: JobHandle | None
+    job: Handle | None
     count: int
     exists: bool
     already_succeeded: int

@@ -203,5 +203,7 @@ def _encode_work(kind: Kind | Steps | None, values: Any) -> dict[str, Any]:
         return {**kind._encode(), **encode_options(values)}
     name, defaults = resolve_kind(kind)
     # A step has only some of a job's options. Its `delay` is not a schedule, and its payload has its own media type.
-    shared: Any = {key: value for key, value in defaults.items() if key in StepOptions.__annotations__ and key not in _NOT_INHERITED}
+    shared: Any = {
+        key: value for key, value in defaults.items() if key in StepOptions.__annotations__ and key not in _NOT_INHERITED
+    }
     return {"kind": name, **encode_options(merge_options(shared, values))}

@@ -68,9 +68,9 @@ class TaskTracker:
     `middleware` wraps each execution and the submit of each schedule. With `register_schedules=False`, the schedules of `cron`
     and `every` are not submitted.
 
-    With threads, a job that is blocked in a call into C cannot be stopped. About 30 seconds after its run timeout, its slot is replaced.
-    With more than `blocked_max` such jobs (default: `concurrency`), the TaskTracker becomes unhealthy, drains and raises
-    `TooManyBlockedJobs`.
+    With threads, a job that is blocked in a call into C cannot be stopped. About 30 seconds after its run timeout, its slot
+    is replaced. With more than `blocked_max` such jobs (default: `concurrency`), the TaskTracker becomes unhealthy, drains and
+    raises `TooManyBlockedJobs`.
     """
 
     @overload
@@ -170,8 +170,8 @@ class TaskTracker:
         delay. Any other exception causes a retry if the job has retries left.
 
         When a job is asked to stop, `ctx.cancelled` becomes true, and an async job is cancelled. If a synchronous job keeps
-        running, `Stopped` is raised in it after a grace period, and `Killed` after a second one; a child process is killed instead.
-        With `interrupt=False`,
+        running, `Stopped` is raised in it after a grace period, and `Killed` after a second one. A child process is killed
+        instead. With `interrupt=False`,
         only `ctx.cancelled` is set.
 
         `defaults` are `JobOptions`, such as `max_retries=3` or `gate=Gate(...)`. They apply when the function itself is
@@ -179,9 +179,10 @@ class TaskTracker:
         its kind. A function that returns `Steps` continues as a workflow, whose steps must use the kinds in `may_spawn`.
         """
         check_option_names(defaults, JobOptions, "job")
-        for name in ("may_spawn", "gate"):
-            if not defaults.get(name):
-                defaults.pop(name, None)
+        if not defaults.get("may_spawn"):  # Even an empty value would require a newer feature level.
+            defaults.pop("may_spawn", None)
+        if not defaults.get("gate"):
+            defaults.pop("gate", None)
 
         def register(call: F) -> F:
             if kind in self._functions:
@@ -210,7 +211,13 @@ class TaskTracker:
         self._add_schedule(job, payload, name, {**options, "cron": expression})
 
     def every(
-        self, job: Kind | Steps, interval: Duration, payload: Any = None, *, name: str | None = None, **options: Unpack[JobOptions]
+        self,
+        job: Kind | Steps,
+        interval: Duration,
+        payload: Any = None,
+        *,
+        name: str | None = None,
+        **options: Unpack[JobOptions],
     ) -> None:
         """Like `cron`, for a fixed interval. The first run is at the first registration, and restarts keep the interval."""
         self._add_schedule(job, payload, name, {**options, "every": interval})
@@ -385,7 +392,10 @@ class TaskTracker:
             defaults = self._defaults.get(job.kind, {}) if isinstance(job.kind, str) else {}
             jobs[name] = Job(job.kind, job.payload, **merge_options(defaults, job.options))
         client = JobClient(
-            node_group=self.node_group, request_timeout=_schedules.REQUEST_TIMEOUT, access=self._access, middleware=self._middleware
+            node_group=self.node_group,
+            request_timeout=_schedules.REQUEST_TIMEOUT,
+            access=self._access,
+            middleware=self._middleware,
         )
         return _schedules.ScheduleRegistration(client, jobs, session.fail)
 

@@ -42,7 +42,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--pool", choices=("threads", "processes"), help="where jobs run; use processes for CPU-bound jobs")
     add("--concurrency", type=_positive_integer, metavar="N", help="how many jobs run at a time")
     add("--max-jobs-per-child", type=_positive_integer, metavar="N", help="replace a child process after N jobs")
-    add("--max-memory-per-child", type=_size, metavar="SIZE", help="replace a child that exceeds SIZE, such as 512MiB, after a job")
+    add(
+        "--max-memory-per-child",
+        type=_size,
+        metavar="SIZE",
+        help="replace a child that exceeds SIZE, such as 512MiB, after a job",
+    )
     add("--drain-timeout", type=_seconds, metavar="SECONDS", help="how long running jobs may continue after SIGTERM")
     add("--identity", metavar="NAME", help="the worker's unique, stable name")
     add("--results-dir", metavar="DIRECTORY", help="where to store results until the cluster acknowledges them")
@@ -50,7 +55,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument_group("health and logging").add_argument
     add("--health-port", type=_port, metavar="PORT", help="serve /readyz and /livez on this port")
     add("--health-host", metavar="ADDRESS", help="the address for --health-port (default: all interfaces)")
-    add("--log-level", type=str.upper, choices=("DEBUG", "INFO", "WARNING", "ERROR"), help="the root logger's level (default: INFO)")
+    add(
+        "--log-level",
+        type=str.upper,
+        choices=("DEBUG", "INFO", "WARNING", "ERROR"),
+        help="the root logger's level (default: INFO)",
+    )
     add("--log-format", metavar="FORMAT", help="a format of the logging module, unless the application configures logging")
     add = parser.add_argument_group("development").add_argument
     add("--reload", action="store_true", help="restart the worker when a Python file changes")

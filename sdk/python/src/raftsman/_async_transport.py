@@ -1,0 +1,248 @@
+"""HTTP/1.1 on asyncio sockets. The choice of JobTracker, the retry policy and the errors are those of `_transport.py`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import http.client
+import io
+import ipaddress
+import os
+import socket
+import ssl
+from collections.abc import Coroutine
+from typing import Any, TypeVar
+
+from ._access import CONNECT_TIMEOUT, ConnectionSetupError, Dialer, split_address
+from ._transport import AttemptFailed, HttpResponse, Request, Retries, Router
+from .errors import NotApplied
+
+T = TypeVar("T")
+
+#: The maximum number of requests in flight on one event loop, each with its own connection. Further ones wait. Waits for
+#: results have a separate limit of the same size, so that they cannot delay submits.
+_REQUESTS_MAX = 256
+_IDLE_MAX = 64
+_READ_ERRORS = (OSError, EOFError, ValueError, asyncio.LimitOverrunError, http.client.HTTPException)
+
+
+class AsyncTransport:
+    """Connection pools, one for each event loop that uses the client."""
+
+    def __init__(self) -> None:
+        self._pools: dict[tuple[int, asyncio.AbstractEventLoop], _Pool] = {}
+
+    async def call(self, router: Router, request: Request, timeout: float) -> dict[str, Any]:
+        """Like `Transport.send`. Cancelling it closes the connection of the request in flight."""
+        pool = self._pool()
+        permits = pool.permits if request.time_left is None else pool.wait_permits
+        try:
+            await _acquire(permits, request.time_left)
+        except TimeoutError:
+            raise NotApplied(
+                f"more than {_REQUESTS_MAX} waits for results are in flight", reason="BUSY", retryable=True
+            ) from None
+        try:
+            retries, body = Retries(router, request, timeout), request.encode_body()
+            while True:
+                address, attempt_timeout = retries.next_attempt()
+                try:
+                    return await pool.attempt(router, address, request, body, attempt_timeout)
+                except (ConnectionSetupError, AttemptFailed) as error:
+                    delay = retries.delay_after(error)
+                await asyncio.sleep(delay)
+        finally:
+            permits.release()
+
+    async def close(self) -> None:
+        """Closes the idle connections of the running event loop."""
+        self._pool().close_idle()
+        await asyncio.sleep(0)  # The loop closes the sockets in its next iteration.
+
+    def _pool(self) -> _Pool:
+        key = (os.getpid(), asyncio.get_running_loop())
+        if key not in self._pools:
+            for other in list(self._pools):
+                if other[1].is_closed():
+                    self._pools.pop(other, None)
+            self._pools[key] = _Pool()
+        return self._pools[key]
+
+
+class _Pool:
+    def __init__(self) -> None:
+        self.permits, self.wait_permits = asyncio.Semaphore(_REQUESTS_MAX), asyncio.Semaphore(_REQUESTS_MAX)
+        self._idle: list[_Connection] = []
+
+    async def attempt(self, router: Router, address: str, request: Request, body: bytes | None, timeout: float) -> dict[str, Any]:
+        reused = self._take_idle(router.dialer, address)
+        connection = reused or _Connection(router.dialer, address)
+        try:
+            response = await _with_timeout(connection.send_request(request, body), timeout)
+        except BaseException as error:
+            connection.close()
+            if not isinstance(error, _READ_ERRORS):
+                raise
+            raise router.no_response(address, error, was_sent=connection.was_sent) from None
+        self._idle.append(connection)
+        if response.status == 401:
+            self.close_idle()  # The token may have been rotated. Each new connection reads it again.
+            if reused:
+                return await self.attempt(router, address, request, body, timeout)
+        if len(self._idle) > _IDLE_MAX:
+            self._idle.pop(0).close()
+        return router.parse(response)
+
+    def close_idle(self) -> None:
+        while self._idle:
+            self._idle.pop().close()
+
+    def _take_idle(self, dialer: Dialer, address: str) -> _Connection | None:
+        for connection in self._idle[::-1]:
+            if connection.dialer is dialer and connection.address == address:
+                self._idle.remove(connection)
+                if connection.is_alive():
+                    return connection
+                connection.close()
+        return None
+
+
+class _Connection:
+    """A connection to one JobTracker."""
+
+    def __init__(self, dialer: Dialer, address: str) -> None:
+        self.dialer, self.address, self.was_sent = dialer, address, False
+        self._authorization: str | None = None
+        self._transport: asyncio.Transport | None = None
+        self._reader = asyncio.StreamReader()
+
+    async def send_request(self, request: Request, body: bytes | None) -> HttpResponse:
+        self.was_sent = False
+        transport = self._transport or await self._connect()
+        headers = {"Host": self.address, **request.headers(self._authorization)}
+        if body is not None:
+            headers["Content-Length"] = str(len(body))
+        lines = [f"{request.method} {request.target} HTTP/1.1", *(f"{name}: {value}" for name, value in headers.items())]
+        self.was_sent = True
+        transport.write("\r\n".join([*lines, "", ""]).encode("latin-1") + (body or b""))
+        return await self._read_response()
+
+    def is_alive(self) -> bool:
+        is_open = self._transport is not None and not self._transport.is_closing()
+        return is_open and not self._reader.at_eof()
+
+    def close(self) -> None:
+        transport, self._transport = self._transport, None
+        if transport:
+            transport.abort()
+
+    async def _connect(self) -> asyncio.Transport:
+        self._authorization = self.dialer.authorization()
+        context = self.dialer.tls_context()
+        if context:
+            try:
+                return await self._open(context)
+            except ssl.SSLError as error:
+                self.dialer.check_fallback(self.address, error)
+        transport = await self._open(None)
+        self.dialer.check_plain_text(self.address, transport.get_extra_info("peername")[0], has_token=bool(self._authorization))
+        return transport
+
+    async def _open(self, context: ssl.SSLContext | None) -> asyncio.Transport:
+        host, port = split_address(self.address)
+        connection = await _connect_socket(host, port)
+        self._reader = asyncio.StreamReader()
+        try:
+            self._transport, _ = await asyncio.get_running_loop().create_connection(
+                lambda: asyncio.StreamReaderProtocol(self._reader),
+                sock=connection,
+                ssl=context,
+                server_hostname=host if context else None,
+            )
+        except BaseException:
+            connection.close()
+            raise
+        return self._transport
+
+    async def _read_response(self) -> HttpResponse:
+        status = 100
+        while status < 200:
+            status_line, _, fields = (await self._reader.readuntil(b"\r\n\r\n")).partition(b"\r\n")
+            version, _, rest = status_line.partition(b" ")
+            status = int(rest[:3])
+        headers = http.client.parse_headers(io.BytesIO(fields))
+        will_close = version != b"HTTP/1.1" or "close" in headers.get("connection", "").lower()
+        if status in (204, 304):
+            data = b""
+        elif "chunked" in headers.get("transfer-encoding", "").lower():
+            data = await self._read_chunks()
+        elif "content-length" in headers:
+            data = await self._reader.readexactly(int(headers["content-length"]))
+        else:
+            data, will_close = await self._reader.read(), True
+        if will_close:
+            self.close()
+        return HttpResponse(status, data.decode("utf-8", "replace"), headers)
+
+    async def _read_chunks(self) -> bytes:
+        chunks = []
+        while size := int((await self._reader.readuntil(b"\r\n")).partition(b";")[0], 16):
+            chunks.append((await self._reader.readexactly(size + 2))[:-2])
+        while await self._reader.readuntil(b"\r\n") != b"\r\n":  # Skips the trailers.
+            pass
+        return b"".join(chunks)
+
+
+async def _connect_socket(host: str, port: int) -> socket.socket:
+    """Tries each address of the host. Only a host name needs the event loop's resolver, which uses a thread."""
+    loop = asyncio.get_running_loop()
+    try:
+        ipaddress.ip_address(host)
+        candidates = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+    except ValueError:
+        candidates = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    failure = OSError(f"{host} has no address")
+    for family, kind, protocol, _, address in candidates:
+        try:
+            with contextlib.ExitStack() as on_error:
+                connection = on_error.enter_context(socket.socket(family, kind, protocol))
+                connection.setblocking(False)
+                await _with_timeout(loop.sock_connect(connection, address), CONNECT_TIMEOUT)
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                on_error.pop_all()
+                return connection
+        except OSError as error:
+            failure = error
+    raise failure
+
+
+async def _acquire(permits: asyncio.Semaphore, timeout: float | None) -> None:
+    if timeout is None or not permits.locked():
+        await permits.acquire()
+        return
+    acquired: list[bool] = []
+
+    async def acquire() -> None:
+        acquired.append(await permits.acquire())
+
+    try:
+        await _with_timeout(acquire(), timeout)
+    except BaseException:
+        if acquired:
+            permits.release()
+        raise
+
+
+async def _with_timeout(coroutine: Coroutine[Any, Any, T], timeout: float) -> T:
+    """Raises `TimeoutError`. Before Python 3.12, `asyncio.wait_for` can swallow a cancellation, so it is not used."""
+    task = asyncio.ensure_future(coroutine)
+    task.add_done_callback(lambda _: task.cancelled() or task.exception())  # An unread error would be logged.
+    try:
+        await asyncio.wait([task], timeout=None if timeout == float("inf") else timeout)
+    finally:
+        if not task.done():
+            task.cancel()
+            await asyncio.wait([task])  # The task must release its socket before the caller closes it.
+    if task.cancelled():
+        raise TimeoutError("timed out")
+    return task.result()

@@ -1,0 +1,188 @@
+"""The operations that read and manage jobs. `JobClient` and `JobHandle` document them."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any, Callable, TypeVar
+
+from . import _serialization
+from ._job_function import result_type
+from ._levels import FeatureLevel
+from ._operation import Operation, Pages, get, post
+from ._time_format import format_timestamp
+from ._transport import ATTEMPT_TIMEOUT
+from .errors import Conflict, JobFailed, NotApplied, NotFinished, Rejected, UnreadableValue
+from .job_info import JobInfo, JobResult, LogLine
+from .options import JobOptions, encode_options, write_payload
+from .progress import Backfill, Child, Explanation, StepStatus
+from .steps import StepRef, step_name, step_names
+
+T = TypeVar("T")
+
+#: The length of one long poll for a result, in seconds. The client then polls again, in case the JobTracker has failed.
+_WAIT_POLL_TIMEOUT = 5.0
+#: The default of an argument for which `None` is a value.
+NOT_GIVEN: Any = object()
+
+
+def find_task(node_group: str, task_id: str) -> Operation[str]:
+    response = yield get("groups", node_group, "tasks", task_id)
+    return str(response["job"]["job_id"])
+
+
+def jobs(filters: dict[str, Any]) -> Pages[JobInfo]:
+    parameters = {name: str(value).lower() if isinstance(value, bool) else value for name, value in filters.items()}
+    return Pages(["jobs"], "jobs", JobInfo.of, {"page_size": 200, **parameters})
+
+
+def result(job_id: str, timeout: float | None, returns: Any, function: Callable[..., Any] | None) -> Operation[Any]:
+    """Without `returns`, the result is converted to the declared type of `function`, if there is one."""
+    if returns is NOT_GIVEN:
+        returns = result_type(function) if function else Any
+    ended = yield from wait(job_id, timeout)
+    if ended.state != "SUCCEEDED":
+        raise JobFailed(job_id, ended.state, ended.error, ended.attempts)
+    try:
+        return _serialization.read(ended.result_bytes, returns)
+    except UnreadableValue as error:
+        raise UnreadableValue(f"cannot decode the result of job {job_id}: {error}") from None
+
+
+def wait(job_id: str, timeout: float | None) -> Operation[JobResult]:
+    deadline = float("inf") if timeout is None else time.monotonic() + timeout
+    state = "unknown"
+    while True:
+        remaining = max(deadline - time.monotonic(), 0.001)
+        poll_timeout = min(remaining, _WAIT_POLL_TIMEOUT)
+        request = get("jobs", job_id, "result", timeout=f"{max(round(poll_timeout * 1000), 1)}ms")
+        try:
+            response = yield request._replace(time_left=remaining + 1, attempt_timeout=poll_timeout + ATTEMPT_TIMEOUT)
+            if response["done"]:
+                return JobResult.of(response)
+            state = response["state"]
+        except NotApplied:
+            if time.monotonic() < deadline:
+                raise
+        if time.monotonic() >= deadline:
+            text = f"job {job_id} did not finish within {timeout} s (state: {state}); it was not cancelled, so wait again"
+            raise NotFinished(text, reason="DEADLINE_EXCEEDED", retryable=True)
+
+
+def info(job_id: str) -> Operation[JobInfo]:
+    return JobInfo.of((yield get("jobs", job_id))["job"])
+
+
+def logs(job_id: str) -> Pages[LogLine]:
+    return Pages(["jobs", job_id, "logs"], "entries", LogLine.of, {"page_size": 1000})
+
+
+def steps(job_id: str, run_id: str | None) -> Operation[dict[str, StepStatus]]:
+    return _statuses((yield get(*_run_path(job_id, run_id), "steps")))
+
+
+def children(job_id: str, step: StepRef, only: str | None, run_id: str | None) -> Operation[Pages[Child] | None]:
+    """Returns `None` if the job has no run yet."""
+    run_id = run_id or (yield get("jobs", job_id, "steps")).get("run", {}).get("run_id")
+    parameters = {"step": step_name(step), "filter": only, "page_size": 1000}
+    return Pages([*_run_path(job_id, run_id), "children"], "children", Child.of, parameters) if run_id else None
+
+
+def explain(job_id: str, step: StepRef | None, run_id: str | None) -> Operation[Explanation]:
+    return Explanation.of((yield get(*_run_path(job_id, run_id), "explain", step=None if step is None else step_name(step))))
+
+
+def decide_approval(job_id: str, step: StepRef, run_id: str | None, action: str, reason: str) -> Operation[None]:
+    """Applies `action` to the children of a step that wait for an approval."""
+    name = step_name(step)
+    response = yield get(*_run_path(job_id, run_id), "steps")
+    statuses = _statuses(response)
+    if name not in statuses:
+        raise Rejected(f"job {job_id} has no step {name!r}; its steps are {list(statuses)}", reason="INVALID_ARGUMENT")
+    waiting: list[str] = []
+    if statuses[name].all["step"].get("approval", False):
+        pages = yield from children(job_id, name, "ACTIVE", response.get("run", {}).get("run_id"))
+        token = None
+        while pages and token != "":
+            page, token = yield from pages.fetch(token)
+            waiting += [child.job_id for child in page if child.state == "SUSPENDED"]
+    if not waiting:
+        text = f"step {name} of job {job_id} is not waiting for an approval; its state is {statuses[name].state}"
+        raise Conflict(text, reason="WORKFLOW_REJECTED")
+    for child_id in waiting:
+        yield from change(child_id, action, reason)
+
+
+def backfill(
+    level: FeatureLevel,
+    job_id: str,
+    times: tuple[datetime, datetime],
+    handle_for: Callable[[str], T],
+    *,
+    request_id: str | None,
+    **fields: Any,
+) -> Operation[Backfill[T]]:
+    body = {"from_time": format_timestamp(times[0]), "to_time": format_timestamp(times[1]), **fields}
+    yield from level.require_workflows()
+    response = yield post("jobs", job_id, "backfill", body=body, request_id=request_id)
+    job = handle_for(response["job_id"]) if response.get("job_id") else None
+    count = response.get("planned_times", {}).get("count", 0)
+    return Backfill(job, count, response.get("exists", False), response.get("already_succeeded", 0))
+
+
+def terminate(job_id: str, reason: str, run_id: str | None) -> Operation[str]:
+    run_id = run_id or (yield from info(job_id)).all.get("run", {}).get("run_id")
+    if not run_id:
+        return "NOT_EXECUTING"
+    return str((yield post(*_run_path(job_id, run_id), "terminate", body=_reason_field(reason)))["outcome"])
+
+
+def trigger(
+    level: FeatureLevel, job_id: str, reason: str, *, payload: Any, content_type: str | None, params: dict[str, str] | None
+) -> Operation[str]:
+    overrides: dict[str, Any] = {"content_type": content_type} if content_type else {}
+    if payload is not NOT_GIVEN:
+        overrides.update(write_payload(payload, content_type))
+    if params:
+        overrides["params"] = params
+    if not overrides:
+        return (yield from change(job_id, "trigger", reason))
+    yield from level.require_overrides()
+    return (yield from change(job_id, "trigger", reason, overrides=overrides))
+
+
+def retry(level: FeatureLevel, job_id: str, reason: str, rerun: Sequence[StepRef], skip: Sequence[StepRef]) -> Operation[str]:
+    if not rerun and not skip:
+        return (yield from change(job_id, "retry", reason))
+    yield from level.require_workflows()
+    return (yield from change(job_id, "retry", reason, rerun_steps=step_names(rerun), skip_steps=step_names(skip)))
+
+
+def update(
+    level: FeatureLevel, job_id: str, reason: str, *, payload: Any, expected_revision: int, options: JobOptions
+) -> Operation[str]:
+    payload_fields = {} if payload is NOT_GIVEN else write_payload(payload, options.get("content_type"))
+    fields = encode_options(options)
+    yield from level.require_for(fields)
+    return (yield from change(job_id, "update", reason, job={**fields, **payload_fields}, expected_revision=expected_revision))
+
+
+def change(job_id: str, action: str, reason: str, **fields: Any) -> Operation[str]:
+    """Performs an action, such as `cancel`, and returns its outcome."""
+    return str((yield post("jobs", job_id, action, body={**fields, **_reason_field(reason)}))["outcome"])
+
+
+def _statuses(response: dict[str, Any]) -> dict[str, StepStatus]:
+    return {status.name: status for status in map(StepStatus.of, response.get("steps", []))}
+
+
+def _run_path(job_id: str, run_id: str | None) -> list[str]:
+    if not run_id:
+        return ["jobs", job_id]
+    job_id, _, number = run_id.partition("/")
+    return ["jobs", job_id, "runs", number]
+
+
+def _reason_field(reason: str) -> dict[str, Any]:
+    return {"reason": reason} if reason else {}

@@ -1,0 +1,79 @@
+"""Operations without I/O, which the synchronous and the asynchronous client share.
+
+An operation is a generator. It yields each `Request`, is resumed with the parsed response or has the error thrown into it, and
+returns its result. `perform` and `perform_async` are the only code that differs between the clients.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Awaitable, Generator, Iterable
+from dataclasses import dataclass
+from typing import Any, Callable, Generic, TypeVar
+
+from ._transport import Request, path, query
+
+T = TypeVar("T")
+Operation = Generator[Request, dict[str, Any], T]
+
+
+def perform(operation: Operation[T], send: Callable[[Request], dict[str, Any]]) -> T:
+    """Runs an operation with a blocking function that sends its requests."""
+    try:
+        request = next(operation)
+        while True:
+            try:
+                response = send(request)
+            except BaseException as error:
+                request = operation.throw(error)
+            else:
+                request = operation.send(response)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+
+
+async def perform_async(operation: Operation[T], send: Callable[[Request], Awaitable[dict[str, Any]]]) -> T:
+    """Runs an operation with a coroutine function that sends its requests."""
+    try:
+        request = next(operation)
+        while True:
+            try:
+                response = await send(request)
+            except BaseException as error:
+                request = operation.throw(error)
+            else:
+                request = operation.send(response)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+
+
+def get(*parts: str, **parameters: Any) -> Request:
+    """Returns a request that reads."""
+    return Request("GET", path(*parts) + query(**parameters))
+
+
+def post(*parts: str, body: dict[str, Any], request_id: str | None = None) -> Request:
+    """Returns a request that changes state, and is safe to retry."""
+    return Request("POST", path(*parts), body, mutates=True, request_id=request_id or uuid.uuid4().hex)
+
+
+def delete(*parts: str) -> Request:
+    """Returns a request that deletes, and is safe to retry."""
+    return Request("DELETE", path(*parts), mutates=True, request_id=uuid.uuid4().hex)
+
+
+@dataclass(frozen=True)
+class Pages(Generic[T]):
+    """The list `name` of a paged response."""
+
+    parts: Iterable[str]
+    name: str
+    parse: Callable[[dict[str, Any]], T]
+    parameters: dict[str, Any]
+
+    def fetch(self, token: str | None) -> Operation[tuple[list[T], str]]:
+        """Returns the first page or the one for `token`, and the next token, which is empty after the last page."""
+        response = yield get(*self.parts, **{**self.parameters, "page_token": token})
+        return [self.parse(item) for item in response.get(self.name, [])], response.get("next_page_token") or ""

@@ -1,0 +1,123 @@
+"""The operations that submit jobs: defaults, trace context, middleware and encoding."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import uuid
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ._job_log import current
+from ._levels import GATE_FIELDS, FeatureLevel
+from ._operation import Operation, post
+from .errors import Rejected, batch_rejection
+from .middleware import Middleware
+from .options import Job, JobOptions, encode_options, merge_options, resolve_kind, write_payload
+from .steps import Steps
+
+if TYPE_CHECKING:
+    from .options import Kind
+
+#: The namespace of the task ids that are derived from request ids. Changing it would break retries across releases.
+_TASK_ID_NAMESPACE = uuid.UUID("7c1f0b0e-5a52-4c0b-9d0a-3f6a1d2e8b41")
+
+
+class Submitter(NamedTuple):
+    """The settings of a client that affect its submits."""
+
+    node_group: str
+    middleware: Sequence[Middleware]
+    level: FeatureLevel
+
+
+def submit(submitter: Submitter, job: Job, request_id: str | None) -> Operation[dict[str, Any]]:
+    """Submits one job, and returns the API's result."""
+    job = resolve_job(job, submitter.node_group, _task_id(request_id, 0))
+    with contextlib.ExitStack() as stack:
+        _enter_middleware(stack, submitter.middleware, job)
+        body = encode_job(job)
+        yield from submitter.level.require_for(body)
+        return (yield post("jobs", body=body, request_id=request_id))
+
+
+def submit_many(submitter: Submitter, jobs: Sequence[Job], request_id: str | None) -> Operation[list[dict[str, Any] | Rejected]]:
+    """Submits a batch, and returns the API's result or the rejection of each job."""
+    results: dict[int, dict[str, Any] | Rejected] = {}
+    pending: list[tuple[int, contextlib.ExitStack[bool | None], dict[str, Any]]] = []
+    with contextlib.ExitStack() as batch:
+        for index, given in enumerate(jobs):
+            job = resolve_job(given, submitter.node_group, _task_id(request_id, index))
+            try:
+                with contextlib.ExitStack() as entering:
+                    _enter_middleware(entering, submitter.middleware, job)
+                    stack = batch.enter_context(entering.pop_all())
+            except Rejected as error:
+                results[index] = error
+                continue
+            body = encode_job(job)
+            yield from submitter.level.require_for(body)
+            pending.append((index, stack, body))
+        if pending:
+            response = yield post("jobs", "batch", body={"jobs": [body for _, _, body in pending]}, request_id=request_id)
+            # The contexts end in the reverse order of their start, as context variables require.
+            for (index, stack, _), result in reversed(list(zip(pending, response["results"]))):
+                try:
+                    with stack:
+                        if result["outcome"] == "REFUSED":
+                            raise batch_rejection(result.get("refusal", {}))
+                    results[index] = result
+                except Rejected as error:
+                    results[index] = error
+    return [results[index] for index in sorted(results)]
+
+
+def resolve_job(job: Job, node_group: str, task_id: str) -> Job:
+    """Returns a copy with the name of its kind and all default options."""
+    kind, defaults = _kind_and_defaults(job.kind)
+    running = current.get()
+    trace: Any = {name: value for name, value in running.trace.items() if value} if running else {}
+    return Job(
+        kind, job.payload, **merge_options({"node_group": node_group, "task_id": task_id, **trace, **defaults}, job.options)
+    )
+
+
+def encode_job(job: Job) -> dict[str, Any]:
+    """Returns the API's `Job` for a resolved job."""
+    kind, _ = _kind_and_defaults(job.kind)
+    # Only an update has something to remove, and an older JobTracker rejects these names even without a value.
+    fields = {name: value for name, value in encode_options(job.options).items() if value is not None or name not in GATE_FIELDS}
+    if job.options.get("debounce") is not None and isinstance(job.options.get("task_id") or _GeneratedId(), _GeneratedId):
+        text = "debounce merges the submits that have the same task id; pass task_id=..."
+        raise Rejected(text, reason="INVALID_ARGUMENT", fields={"task_id": "is required with debounce"})
+    return {"kind": kind, **fields, **write_payload(job.payload, job.options.get("content_type"))}
+
+
+def cron_options(expression: str, options: JobOptions) -> JobOptions:
+    """Returns the options of a cron job that replaces its previous version."""
+    return {"on_conflict": "REPLACE", **options, "cron": expression}
+
+
+class _GeneratedId(str):
+    """A task id that neither the caller nor middleware has chosen."""
+
+
+def _task_id(request_id: str | None, index: int) -> str:
+    """The cluster rejects a request id that is reused for a different job, so a repeated submit must have the same task id."""
+    return _GeneratedId((uuid.uuid5(_TASK_ID_NAMESPACE, f"{index} {request_id}") if request_id else uuid.uuid4()).hex)
+
+
+def _kind_and_defaults(kind: Kind | Steps) -> tuple[str, JobOptions]:
+    return ("workflow", {"steps": kind}) if isinstance(kind, Steps) else resolve_kind(kind)
+
+
+def _enter_middleware(stack: contextlib.ExitStack[bool | None], middleware: Iterable[Middleware], job: Job) -> None:
+    for item in middleware:
+        manager = item.around_submit(job)
+        manager.__enter__()
+        stack.push(functools.partial(_exit_without_suppressing, manager))
+
+
+def _exit_without_suppressing(manager: contextlib.AbstractContextManager[object], *exception: Any) -> None:
+    """A failed submit has no handle to return."""
+    manager.__exit__(*exception)

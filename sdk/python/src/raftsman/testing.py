@@ -1,0 +1,184 @@
+"""Runs a job function in a unit test, without a cluster. For a real cluster, see `raftsman.dev` and the pytest fixture."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import logging
+import threading
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
+
+from . import _serialization, _submit
+from ._execution import Execution, StopCause
+from ._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, result_type
+from ._job_log import JobLogBuffer, JobLogHandler
+from ._step_channel import StepChannel
+from ._time_format import now, parse_timestamp
+from ._transport import Request, Transport
+from .errors import JobFailed
+from .items import Input, Item
+from .job_info import LogLine
+from .options import Job, JobOptions, Kind
+from .tasktracker import TaskTracker
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+__all__ = ["JobRun", "run_job", "run_job_async"]
+
+T = TypeVar("T")
+_JOB_ID, _RUN_ID = "1.0", "1.0/0"
+#: One handler serves all concurrent calls, so that no line is copied twice.
+_handler, _handler_lock, _handler_users = JobLogHandler(), threading.Lock(), set[object]()
+
+
+@dataclass(frozen=True)
+class JobRun:
+    """What a TaskTracker would report for one execution."""
+
+    outcome: Literal["EXECUTE_SUCCESS", "EXECUTE_FAILED", "EXECUTE_LATER", "EXECUTE_EXCEPTION"]
+    error: str
+    """The error, with the traceback of an unexpected exception. Empty after a success."""
+    retry_after: str | None
+    """The delay that `Later` requested, in the API's format, such as `5000ms`."""
+    logs: list[LogLine]
+    progress: tuple[int, int] | None
+    """The last progress, as `(done, total)`."""
+    items: list[Item]
+    """The emitted items, whose payloads are parsed JSON."""
+    steps: list[dict[str, Any]]
+    """The returned steps, as the HTTP API receives them."""
+    result_bytes: bytes = field(repr=False)
+    _function: Any = field(repr=False)
+    _attempt: int = field(repr=False)
+
+    @overload
+    def result(self) -> Any: ...
+    @overload
+    def result(self, returns: type[T]) -> T: ...
+    def result(self, returns: Any = None) -> Any:
+        """Decodes the result as `returns`, or as the function's return type. Raises `JobFailed` unless the job succeeded."""
+        if self.outcome != "EXECUTE_SUCCESS":
+            raise JobFailed(_JOB_ID, self.outcome, self.error, self._attempt)
+        return _serialization.read(self.result_bytes, returns or result_type(self._function))
+
+
+def run_job(
+    tracker: TaskTracker,
+    job: Kind,
+    payload: Any = None,
+    *,
+    attempt: int = 1,
+    inputs: Sequence[Input] = (),
+    cancelled: bool = False,
+    **options: Unpack[JobOptions],
+) -> JobRun:
+    """Runs one attempt of a registered job in this thread, with the real decoding, middleware and error mapping.
+
+        assert run_job(tracker, ship, Order(7), params={"dock": "3"}).result() == "label 7"
+
+    `inputs` is what `ctx.inputs` returns. With `cancelled`, the job has been asked to stop from the start. Options that only
+    the cluster acts on, such as retries, timeouts and gates, have no effect.
+    """
+    harness = _Harness(tracker, Job(job, payload, **options), attempt=attempt, inputs=inputs, cancelled=cancelled)
+    with _capture_logs():
+        if harness.function.is_async:
+            asyncio.run(harness.execution.run_async(harness.finish))
+        else:
+            harness.execution.run(harness.finish)
+    return harness.report()
+
+
+async def run_job_async(
+    tracker: TaskTracker,
+    job: Kind,
+    payload: Any = None,
+    *,
+    attempt: int = 1,
+    inputs: Sequence[Input] = (),
+    cancelled: bool = False,
+    **options: Unpack[JobOptions],
+) -> JobRun:
+    """Like `run_job`, for async tests. An async job runs on the current event loop, and any other in a thread."""
+    harness = _Harness(tracker, Job(job, payload, **options), attempt=attempt, inputs=inputs, cancelled=cancelled)
+    with _capture_logs():
+        if harness.function.is_async:
+            await asyncio.ensure_future(harness.execution.run_async(harness.finish))
+        else:
+            await asyncio.to_thread(harness.execution.run, harness.finish)
+    return harness.report()
+
+
+class _Harness:
+    """Takes the place of the cluster for one execution."""
+
+    def __init__(self, tracker: TaskTracker, job: Job, *, attempt: int, inputs: Sequence[Input], cancelled: bool) -> None:
+        spec = _submit.encode_job(_submit.resolve_job(job, tracker.node_group, "test"))
+        function = tracker._functions.get(spec["kind"]) or tracker._functions.get(None)
+        if function is None:
+            kinds = ", ".join(sorted(filter(None, tracker._functions))) or "none"
+            raise LookupError(f"the TaskTracker has no job of kind {spec['kind']!r}; its kinds are: {kinds}")
+        function.resolve()
+        push = {**spec, "params": {**spec.get("params", {}), **spec.get("secret_params", {})}}
+        push.update(execution="1", job_id=_JOB_ID, run_id=_RUN_ID, attempt=attempt, planned_time=spec.get("trigger_time", now()))
+        self.function, self._message = function, dict[str, Any]()
+        self._emitted: list[dict[str, Any]] = []
+        open_channel = functools.partial(_MemoryChannel, inputs, self._emitted)
+        self.execution = Execution(push, function, JobLogBuffer(lambda: None), (RESULT_BYTES_MAX, ERROR_BYTES_MAX), open_channel)
+        if cancelled:
+            self.execution.request_stop(StopCause.TERMINATED, StopCause.TERMINATED.value)
+
+    def finish(self, _: Execution, message: dict[str, Any]) -> None:
+        self._message = message
+
+    def report(self) -> JobRun:
+        self.execution.log_buffer.close()
+        lines, progress = self.execution.log_buffer.pending()
+        items = [item for request in self._emitted for item in request.get("items", [])]
+        return JobRun(
+            outcome=self._message["action"],
+            error=self._message.get("error", ""),
+            retry_after=self._message.get("retry_after"),
+            logs=[LogLine(parse_timestamp(line["time"]), line["level"], "BIZ", line["text"], _RUN_ID) for line in lines],
+            progress=progress,
+            items=[Item(_serialization.read(_serialization.decode_field(item, "payload")), item["key"]) for item in items],
+            steps=[step for request in self._emitted for step in request.get("steps", [])],
+            result_bytes=_serialization.decode_field(self._message, "result"),
+            _function=self.function.call,
+            _attempt=self.execution.job.attempt,
+        )
+
+
+class _MemoryChannel(StepChannel):
+    def __init__(self, inputs: Sequence[Input], emitted: list[dict[str, Any]], stop: threading.Event) -> None:
+        super().__init__(cast("Transport", None), {}, stop)
+        self._inputs, self._emitted = inputs, emitted
+
+    def read_inputs(self, step: str, page_token: str) -> tuple[list[Input], str]:  # noqa: ARG002
+        return [item for item in self._inputs if step in ("", item.step)], ""
+
+    def _require_gate_support(self) -> None:
+        """There is no cluster that could be too old."""
+
+    def _request(self, request: Request) -> Any:
+        self._emitted.append(request.body or {})
+
+
+@contextlib.contextmanager
+def _capture_logs() -> Iterator[None]:
+    """A running TaskTracker already has a handler that copies the lines."""
+    root, user = logging.getLogger(), object()
+    with _handler_lock:
+        _handler_users.add(user)
+        if not any(isinstance(handler, JobLogHandler) for handler in root.handlers):
+            root.addHandler(_handler)
+    try:
+        yield
+    finally:
+        with _handler_lock:
+            _handler_users.remove(user)
+            if not _handler_users:
+                root.removeHandler(_handler)
