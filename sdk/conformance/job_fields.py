@@ -41,6 +41,7 @@ LEFT_OUT = {
         "JobGate.key_from_item": "only steps have it",
         "Job.secret_params": "the form saves its draft in the browser",
         "Job.trace": "a person's submit has no trace",
+        "Job.content_type": "the form keeps the stored value",
         "Job.misfire_after": "the form keeps the stored value",
         "ExponentialBackoff.max": "the form keeps the stored value",
         "ExponentialBackoff.jitter_percent": "the form keeps the stored value",

@@ -17,7 +17,7 @@ const { emptyDraft, jobOf } = await import(new URL('components/job-draft.js', CO
 const FUTURE = '2099-01-01T00:00'
 const EXAMPLES = {
   plain: {
-    payload: 'hi', content_type: 'text/plain', params: 'a=b', priority: '5', retries: '3', pause: '5s', run_timeout: '1m', start_deadline: '1h',
+    payload: 'hi', params: 'a=b', priority: '5', retries: '3', pause: '5s', run_timeout: '1m', start_deadline: '1h',
     feedback: 'shop', description: 'text', owner: 'ann', tags: 'eu', labels: 'gpu=a100', sticky_key: 'a', on_conflict: 'REJECT',
   },
   at: { when: 'at', at: FUTURE, retries: '3', backoff: 'exponential', pause: '2s' },
