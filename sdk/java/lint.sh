@@ -9,8 +9,10 @@ command -v mvn > /dev/null || { echo "SKIPPED the Java SDK: there is no Maven"; 
 skip_unless_changed linted
 
 maven -Plint -pl raftsman,raftsman-spring-boot-starter spotless:check
-maven -Plint -pl raftsman test-compile
+maven -Plint -pl raftsman test-compile org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath \
+    -DincludeScope=compile -Dmdep.outputFile="$out/libraries"
 
-javadoc -quiet -Werror -Xdoclint:all -encoding UTF-8 --release 8 -d "$CACHE/reference" -sourcepath raftsman/src/main/java io.github.raftsman
+javadoc -quiet -Werror -Xdoclint:all -encoding UTF-8 --release 8 -d "$CACHE/reference" -classpath "$(cat "$out/libraries")" \
+    -sourcepath raftsman/src/main/java -subpackages io.github.raftsman -exclude io.github.raftsman.internal
 remember linted
 echo "Java SDK lint: ok; its API reference is $CACHE/reference/index.html"

@@ -91,6 +91,7 @@ final class Driver {
                 break;
             case "submit":
             case "submit_many":
+            case "submit_examples":
             case "result":
             case "cancel":
             case "terminate":
@@ -160,6 +161,11 @@ final class Driver {
                     List<Map<String, Object>> all = new ArrayList<>();
                     client.submitAll(jobs).forEach(job -> all.add(submitted(job)));
                     response.put("jobs", all);
+                    break;
+                case "submit_examples":
+                    for (Job example : JobExamples.all()) {
+                        client.submit(example.nodeGroup(Json.text(line, "node_group", "")));
+                    }
                     break;
                 case "result":
                     JobHandle job = client.job(Json.text(line, "job_id", ""));
@@ -247,6 +253,8 @@ final class Driver {
                 return job.retryDelay(Json.duration(spec, field));
             case "feedback_group":
                 return job.feedbackTo(value);
+            case "traceparent":
+                return job.trace(value, null);
             case "on_conflict":
                 return job.onConflict(OnConflict.valueOf(value));
             default:
@@ -309,6 +317,9 @@ final class Driver {
         began.put("params", job.params());
         began.put("payload_base64", Json.base64(job.payload()));
         began.put("attempt", job.attempt());
+        if (job.traceparent() != null) {
+            began.put("traceparent", job.traceparent());
+        }
         emit(began);
         Map<String, Object> command =
                 awaitCommand(
@@ -326,6 +337,6 @@ final class Driver {
         if (command.get("do").equals("throw")) {
             throw new Exception(error);
         }
-        return Result.of(Json.enumValue(Action.class, command, "action", Action.EXECUTE_SUCCESS), Json.bytes(command, "result"), error, Json.duration(command, "retry_after"));
+        return Result.of(Json.enumValue(Action.class, command, "action", Action.EXECUTE_SUCCESS), Json.bytes(command, "result"), error, Json.duration(command, "retry_after")).untruncated();
     }
 }

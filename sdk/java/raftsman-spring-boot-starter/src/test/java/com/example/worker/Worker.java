@@ -41,12 +41,14 @@ public class Worker {
         }
     }
 
-    private static void use(ConfigurableApplicationContext context) throws ReflectiveOperationException {
+    private static void use(ConfigurableApplicationContext context)
+            throws ReflectiveOperationException, InterruptedException {
         Job job = Job.of("ping").nodeGroup(context.getEnvironment().getProperty("raftsman.tasktracker.node-group"));
         String result = context.getBean(JobClient.class)
                 .submit(job)
                 .result(Duration.ofSeconds(30))
                 .text();
+        context.getBean(Billing.Report.class).print();
         // By reflection, because the actuator's classes differ between Spring Boot 3 and 4.
         Object endpoint = context.getBean("healthEndpoint");
         Object health = endpoint.getClass()

@@ -9,6 +9,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
@@ -26,8 +27,7 @@ class WorkerProcessTest {
 
     @Test
     void outlivesMainAndAContextRestartOnBoot3() throws Exception {
-        assertThat(run(BOOT_3, 0, "--raftsman.tasktracker.node-group=boot3"))
-                .containsSubsequence(" (v3.", "RESULT pong UP", "RESULT pong UP");
+        assertWorks(run(BOOT_3, 0, group("boot3")), " (v3.");
     }
 
     @Test
@@ -39,8 +39,23 @@ class WorkerProcessTest {
                         !entry.endsWith(".jar") || new File(entry).getName().startsWith("raftsman"))
                 .collect(Collectors.joining(File.pathSeparator));
         String classPath = ours + File.pathSeparator + jars + File.separator + "*";
-        assertThat(run(classPath, 0, "--raftsman.tasktracker.node-group=boot4"))
-                .containsSubsequence(" (v4.", "RESULT pong UP", "RESULT pong UP");
+        assertWorks(run(classPath, 0, group("boot4")), " (v4.");
+    }
+
+    private static String group(String prefix) {
+        return "--raftsman.tasktracker.node-group=" + prefix + '-' + UUID.randomUUID();
+    }
+
+    private static void assertWorks(String output, String version) {
+        assertThat(output)
+                .containsSubsequence(version, "RESULT pong UP", "RESULT pong UP")
+                .contains("POLLING during the runner: false")
+                .contains("WIRE {\"net_cents\":100} {\"gross_cents\":119,\"in_transaction\":true}")
+                .contains("VALUE Invoice[grossCents=119, inTransaction=true]")
+                .contains("DEFAULTS 3 owner=middleware")
+                .contains("LOG [before bill, billing 100 as bill]")
+                .contains("EXECUTIONS 1", "EXECUTIONS 2")
+                .contains("SCHEDULE 0 0 2 1 JAN ? Asia/Shanghai");
     }
 
     @Test
@@ -55,6 +70,8 @@ class WorkerProcessTest {
                 List.of(java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classPath, Worker.class.getName()));
         command.add("--raftsman.addr=" + System.getProperty("test.cluster"));
         command.add("--spring.jmx.enabled=true");
+        command.add("--spring.jackson.property-naming-strategy=SNAKE_CASE");
+        command.add("--closing.cron=0 0 2 1 JAN ?");
         command.addAll(List.of(arguments));
         Path log = directory.resolve("log");
         Process worker = new ProcessBuilder(command)

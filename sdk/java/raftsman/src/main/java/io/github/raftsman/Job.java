@@ -49,6 +49,17 @@ public final class Job {
     }
 
     /**
+     * Restores a job that was stored with {@link #toJson}, for example in an outbox table.
+     *
+     * @param json a job in the format of the HTTP API
+     * @return the job
+     * @throws IllegalArgumentException if the text is not a JSON object
+     */
+    public static Job fromJson(String json) {
+        return ofJson(Json.read(json));
+    }
+
+    /**
      * Creates a job of the given kind.
      *
      * @param kind the name under which the job's {@link JobRunner} is registered; 1 to 64 printable characters

@@ -82,7 +82,7 @@ final class Payloads {
         JsonCodec json = codecFor(type);
         try {
             return json.encode(value, type);
-        } catch (IOException | RuntimeException e) {
+        } catch (IOException e) {
             throw failure("cannot encode " + type.getTypeName() + " as JSON", e);
         }
     }
@@ -97,7 +97,7 @@ final class Payloads {
                 throw new IOException("it is empty");
             }
             return json.decode(bytes, type);
-        } catch (IOException | RuntimeException e) {
+        } catch (IOException e) {
             throw failure("cannot decode the JSON as " + type.getTypeName(), e);
         }
     }

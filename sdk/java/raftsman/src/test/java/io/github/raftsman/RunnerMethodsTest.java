@@ -2,10 +2,10 @@ package io.github.raftsman;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.util.Arrays;
-import java.util.HashSet;
-import java.util.Map;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
 class RunnerMethodsTest {
@@ -31,35 +31,48 @@ class RunnerMethodsTest {
         }
     }
 
-    static class InvalidReturnType {
+    static class TwoPayloads {
         @JobRunnerItem("wrong")
-        public int wrong() {
-            return 1;
+        public void wrong(int a, int b) {}
+    }
+
+    static class Generic<T> {
+        @JobRunnerItem("wrong")
+        public void wrong(List<T> payload) {}
+    }
+
+    static class Asynchronous {
+        @JobRunnerItem("wrong")
+        public CompletableFuture<String> wrong() {
+            return new CompletableFuture<>();
         }
     }
 
     @Test
-    void methodsBecomeRunnersOfTheirKinds() throws Exception {
-        Map<String, JobRunner> runners = RunnerMethods.of(new Shipping());
+    void methodsBecomeRunnersOfTheirKinds() {
+        JobTester tester = JobTester.ofMethods(new Shipping());
+        assertEquals("from the parent", tester.run(Job.of("inherited")).value());
+        assertEquals("", tester.run(Job.of("nothing")).value());
         assertEquals(
-                new HashSet<>(Arrays.asList("order.ship", "订单", "nothing", "broken", "inherited")), runners.keySet());
-        assertEquals("from the parent", runners.get("inherited").run(null).text());
-        assertEquals(Action.EXECUTE_SUCCESS, runners.get("nothing").run(null).action());
-        assertEquals(
-                "as it was thrown",
-                assertThrows(
-                                IllegalStateException.class,
-                                () -> runners.get("broken").run(null))
-                        .getMessage());
+                Action.EXECUTE_LATER, tester.run(Job.of("order.ship")).result().action());
+        assertEquals(Action.EXECUTE_LATER, tester.run(Job.of("订单")).result().action());
+        assertTrue(tester.run(Job.of("broken"))
+                .result()
+                .error()
+                .startsWith("java.lang.IllegalStateException: as it was thrown"));
     }
 
     @Test
-    void invalidRunnerIsRejectedWithTheAllowedSignatures() {
-        assertEquals(
-                true,
-                assertThrows(SettingException.class, () -> RunnerMethods.of(new InvalidReturnType()))
-                        .getMessage()
-                        .endsWith("returns a Result, a String, a byte[] or void"));
-        assertThrows(SettingException.class, () -> RunnerMethods.of(new Object()));
+    void invalidRunnersAreRejected() {
+        assertRejected(new TwoPayloads(), "has 2 payload parameters");
+        assertRejected(new Generic<String>(), "has a type variable");
+        assertRejected(new Asynchronous(), "returns before its work is done");
+        assertRejected(new Object(), "has no method with @JobRunnerItem");
+    }
+
+    static void assertRejected(Object bean, String text) {
+        String message = assertThrows(SettingException.class, () -> JobTester.ofMethods(bean))
+                .getMessage();
+        assertTrue(message.contains(text), message);
     }
 }

@@ -2,10 +2,15 @@ package io.github.raftsman.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.raftsman.Job;
 import io.github.raftsman.JobClient;
+import io.github.raftsman.JobCron;
 import io.github.raftsman.JobRunnerItem;
+import io.github.raftsman.JobTester;
 import io.github.raftsman.TaskTracker;
+import org.aopalliance.intercept.MethodInterceptor;
 import org.junit.jupiter.api.Test;
+import org.springframework.aop.framework.autoproxy.BeanNameAutoProxyCreator;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 
@@ -99,6 +104,73 @@ class AutoConfigurationTest {
             assertThat(properties.tasktracker().concurrency()).isEqualTo(concurrency);
             assertThat(properties.tasktracker().slots()).isEqualTo(concurrency);
         });
+    }
+
+    @Test
+    void contextWithoutSpringApplicationStartsTheTaskTrackerItself() {
+        application
+                .withBean(Runners.class)
+                .withPropertyValues("raftsman.tasktracker.node-group=plain")
+                .run(context -> assertThat(Thread.getAllStackTraces().keySet())
+                        .extracting(Thread::getName)
+                        .contains("raftsman-plain-poll"));
+    }
+
+    static class Scheduled {
+        @JobRunnerItem("k")
+        @JobCron("${cron}")
+        public void run() {}
+    }
+
+    @Test
+    void scheduleComesFromAPropertyThatCanDisableIt() {
+        ApplicationContextRunner scheduled =
+                application.withBean(Scheduled.class).withPropertyValues("raftsman.tasktracker.node-group=cron");
+        scheduled.run(context -> assertThat(context).getFailure().rootCause().hasMessageContaining("'cron'"));
+        scheduled
+                .withPropertyValues("cron=0 0 9 ? * 2")
+                .run(context -> assertThat(context).getFailure().rootCause().hasMessageContaining("numeric weekday 2"));
+        scheduled
+                .withPropertyValues("cron=-")
+                .run(context -> assertThat(isRegistering()).isFalse());
+        scheduled
+                .withPropertyValues("cron=@daily", "raftsman.tasktracker.register-schedules=false")
+                .run(context -> assertThat(isRegistering()).isFalse());
+        scheduled
+                .withPropertyValues("cron=@daily")
+                .run(context -> assertThat(isRegistering()).isTrue());
+    }
+
+    private static boolean isRegistering() {
+        return Thread.getAllStackTraces().keySet().stream()
+                .anyMatch(thread -> thread.getName().equals("raftsman-cron-schedules"));
+    }
+
+    interface Doubler {
+        int twice(int number);
+    }
+
+    static class AnnotatedDoubler implements Doubler {
+        @Override
+        @JobRunnerItem("twice")
+        public int twice(int number) {
+            return 2 * number;
+        }
+    }
+
+    @Test
+    void methodIsCalledThroughAnInterfaceProxy() {
+        BeanNameAutoProxyCreator proxies = new BeanNameAutoProxyCreator();
+        proxies.setBeanNames("doubler");
+        proxies.setInterceptorNames("plusOne");
+        application
+                .withBean(BeanNameAutoProxyCreator.class, () -> proxies)
+                .withBean("plusOne", MethodInterceptor.class, () -> call -> (Integer) call.proceed() + 1)
+                .withBean("doubler", AnnotatedDoubler.class)
+                .run(context -> assertThat(JobTester.of(context.getBean(TaskTracker.class))
+                                .run(Job.of("twice").payload("20"))
+                                .value())
+                        .isEqualTo("41"));
     }
 
     @Test

@@ -1,8 +1,10 @@
 package io.github.raftsman.jackson;
 
 import io.github.raftsman.JsonCodec;
+import java.io.IOException;
 import java.lang.reflect.Type;
 import java.util.Objects;
+import tools.jackson.core.JacksonException;
 import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.JavaType;
 import tools.jackson.databind.ObjectMapper;
@@ -33,15 +35,22 @@ public final class Jackson3Codec implements JsonCodec {
     }
 
     @Override
-    public byte[] encode(Object value, Type type) {
+    public byte[] encode(Object value, Type type) throws IOException {
         JavaType declared = mapper.constructType(type);
-        // Only a container needs its declared type, for the type ids of its elements. Otherwise the declared type would
-        // hide the properties of a subclass.
-        return (declared.isContainerType() ? mapper.writerFor(declared) : mapper.writer()).writeValueAsBytes(value);
+        try {
+            // The declared type is used only for containers, as in Jackson2Codec.
+            return (declared.isContainerType() ? mapper.writerFor(declared) : mapper.writer()).writeValueAsBytes(value);
+        } catch (JacksonException e) {
+            throw new IOException(e.getMessage(), e);
+        }
     }
 
     @Override
-    public Object decode(byte[] json, Type type) {
-        return mapper.readValue(json, mapper.constructType(type));
+    public Object decode(byte[] json, Type type) throws IOException {
+        try {
+            return mapper.readValue(json, mapper.constructType(type));
+        } catch (JacksonException e) {
+            throw new IOException(e.getMessage(), e);
+        }
     }
 }

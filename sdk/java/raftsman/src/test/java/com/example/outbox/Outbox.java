@@ -1,0 +1,63 @@
+package com.example.outbox;
+
+import io.github.raftsman.ConflictException;
+import io.github.raftsman.InvalidRequestException;
+import io.github.raftsman.Job;
+import io.github.raftsman.JobClient;
+import io.github.raftsman.NotFoundException;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.UUID;
+
+final class Outbox {
+    static final String TABLE = "CREATE TABLE outbox (id VARCHAR(36) PRIMARY KEY, job TEXT NOT NULL, error TEXT)";
+
+    private Outbox() {}
+
+    /** Call this inside the business transaction. */
+    static void add(Connection transaction, Job job) throws SQLException {
+        update(
+                transaction,
+                "INSERT INTO outbox (id, job) VALUES (?, ?)",
+                UUID.randomUUID().toString(),
+                job.toJson());
+    }
+
+    /** Submits up to 100 rows and returns their number. The connection must be in auto-commit mode. */
+    static int relay(Connection database, JobClient client) throws SQLException {
+        Map<String, String> jobs = new LinkedHashMap<>();
+        try (PreparedStatement select =
+                        database.prepareStatement("SELECT id, job FROM outbox WHERE error IS NULL LIMIT 100");
+                ResultSet rows = select.executeQuery()) {
+            while (rows.next()) {
+                jobs.put(rows.getString("id"), rows.getString("job"));
+            }
+        }
+        for (Map.Entry<String, String> row : jobs.entrySet()) {
+            try {
+                client.submit(Job.fromJson(row.getValue()), row.getKey());
+            } catch (InvalidRequestException | ConflictException | NotFoundException e) {
+                // A mismatch means that an earlier release, with other defaults, has already submitted this row.
+                if (!e.reason().equals("IDEMPOTENCY_MISMATCH")) {
+                    update(database, "UPDATE outbox SET error = ? WHERE id = ?", e.getMessage(), row.getKey());
+                    continue;
+                }
+            }
+            update(database, "DELETE FROM outbox WHERE id = ?", row.getKey());
+        }
+        return jobs.size();
+    }
+
+    private static void update(Connection database, String sql, String... values) throws SQLException {
+        try (PreparedStatement statement = database.prepareStatement(sql)) {
+            for (int i = 0; i < values.length; i++) {
+                statement.setString(i + 1, values[i]);
+            }
+            statement.executeUpdate();
+        }
+    }
+}
