@@ -1,6 +1,17 @@
 #!/usr/bin/env bash
-# Makes build/ of src/, if one of them changed. `npm pack` does the same for a package.
+# `build.sh` compiles the conformance driver into build/, if a source has changed.
+# `build.sh package` compiles the package into dist/, as ESM and as CommonJS. `npm pack` runs it.
 set -euo pipefail
 cd "$(dirname "$0")"
-[ node_modules/.package-lock.json -nt package.json ] || npm install --silent --no-audit --no-fund --ignore-scripts
-[ -e build/driver.js ] && [ -z "$(find src tsconfig.json -newer build/driver.js)" ] || node_modules/.bin/tsc
+# shellcheck source=sdk/typescript/tools.sh
+. ./tools.sh
+link_dev_dependencies
+
+if [ "${1:-}" = package ]; then
+    rm -rf dist
+    node_modules/.bin/tsc -p tsconfig.package.json --outDir dist/esm >&2
+    node_modules/.bin/tsc -p tsconfig.package.json --outDir dist/cjs --module commonjs --moduleResolution bundler --noCheck >&2
+    echo '{ "type": "commonjs" }' > dist/cjs/package.json
+elif [ ! -e build/conformance/driver.js ] || [ -n "$(find src conformance tsconfig.json -newer build/conformance/driver.js)" ]; then
+    node_modules/.bin/tsc -p conformance
+fi

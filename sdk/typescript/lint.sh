@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# Checks the TypeScript example: its types by the compiler, its ways by biome.
+# Checks the sources and tests of the TypeScript SDK with strict tsc, and with biome's linter and formatter.
 set -euo pipefail
 cd "$(dirname "$0")"
-command -v npm > /dev/null || { echo "SKIPPED the TypeScript example: there is no npm"; exit 0; }
-./build.sh
-node_modules/.bin/tsc --noEmit
-node_modules/.bin/biome lint --error-on-warnings src
+command -v npm > /dev/null || { echo "SKIPPED the TypeScript SDK: npm is not installed"; exit 0; }
+# shellcheck source=sdk/typescript/tools.sh
+. ./tools.sh
+link_dev_dependencies
+node_modules/.bin/tsc
+node_modules/.bin/biome check --error-on-warnings
 echo "TypeScript lint: ok"

@@ -1,2 +1,40 @@
-export * from "./client.js";
-export { type Execution, Failed, type Handler, Later, TaskTracker } from "./tasktracker.js";
+/**
+ * The SDK for Raftsman. Start with {@link defineJob}, {@link Worker} and {@link JobClient}.
+ *
+ * @module raftsman
+ */
+export type { CallOptions, ChangeOptions, PageOptions } from "./client/api.js";
+export type { Calendar, CalendarDay, CalendarDays, Calendars } from "./client/calendars.js";
+export { type ClientOptions, JobClient, type JobFilter, prepareJob, type SubmitOptions, type SubmittedJob } from "./client/client.js";
+export type { Feedback, FeedbackHandler, Listener, ListenOptions } from "./client/feedback.js";
+export type { GateDetails, GateKeyStatus, GateStatus, Gates, KeyLimits } from "./client/gates.js";
+export type { JobChanges, JobHandle, OperationOptions, RunOption, WaitOptions } from "./client/handle.js";
+export type {
+  Child,
+  Explanation,
+  FinalState,
+  FinishedJob,
+  JobInfo,
+  JobState,
+  LogEntry,
+  LogLevel,
+  Page,
+  RunInfo,
+  StepStatus,
+} from "./client/records.js";
+export type { PreparedJob } from "./client/submit.js";
+export { bytesCodec, type Codec, type StandardSchema, textCodec, type Validator } from "./codecs.js";
+export { type AnyJobDefinition, type DefinitionOptions, defineJob, type JobDefinition, type PayloadArguments } from "./definition.js";
+export { CallError, Failed, InvalidValueError, JobFailedError, Later, type StopCode, Stopped } from "./errors.js";
+export type { ConnectionOptions } from "./http/access.js";
+export { bytes } from "./http/json.js";
+export { Client, type Ended, type Job, sleep } from "./legacy/client.js";
+export { type Execution, type Handler, TaskTracker } from "./legacy/tasktracker.js";
+export type { Logger } from "./logger.js";
+export type { ExecutionMiddleware, Submission, SubmitMiddleware, SubmitResult } from "./middleware.js";
+export type { CronSchedule, ExponentialBackoff, GateLimits, JobOptions, NotifyPolicy, RepeatSchedule, TraceContext } from "./options.js";
+export { type Continuation, continueWith, type Step, type StepLinks, type StepOptions, type StepRef, step } from "./steps.js";
+export type { Duration } from "./time.js";
+export { currentJob, type JobContext, type JobHandler, type StepInput } from "./worker/context.js";
+export type { Action } from "./worker/protocol.js";
+export { type ExecutionEvent, type ScheduleOptions, Worker, type WorkerEvents, type WorkerOptions } from "./worker/worker.js";

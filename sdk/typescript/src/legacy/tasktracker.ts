@@ -1,30 +1,12 @@
-/** Runs jobs of Raftsman by the rules of docs/guides/tasktracker-over-http.md: an example to be copied and changed. */
+/** The untyped TaskTracker. Its behaviour is frozen, because released programs use it. */
 import { hostname } from "node:os";
-import { bytes, CallError, type Client, sleep } from "./client.js";
+import { CallError, Failed, Later } from "../errors.js";
+import { bytes } from "../http/json.js";
+import { milliseconds, TIMER_MS_MAX } from "../time.js";
+import { type Client, sleep } from "./client.js";
 
-/** What a handler returns is the result. An error is an exception, which the job's policy retries; `Failed` and `Later` say more. */
+/** A job function of the untyped {@link TaskTracker}. It returns the result. An exception is retried; see also `Failed` and `Later`. */
 export type Handler = (job: Execution) => Promise<string | Uint8Array | undefined>;
-
-/** No retry is of any use. */
-export class Failed extends Error {}
-
-/** Come again after a while such as "30s", else by the job's policy. */
-export class Later extends Error {
-  constructor(
-    why: string,
-    readonly after?: string,
-  ) {
-    super(why);
-  }
-}
-
-/** In milliseconds; spans come as `7s`, `250ms` or `1h30m`. */
-const UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-
-const span = (text: string) => {
-  const parts = [...text.matchAll(/([\d.]+)(ms|[smhd])/g)];
-  return parts.reduce((sum, [, count, unit]) => sum + Number(count) * UNITS[unit as keyof typeof UNITS], 0);
-};
 
 interface Told {
   execution: string;
@@ -34,6 +16,7 @@ interface Told {
   kind: string;
   params: Record<string, string>;
   attempt: number;
+  run_timeout?: string;
   payload?: unknown;
   payload_base64?: string;
 }
@@ -52,7 +35,7 @@ interface News {
   drain?: { leave?: boolean };
 }
 
-/** One attempt at a run. `told.execution` is the fencing token: a number that only grows, as text. */
+/** One attempt in the untyped {@link TaskTracker}. `told.execution` is the fencing token in decimal. */
 export class Execution {
   private readonly stopping = new AbortController();
   private lines: object[] = [];
@@ -62,29 +45,33 @@ export class Execution {
 
   constructor(readonly told: Told) {}
 
+  /** The payload as bytes. */
   get payload(): Buffer {
     return bytes(this.told.payload, this.told.payload_base64);
   }
 
-  /** Aborts when the execution is to stop; its reason says why. */
+  /** Aborted when the execution must stop. Its reason is a string. */
   get signal(): AbortSignal {
     return this.stopping.signal;
   }
 
+  /** Writes a line to the job log. */
   log(text: string, level = "INFO"): void {
     this.lines.push({ number: ++this.written, time: new Date().toISOString(), level, text });
   }
 
+  /** Reports that `done` of `total` units are finished. */
   progress(done: number, total: number): void {
     this.how = { execution: this.told.execution, done, total };
   }
 
+  /** Aborts the signal. */
   stop(why: string, cutOff = false): void {
     if (!this.signal.aborted) this.cutOff = cutOff;
     this.stopping.abort(why);
   }
 
-  /** What was said since the last call; nothing if that is nothing. */
+  /** Returns the lines and progress since the last call, if there are any. */
   news(): object | undefined {
     const { lines, how } = this;
     this.lines = [];
@@ -96,8 +83,9 @@ export class Execution {
 
 const REPORT_EVERY = 1000;
 
+/** An untyped TaskTracker. New programs should use `Worker`. */
 export class TaskTracker {
-  /** Until the cluster has acknowledged the end: what no poll names comes again. */
+  /** An execution stays here until its result is acknowledged, because the cluster runs it again if a poll omits it. */
   private readonly running = new Map<string, Execution>();
   private readonly who: object;
   private draining = false;
@@ -112,12 +100,12 @@ export class TaskTracker {
     this.who = { node_group: nodeGroup, identity, start_number: 1 + Math.floor(Math.random() * Number.MAX_SAFE_INTEGER) };
   }
 
-  /** Takes nothing new, finishes what runs, and leaves. */
+  /** Stops taking jobs, finishes the running ones and leaves the cluster. */
   drain(): void {
     this.draining = true;
   }
 
-  /** Until it is drained, here or by an operator. */
+  /** Runs jobs until `drain` is called or an operator drains the TaskTracker. */
   async run(): Promise<void> {
     let cutOff: NodeJS.Timeout | undefined;
     for (let number = 1; ; number++) {
@@ -129,8 +117,8 @@ export class TaskTracker {
       if (leave) return;
       if (number === 1) this.options.ready?.();
       const news = answer as News;
-      // Cut off from the cluster for too long, it stops everything: others may run it by then.
-      const left = sent + span(news.stop_working_after) - Date.now();
+      // After this long without contact, other TaskTrackers may be running the same jobs.
+      const left = sent + milliseconds(news.stop_working_after) - Date.now();
       cutOff = setTimeout(() => this.cutOff(), left);
       this.draining ||= news.drain?.leave ?? false;
       for (const told of news.jobs) if (!this.running.has(told.execution)) void this.execute(new Execution(told));
@@ -145,7 +133,9 @@ export class TaskTracker {
   private async execute(job: Execution): Promise<void> {
     const { execution, run_id, kind } = job.told;
     this.running.set(execution, job);
-    const ended = this.outcome(job, this.handlers[kind] as Handler);
+    const timeoutMs = milliseconds(job.told.run_timeout || Infinity);
+    const timer = timeoutMs <= TIMER_MS_MAX ? setTimeout(() => job.stop("ran longer than its run timeout"), timeoutMs) : undefined;
+    const ended = this.outcome(job, this.handlers[kind] as Handler).finally(() => clearTimeout(timer));
     for (let over = false; !over; ) {
       over = await Promise.race([ended.then(() => true), sleep(REPORT_EVERY).then(() => false)]);
       const news = job.news(); // Lines that come after the result are dropped.
@@ -156,7 +146,7 @@ export class TaskTracker {
       await this.ask("return", { executions: [execution], reason: "INTERRUPTED" });
     } else {
       await this.ask("complete", { results: [result] }).catch((refused) =>
-        // It is too large, say.
+        // For example, the result may be too large.
         this.ask("complete", { results: [{ execution, run_id, action: "EXECUTE_FAILED", error: String(refused) }] }),
       );
     }
@@ -174,7 +164,7 @@ export class TaskTracker {
     }
   }
 
-  /** Repeats a call until it is answered, also while another live process has the identity. */
+  /** Retries a request until it gets a response, also while another live process has the identity. */
   private async ask(call: string, say: object): Promise<{ answer: unknown; sent: number }> {
     for (;;) {
       try {

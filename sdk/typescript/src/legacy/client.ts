@@ -1,16 +1,14 @@
-/**
- * Submits jobs to Raftsman, over its HTTP API and with nothing but Node's own library: an example to be copied and changed.
- *
- *     const job = await new Client("n1:5870,n2:5870").submit({ task_id: "ship-1", node_group: "trade", kind: "order.ship" });
- */
+/** The untyped client. Its behaviour is frozen, because released programs use it. */
 import { readFileSync } from "node:fs";
+import { CallError } from "../errors.js";
+import { bytes, parseResponse } from "../http/json.js";
 
-/** What is to run, with the names of the HTTP API; what is left out has the defaults of the JobTracker. */
+/** A job for the untyped {@link Client}, with the field names and defaults of the HTTP API. */
 export interface Job {
   task_id: string;
   node_group: string;
   kind: string;
-  /** A text goes as its UTF-8. */
+  /** A string is sent as UTF-8. */
   payload?: string | Uint8Array;
   params?: Record<string, string>;
   priority?: number;
@@ -23,38 +21,23 @@ export interface Job {
   submit_node_group?: string;
 }
 
+/** A finished job, as the untyped {@link Client} returns it. */
 export interface Ended {
   state: "SUCCEEDED" | "FAILED" | "DEAD" | "SKIPPED" | "CANCELLED";
   result: Buffer;
   error: string;
 }
 
-/** A call that was refused, or that nobody answered in time. */
-export class CallError extends Error {
-  fields: string[] = [];
-  retryAfter = 0;
-
-  constructor(
-    /** As in docs/reference/errors.md. */
-    readonly reason: string,
-    message: string,
-    readonly retryable: boolean,
-    /** It may have been done all the same. */
-    public maybeDone: boolean,
-  ) {
-    super(message);
-  }
-}
-
-// One call of a JobTracker may take so long; then another one is asked. None holds a call for longer than `HOLD`.
+// The time limit of one attempt, after which the next JobTracker is tried. A long poll lasts at most `HOLD`.
 const ANSWER_WITHIN = 5000;
 const HOLD = 3000;
 const PAUSE_MIN = 20;
 const PAUSE_MAX = 1000;
 
+/** Waits for a number of milliseconds. */
 export const sleep = (ms: number): Promise<void> => new Promise((done) => setTimeout(done, ms));
 
-/** Asks the JobTrackers, of which any will do. Certificates that NODE_EXTRA_CA_CERTS names are trusted. */
+/** An untyped client that trusts the CAs in NODE_EXTRA_CA_CERTS. New programs should use `JobClient`. */
 export class Client {
   private readonly addresses: string[];
   private readonly token: string;
@@ -72,7 +55,7 @@ export class Client {
     if (this.token && open) throw new Error(`the token would go to ${open} in plain text: use https://`);
   }
 
-  /** Gives a job to the cluster. It is done once, however often it has to be sent. */
+  /** Submits a job. Retries are idempotent. */
   async submit(job: Job, timeout?: number): Promise<{ job_id: string; outcome: string }> {
     const { payload, ...told } = job;
     const ask = { ...told, payload_base64: Buffer.from(payload ?? "").toString("base64") };
@@ -85,20 +68,20 @@ export class Client {
     for (;;) {
       const left = Math.max(0, until - Date.now());
       const path = `/v1/jobs/${encodeURIComponent(jobId)}/result?timeout=${Math.min(left, HOLD)}ms`;
-      // The JobTracker is late by a moment.
+      // The response arrives shortly after the long poll has ended.
       const { done, state, run } = (await this.call("GET", path, undefined, left + PAUSE_MAX)).answer;
       if (done) return { state, result: bytes(run.result, run.result_base64), error: run.error ?? "" };
       if (Date.now() >= until) throw new CallError("DEADLINE_EXCEEDED", `${jobId} goes on`, true, false);
     }
   }
 
-  /** Ends a job: CANCELLED, CANCEL_REQUESTED if it executes, ALREADY_FINISHED or NOT_FOUND. */
+  /** Cancels a job. Returns CANCELLED, CANCEL_REQUESTED if it is running, ALREADY_FINISHED or NOT_FOUND. */
   async cancel(jobId: string): Promise<string> {
     return (await this.call("POST", `/v1/jobs/${encodeURIComponent(jobId)}/cancel`, {})).answer.outcome;
   }
 
-  /** Asks one JobTracker after the other until one answers, always with the same key and body. Tells when the answered call was sent. */
-  // biome-ignore lint/suspicious/noExplicitAny: an answer is what the API says.
+  /** Retries a request on each JobTracker with the same key and body. `sent` is the time of the successful attempt. */
+  // biome-ignore lint/suspicious/noExplicitAny: The type of the response depends on the route.
   async call(method: string, path: string, ask?: object, timeout = Infinity): Promise<{ answer: any; sent: number }> {
     const until = Date.now() + timeout;
     const headers: Record<string, string> = { "content-type": "application/json", "idempotency-key": crypto.randomUUID() };
@@ -124,7 +107,7 @@ export class Client {
     try {
       const response = await fetch(this.addresses[this.asked % this.addresses.length] + path, request);
       const text = await response.text();
-      return response.ok ? parsed(text) : refusal(response, text);
+      return response.ok ? parseResponse(text) : refusal(response, text);
     } catch (problem) {
       const cause = (problem as { cause?: { code?: string; message?: string } }).cause;
       return new CallError("NO_JOBTRACKER", cause?.message ?? String(problem), true, cause?.code !== "ECONNREFUSED");
@@ -139,35 +122,11 @@ function refusal(response: Response, text: string): CallError {
   try {
     told = JSON.parse(text).error;
   } catch {
-    // A proxy's page, say.
+    // The response came from a proxy.
   }
   const reason = told.details.find((detail) => detail.reason)?.reason ?? "INTERNAL";
   const error = new CallError(reason, told.message, retryable, maybeDone);
   error.fields = told.details.flatMap((detail) => detail.field_violations ?? []).map((wrong) => wrong.field);
   error.retryAfter = 1000 * Number(response.headers.get("retry-after") ?? 0);
   return error;
-}
-
-/** Strings, signs, and what stands between them. */
-const PARTS = /"(?:[^"\\]+|\\.)*"|[[\]{}:,]|[^"[\]{}:,]+/g;
-const DEEPER: Record<string, number> = { "[": 1, "{": 1, "]": -1, "}": -1 };
-
-/** An answer, with each payload and result that is JSON in base64 too: JavaScript would write `{"b":1,"1":2.0}` as `{"1":2,"b":1}`. */
-function parsed(answer: string): unknown {
-  const parts = answer.match(PARTS) ?? [];
-  for (let at = 2; at < parts.length; at++) {
-    const name = /^"(payload|result)"$/.exec(parts[at - 2] as string)?.[1];
-    if (!name || parts[at - 1] !== ":" || parts[at]?.startsWith('"')) continue;
-    const from = at;
-    for (let depth = DEEPER[parts[at] as string] ?? 0; depth > 0; ) depth += DEEPER[parts[++at] as string] ?? 0;
-    const exact = Buffer.from(parts.slice(from, at + 1).join("")).toString("base64");
-    // If the JobTracker has the bytes beside it, they come later, and win.
-    parts[at] += `,"${name}_base64":"${exact}"`;
-  }
-  return JSON.parse(parts.join(""));
-}
-
-/** What an answer shows as a text, or has in base64. */
-export function bytes(shown?: unknown, exact?: string): Buffer {
-  return exact === undefined ? Buffer.from((shown as string) ?? "") : Buffer.from(exact, "base64");
 }

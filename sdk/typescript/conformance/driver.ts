@@ -1,0 +1,141 @@
+/** The conformance driver. sdk/conformance/README.md describes its commands and events. */
+import { createInterface } from "node:readline";
+import {
+  bytesCodec,
+  CallError,
+  defineJob,
+  Failed,
+  type Feedback,
+  JobClient,
+  type JobContext,
+  type JobOptions,
+  Later,
+  prepareJob,
+  type SubmittedJob,
+  Worker,
+} from "../src/index.js";
+import { submitExamples } from "./examples.js";
+
+// biome-ignore lint/suspicious/noExplicitAny: The members of a command depend on its name.
+type Command = any;
+
+const client = new JobClient();
+const shutdown = new AbortController();
+/** The receivers of commands for running jobs and feedback handlers, by execution id or run id. */
+const inboxes = new Map<string, (command: Command) => void>();
+let identity: string | undefined;
+
+const write = (line: object) => process.stdout.write(`${JSON.stringify(line)}\n`);
+const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64");
+const rawJob = (kind: string) => defineJob(kind, { payloadCodec: bytesCodec, resultCodec: bytesCodec });
+
+function toError(error: unknown): object {
+  if (!(error instanceof CallError)) return { error: { message: String(error) } };
+  const { reason, message, retryable, maybeDone, fields } = error;
+  return { error: { reason, message, retryable, maybe_done: maybeDone, fields } };
+}
+
+function toArguments(job: Command) {
+  const options: JobOptions = {
+    taskId: job.task_id,
+    nodeGroup: job.node_group,
+    params: job.params,
+    priority: job.priority,
+    delay: job.delay,
+    cron: job.cron,
+    retries: job.max_retries,
+    backoff: job.retry_delay,
+    feedbackGroup: job.feedback_group,
+    onConflict: job.on_conflict,
+    trace: job.traceparent && { traceparent: job.traceparent },
+  };
+  return [rawJob(job.kind), Buffer.from(job.payload_base64 ?? "", "base64"), options] as const;
+}
+
+function submitted(job: Pick<SubmittedJob, "id" | "outcome"> | Error): object {
+  return job instanceof Error ? toError(job) : { job_id: job.id, outcome: job.outcome };
+}
+
+const calls: Record<string, (command: Command) => Promise<object>> = {
+  async submit({ job, timeout }) {
+    const [definition, payload, options] = toArguments(job);
+    return submitted(await client.submit(definition, payload, { ...options, requestTimeout: timeout }));
+  },
+  async submit_many({ jobs }) {
+    return { jobs: (await client.submitMany(jobs.map((job: Command) => prepareJob(...toArguments(job))))).map(submitted) };
+  },
+  async submit_examples({ node_group }) {
+    await submitExamples(client, node_group);
+    return {};
+  },
+  async result({ job_id, timeout }) {
+    const { state, result, error } = await client.job(job_id).wait({ timeout });
+    return { state, result_base64: base64(result), failure: error };
+  },
+  cancel: async ({ job_id }) => ({ outcome: await client.job(job_id).cancel() }),
+  terminate: async ({ job_id, run_id, reason }) => ({ outcome: await client.job(job_id).terminate({ runId: run_id, reason }) }),
+};
+
+/** A job function that follows the suite's commands, even after it has been asked to stop. */
+function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
+  const execution = String(job.fencingToken);
+  const details = { run_id: job.runId, task_id: job.taskId, kind: job.kind, params: job.params, attempt: job.attempt };
+  write({
+    event: "began",
+    execution,
+    fencing_token: execution,
+    ...details,
+    payload_base64: base64(job.payload),
+    traceparent: job.trace?.traceparent,
+  });
+  const reportStop = () => write({ event: "asked_to_stop", execution, reason: job.signal.reason.message });
+  if (job.signal.aborted) reportStop();
+  else job.signal.addEventListener("abort", reportStop);
+  return new Promise<Uint8Array>((resolve, reject) => {
+    inboxes.set(execution, (command) => {
+      if (command.do === "log") job.log(command.text, command.level);
+      else if (command.do === "progress") job.progress(command.percent);
+      else if (command.do === "throw" || command.action === "EXECUTE_EXCEPTION") reject(new Error(command.error));
+      else if (command.action === "EXECUTE_FAILED") reject(new Failed(command.error));
+      else if (command.action === "EXECUTE_LATER") reject(new Later(command.error, command.retry_after));
+      else resolve(Buffer.from(command.result_base64 ?? "", "base64"));
+    });
+  }).finally(() => write({ event: "returned", execution }));
+}
+
+function handleFeedback({ runId, success, attempt, result }: Feedback): Promise<void> {
+  write({ event: "feedback", run_id: runId, success, attempt, result_base64: base64(result) });
+  return new Promise((resolve, reject) => {
+    inboxes.set(runId, (command) => (command.do === "heard" ? resolve() : reject(new Error(command.error))));
+  });
+}
+
+async function runWorker(command: Command): Promise<void> {
+  const { node_group: nodeGroup, identity, slots: concurrency, results_dir: resultsDir, drain_timeout: drainTimeout } = command;
+  const worker = new Worker({ nodeGroup, identity, concurrency, resultsDir, drainTimeout });
+  for (const kind of command.kinds) worker.handle(rawJob(kind), work);
+  const ready = worker.start().then(() => write({ event: "ready" }));
+  try {
+    await Promise.all([ready, worker.run({ signal: shutdown.signal, processSignals: [] })]);
+    write({ event: "left" });
+  } catch (error) {
+    write({ event: "left", ...toError(error) });
+  }
+  if (shutdown.signal.aborted) process.exit(0);
+}
+
+process.on("SIGTERM", () => shutdown.abort());
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const command = JSON.parse(line);
+  const call = calls[command.do];
+  if (call)
+    void call(command)
+      .catch(toError)
+      .then((response) => write({ answer: command.call, ...response }));
+  else if (command.do === "client") identity = command.identity;
+  else if (command.do === "listen") client.listen(command.group, handleFeedback, { identity });
+  else if (command.do === "tasktracker") void runWorker(command);
+  else inboxes.get(command.execution ?? command.run_id)?.(command);
+}
+process.exit(0);

@@ -1,0 +1,77 @@
+/** The requests of a client: reads, idempotent changes and paged lists. */
+import { randomUUID } from "node:crypto";
+import { invalidArgument } from "../errors.js";
+import { type Fields, query, toRecord } from "../http/json.js";
+import { type Feature, FeatureLevel } from "../http/levels.js";
+import type { Request, Transport } from "../http/transport.js";
+import { type Duration, milliseconds } from "../time.js";
+import type { Page } from "./records.js";
+
+/** The options that every call accepts. */
+export interface CallOptions {
+  /** Aborts the call, which then rejects with the signal's reason. A change that was already sent may still take effect. */
+  signal?: AbortSignal;
+  /** The time limit of each request, including its retries. Defaults to the client's. */
+  requestTimeout?: Duration;
+}
+
+/** The options of a call that changes something. */
+export interface ChangeOptions extends CallOptions {
+  /** The idempotency key. For 24 hours, a call with the same key returns the first response and changes nothing. */
+  requestId?: string;
+}
+
+/** The position and size of a page. */
+export interface PageOptions extends CallOptions {
+  pageSize?: number;
+  pageToken?: string;
+}
+
+const PAGE_SIZE = 200;
+
+export class Api {
+  readonly #level: FeatureLevel;
+
+  constructor(
+    readonly transport: Transport,
+    private readonly requestTimeoutMs: number,
+  ) {
+    this.#level = new FeatureLevel(transport);
+  }
+
+  limits({ signal, requestTimeout }: CallOptions): { signal?: AbortSignal; timeoutMs: number } {
+    return { signal, timeoutMs: requestTimeout === undefined ? this.requestTimeoutMs : milliseconds(requestTimeout) };
+  }
+
+  async read<T>(path: string, options: CallOptions): Promise<T> {
+    return this.#call({ method: "GET", path, ...this.limits(options) });
+  }
+
+  /** Sends a POST, or a DELETE if there is no body. It first checks that the cluster supports `feature`. */
+  async change<T>(path: string, body: Fields | undefined, options: ChangeOptions, feature?: Feature): Promise<T> {
+    const { requestId = randomUUID() } = options;
+    if (!/^[\x20-\x7e]+$/.test(requestId)) throw invalidArgument("requestId", "use a string of printable ASCII that is not empty");
+    await this.#level.require(feature, this.limits(options));
+    return this.#call({ method: body ? "POST" : "DELETE", path, body, requestId, ...this.limits(options) });
+  }
+
+  /** Reads one page of the list `name`. Options other than those of the call become query parameters. */
+  async page<T>(path: string, name: string, options: PageOptions): Promise<Page<T>> {
+    const { signal, requestTimeout, pageSize = PAGE_SIZE, ...parameters } = options;
+    const response = await this.read<Fields>(path + query({ pageSize, ...parameters }), { signal, requestTimeout });
+    return { items: (response[name] ?? []) as T[], nextPageToken: (response.nextPageToken as string) || undefined };
+  }
+
+  async *items<T>(path: string, name: string, options: PageOptions): AsyncGenerator<T, void> {
+    let { pageToken } = options;
+    do {
+      const page: Page<T> = await this.page(path, name, { ...options, pageToken });
+      yield* page.items;
+      pageToken = page.nextPageToken;
+    } while (pageToken);
+  }
+
+  async #call<T>(request: Request): Promise<T> {
+    return toRecord((await this.transport.call(request)).value);
+  }
+}

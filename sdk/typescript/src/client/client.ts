@@ -1,0 +1,153 @@
+/** The JobClient, which submits, finds and lists jobs. */
+import { type AnyJobDefinition, defineJob, type JobDefinition, type PayloadArguments } from "../definition.js";
+import type { ConnectionOptions } from "../http/access.js";
+import { path } from "../http/json.js";
+import { Transport } from "../http/transport.js";
+import { Log, type Logger } from "../logger.js";
+import type { SubmitMiddleware, SubmitResult } from "../middleware.js";
+import type { JobOptions } from "../options.js";
+import { type Duration, milliseconds } from "../time.js";
+import { Api, type CallOptions, type ChangeOptions, type PageOptions } from "./api.js";
+import { Calendars } from "./calendars.js";
+import { type FeedbackHandler, Listener, type ListenOptions } from "./feedback.js";
+import { Gates } from "./gates.js";
+import { JobHandle } from "./handle.js";
+import type { JobInfo, JobState, Page } from "./records.js";
+import { type PreparedJob, Submitter } from "./submit.js";
+
+/** The settings of a {@link JobClient}. */
+export interface ClientOptions extends ConnectionOptions {
+  /** The default node group of submitted jobs. Defaults to `default`. */
+  nodeGroup?: string;
+  /** The time limit of each request, including its retries on other JobTrackers. Defaults to 30 seconds. */
+  requestTimeout?: Duration;
+  /** Wraps every submit. The first one is outermost. */
+  middleware?: readonly SubmitMiddleware[];
+  /** Receives the failures of feedback listeners. Defaults to `console`. */
+  logger?: Logger;
+}
+
+/** The options of a job and of the call that submits it. */
+export interface SubmitOptions extends JobOptions, ChangeOptions {}
+
+/** A handle with the outcome of the submit that returned it. */
+export type SubmittedJob<Input = unknown, Result = unknown> = JobHandle<Input, Result> & Omit<SubmitResult, "jobId">;
+
+/** The filters of a job list. A job must match all of them. */
+export interface JobFilter extends PageOptions {
+  nodeGroup?: string;
+  kind?: string;
+  states?: readonly JobState[];
+  jobType?: JobInfo["jobType"];
+  taskId?: string;
+  taskIdPrefix?: string;
+  /** Any part of a task id, description, owner or tag, ignoring case. */
+  search?: string;
+  owner?: string;
+  tags?: readonly string[];
+  newestFirst?: boolean;
+  /** Leaves out the children of workflows. */
+  topLevelOnly?: boolean;
+}
+
+/** Prepares a job for {@link JobClient.submitMany}, and checks the type of its payload. */
+export function prepareJob<Payload, Result, Input>(
+  definition: JobDefinition<Payload, Result, Input>,
+  ...[payload, options = {}]: PayloadArguments<NoInfer<Input>, JobOptions>
+): PreparedJob {
+  return { definition, payload, options };
+}
+
+const UNTYPED: AnyJobDefinition = defineJob("the job");
+
+/**
+ * A client for one cluster. It connects on first use, and an idle client does not keep Node alive.
+ *
+ * A call is retried on the next JobTracker until one responds. Retries are idempotent, so a call takes effect at most once.
+ */
+export class JobClient {
+  /** The default node group of submitted jobs. */
+  readonly nodeGroup: string;
+  readonly #api: Api;
+  readonly #submitter: Submitter;
+  readonly #log: Log;
+  readonly #listeners = new Set<Listener>();
+
+  constructor(options: ClientOptions = {}) {
+    this.nodeGroup = options.nodeGroup ?? "default";
+    this.#api = new Api(new Transport(options), milliseconds(options.requestTimeout ?? "30s"));
+    this.#submitter = new Submitter(this.#api, this.nodeGroup, [...(options.middleware ?? [])]);
+    this.#log = new Log(options.logger);
+  }
+
+  /** Submits a job. Its options override the defaults of the definition. */
+  async submit<Payload, Result, Input>(
+    definition: JobDefinition<Payload, Result, Input>,
+    ...[payload, given = {}]: PayloadArguments<NoInfer<Input>, SubmitOptions>
+  ): Promise<SubmittedJob<Input, Result>> {
+    const { signal, requestId, requestTimeout, ...options } = given;
+    return this.#submitted(definition, await this.#submitter.one({ definition, payload, options }, { signal, requestId, requestTimeout }));
+  }
+
+  /** Submits up to 10,000 jobs in one request. Returns a handle or an error for each job, in the same order. */
+  async submitMany(jobs: readonly PreparedJob[], options: ChangeOptions = {}): Promise<(SubmittedJob | Error)[]> {
+    const results = await this.#submitter.many(jobs, options);
+    return results.map((result, index) => (result instanceof Error ? result : this.#submitted(jobs[index]?.definition ?? UNTYPED, result)));
+  }
+
+  /** Returns a handle for a job id, such as `42.0`, without contacting the cluster. A definition gives it types. */
+  job<Payload = unknown, Result = unknown, Input = Payload>(
+    jobId: string,
+    definition?: JobDefinition<Payload, Result, Input>,
+  ): JobHandle<Input, Result> {
+    return new JobHandle(this.#api, jobId, definition ?? UNTYPED);
+  }
+
+  /** Returns the active job with this task id or, if there is none, the most recent job that had it. */
+  async task(taskId: string, options: CallOptions & { nodeGroup?: string } = {}): Promise<JobHandle> {
+    const { job } = await this.#api.read<{ job: JobInfo }>(path("groups", options.nodeGroup ?? this.nodeGroup, "tasks", taskId), options);
+    return this.job(job.jobId);
+  }
+
+  /** Iterates over jobs, and fetches pages as needed. Without `nodeGroup`, it lists the jobs of all groups. */
+  list(filter: JobFilter = {}): AsyncGenerator<JobInfo, void> {
+    return this.#api.items(path("jobs"), "jobs", filter);
+  }
+
+  /** Returns one page of jobs. */
+  listPage(filter: JobFilter = {}): Promise<Page<JobInfo>> {
+    return this.#api.page(path("jobs"), "jobs", filter);
+  }
+
+  /** Returns the gates of a node group, by default the client's. */
+  gates(nodeGroup: string = this.nodeGroup): Gates {
+    return new Gates(this.#api, nodeGroup);
+  }
+
+  /** Returns the cluster's business calendars. */
+  calendars(): Calendars {
+    return new Calendars(this.#api);
+  }
+
+  /**
+   * Calls `handler` with the result of each run whose job has `feedbackGroup: group`. If it throws, the feedback is delivered
+   * again later, possibly to another member of the group.
+   */
+  listen(group: string, handler: FeedbackHandler, options: ListenOptions = {}): Listener {
+    const listener = new Listener(this.#api.transport, this.#log, handler, { ...options, group });
+    this.#listeners.add(listener);
+    const forget = () => this.#listeners.delete(listener);
+    listener.closed.then(forget, forget);
+    return listener;
+  }
+
+  /** Closes the client's listeners and connections. Calls in flight reject with the reason `CLIENT_CLOSED`. */
+  async close(options: { signal?: AbortSignal } = {}): Promise<void> {
+    await Promise.all([...this.#listeners].map((listener) => listener.close(options)));
+    this.#api.transport.close();
+  }
+
+  #submitted<Input, Result>(definition: AnyJobDefinition, { jobId, ...outcome }: SubmitResult): SubmittedJob<Input, Result> {
+    return Object.assign(new JobHandle<Input, Result>(this.#api, jobId, definition), outcome);
+  }
+}

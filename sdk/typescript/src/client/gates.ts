@@ -1,0 +1,96 @@
+/** The management of gates, which limit the concurrency and the rate of runs per key. */
+import { message } from "../encode.js";
+import { type Fields, path, query } from "../http/json.js";
+import { GATES } from "../http/levels.js";
+import type { GateLimits } from "../options.js";
+import type { Api, CallOptions, ChangeOptions } from "./api.js";
+
+/** A gate and its current use. */
+export interface GateStatus {
+  name: string;
+  nodeGroup: string;
+  limits?: GateLimits;
+  revision: number;
+  /** True if a job declared the limits, and false if an operator set them. */
+  declared: boolean;
+  permits: number;
+  readyRuns: number;
+  activeRuns: number;
+  activeKeys: number;
+}
+
+/** The limits of one key that differ from those of its gate. */
+export interface KeyLimits extends Pick<GateLimits, "concurrency" | "rate" | "burst"> {
+  /** The key's share of the permits when keys compete, from 1 (the default) to 1,000. */
+  weight?: number;
+}
+
+/** The state of one key of a gate. */
+export interface GateKeyStatus {
+  key: string;
+  permits: number;
+  readyRuns: number;
+  /** The limit that applies to the key. */
+  concurrency?: number;
+  holderRunIds?: string[];
+  haltedByRunId?: string;
+  /** The key's override. */
+  limits?: KeyLimits;
+}
+
+/** A gate with its most notable keys. */
+export interface GateDetails {
+  gate: GateStatus;
+  /** The key that the call asked for. */
+  key?: GateKeyStatus;
+  busiestKeys?: GateKeyStatus[];
+  mostDelayedKeys?: GateKeyStatus[];
+  haltedKeys?: GateKeyStatus[];
+  overriddenKeys?: GateKeyStatus[];
+}
+
+/** The gates of one node group. Changes require the operator role. */
+export class Gates {
+  readonly #api: Api;
+  readonly #path: (...segments: string[]) => string;
+
+  /** @internal */
+  constructor(api: Api, nodeGroup: string) {
+    this.#api = api;
+    this.#path = (...segments) => path("groups", nodeGroup, "gates", ...segments);
+  }
+
+  /** Returns the gates, sorted by name. */
+  async list(options: CallOptions = {}): Promise<GateStatus[]> {
+    return (await this.#api.read<{ gates?: GateStatus[] }>(this.#path(), options)).gates ?? [];
+  }
+
+  /** Returns a gate with up to `keysMax` keys in each list, and with the state of `key`. */
+  get(name: string, options: CallOptions & { key?: string; keysMax?: number } = {}): Promise<GateDetails> {
+    return this.#api.read(this.#path(name) + query({ key: options.key, keysMax: options.keysMax }), options);
+  }
+
+  /** Creates a gate or replaces all its limits, and returns whether that changed it. Declarations in jobs are then ignored. */
+  set(name: string, limits: GateLimits, options: ChangeOptions & { expectedRevision?: number } = {}): Promise<boolean> {
+    return this.#change(this.#path(name), { limits: message(limits), expected_revision: options.expectedRevision }, options);
+  }
+
+  /** Replaces the override of one key, or removes it if `limits` is `null`. Returns whether that changed it. */
+  setKey(name: string, key: string, limits: KeyLimits | null, options: ChangeOptions = {}): Promise<boolean> {
+    return this.#change(this.#path(name, "override"), { key, limits }, options);
+  }
+
+  /** Reopens a key that a failed run has halted. Returns false if it was not halted. */
+  release(name: string, key: string, options: ChangeOptions = {}): Promise<boolean> {
+    return this.#change(this.#path(name, "release"), { key }, options);
+  }
+
+  /** Deletes a gate that has no active runs and no halted keys. */
+  async delete(name: string, options: ChangeOptions = {}): Promise<void> {
+    await this.#change(this.#path(name), undefined, options);
+  }
+
+  async #change(target: string, body: Fields | undefined, options: ChangeOptions): Promise<boolean> {
+    return (await this.#api.change<{ changed?: boolean }>(target, body, options, GATES)).changed ?? false;
+  }
+}

@@ -1,0 +1,234 @@
+/** The operations on one job. */
+import type { AnyJobDefinition } from "../definition.js";
+import { encodeOptions } from "../encode.js";
+import { CallError, JobFailedError } from "../errors.js";
+import { type Fields, path, query, toRecord } from "../http/json.js";
+import { type Feature, featureOf, OVERRIDES, WORKFLOWS } from "../http/levels.js";
+import { ATTEMPT_TIMEOUT_MS } from "../http/transport.js";
+import type { JobOptions } from "../options.js";
+import { type StepRef, stepName } from "../steps.js";
+import { type Duration, milliseconds } from "../time.js";
+import type { Api, CallOptions, ChangeOptions, PageOptions } from "./api.js";
+import type { Child, Explanation, FinalState, FinishedJob, JobInfo, LogEntry, LogLevel, RunInfo, StepStatus } from "./records.js";
+
+/** The options of a call that waits for a job. */
+export interface WaitOptions extends CallOptions {
+  /** How long to wait before rejecting with `DEADLINE_EXCEEDED`. The job is not cancelled. By default, there is no limit. */
+  timeout?: Duration;
+}
+
+/** The options of an operation on a job. */
+export interface OperationOptions extends ChangeOptions {
+  /** A comment for the job log and the audit log. */
+  reason?: string;
+}
+
+/** Selects a run. */
+export interface RunOption {
+  /** A run id, such as `42.0/3`. Defaults to the job's newest run. */
+  runId?: string;
+}
+
+/** The settings that an update changes. `null` resets a setting to the cluster's default. */
+export type JobChanges<Input> = { [Name in keyof JobOptions]?: JobOptions[Name] | null } & { payload?: Input };
+
+/** The length of one long poll for a result. The client then polls again, in case the JobTracker has failed. */
+const WAIT_POLL_MS = 5000;
+/** The time that the last poll's response may need after the wait has ended. */
+const WAIT_MARGIN_MS = 1000;
+
+/** A reference to a job. An operation that cannot take effect does not throw; it returns an outcome such as `NOT_FOUND`. */
+export class JobHandle<Input = unknown, Result = unknown> {
+  readonly #api: Api;
+  readonly #definition: AnyJobDefinition;
+
+  /** @internal */
+  constructor(
+    api: Api,
+    /** The job id, such as `42.0`. */
+    readonly id: string,
+    definition: AnyJobDefinition,
+  ) {
+    this.#api = api;
+    this.#definition = definition;
+  }
+
+  /** Returns the job's current state. */
+  async get(options: CallOptions = {}): Promise<JobInfo> {
+    return (await this.#api.read<{ job: JobInfo }>(path("jobs", this.id), options)).job;
+  }
+
+  /** Waits for the job and returns its decoded result. Throws `JobFailedError` if it did not succeed. */
+  async result(options: WaitOptions = {}): Promise<Result> {
+    const { state, result, error } = await this.wait(options);
+    if (state !== "SUCCEEDED") throw new JobFailedError(this.id, state, error);
+    return this.#definition.resultType.decode(result);
+  }
+
+  /** Waits for the job to finish in any state. */
+  async wait(options: WaitOptions = {}): Promise<FinishedJob> {
+    const limitMs = milliseconds(options.timeout ?? Infinity);
+    const deadline = performance.now() + limitMs;
+    const { signal, timeoutMs } = this.#api.limits(options);
+    do {
+      const remaining = Math.max(Math.ceil(deadline - performance.now()), 1);
+      const pollMs = Math.min(remaining, WAIT_POLL_MS);
+      const target = path("jobs", this.id, "result") + query({ timeout: `${pollMs}ms` });
+      const limits = { timeoutMs: Math.min(pollMs + timeoutMs, remaining + WAIT_MARGIN_MS), attemptTimeoutMs: pollMs + ATTEMPT_TIMEOUT_MS };
+      try {
+        const { value } = await this.#api.transport.call({ method: "GET", path: target, signal, ...limits });
+        const { done, state, run } = toRecord<{ done: boolean; state: FinalState; run?: RunInfo }>(value);
+        if (done) return { state, result: run?.result ?? Buffer.alloc(0), error: run?.error ?? "", attempts: run?.attempts?.length ?? 0 };
+      } catch (error) {
+        if (!(error instanceof CallError && error.retryable) || performance.now() < deadline) throw error;
+      }
+    } while (performance.now() < deadline);
+    throw new CallError(
+      "DEADLINE_EXCEEDED",
+      `job ${this.id} did not finish within ${limitMs} ms; it was not cancelled, so wait again`,
+      true,
+      false,
+    );
+  }
+
+  /** Iterates over the job log, which holds the job's events and the lines that its code logged. */
+  logs(options: PageOptions & { levelMin?: LogLevel } = {}): AsyncGenerator<LogEntry, void> {
+    return this.#api.items(path("jobs", this.id, "logs"), "entries", options);
+  }
+
+  /** Cancels the job. `CANCEL_REQUESTED` means that a running execution was asked to stop. */
+  cancel(options: OperationOptions = {}): Promise<"CANCELLED" | "CANCEL_REQUESTED" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    return this.#perform(path("jobs", this.id, "cancel"), options);
+  }
+
+  /** Stops one run. Later scheduled runs still take place. */
+  async terminate(options: OperationOptions & RunOption = {}): Promise<"REQUESTED" | "NOT_EXECUTING" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    const runId = options.runId ?? (await this.get(options)).run?.runId;
+    return runId ? this.#perform(this.#runPath(runId, "terminate"), options) : "NOT_EXECUTING";
+  }
+
+  /** Suspends the job. Running executions finish, but nothing else starts until it is resumed. */
+  suspend(
+    options: OperationOptions = {},
+  ): Promise<"SUSPENDED" | "ALREADY_SUSPENDED" | "ENDED" | "CANCEL_REQUESTED" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    return this.#perform(path("jobs", this.id, "suspend"), options);
+  }
+
+  /** Resumes a suspended job. */
+  resume(
+    options: OperationOptions = {},
+  ): Promise<"RESUMED" | "NOT_SUSPENDED" | "ENDED" | "CANCEL_REQUESTED" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    return this.#perform(path("jobs", this.id, "resume"), options);
+  }
+
+  /** Runs the job now, regardless of its schedule. `payload` and `params` apply to this run only, and may have 64 KiB in total. */
+  async trigger(
+    options: OperationOptions & { payload?: Input; params?: Record<string, string> } = {},
+  ): Promise<"TRIGGERED" | "ALREADY_READY" | "ALREADY_RUNNING" | "NOT_FOUND"> {
+    const { payload, params } = options;
+    const target = path("jobs", this.id, "trigger");
+    if (payload === undefined && !params) return this.#perform(target, options);
+    return this.#perform(target, options, { overrides: { ...(await this.#encodePayload(payload)), params } }, OVERRIDES);
+  }
+
+  /**
+   * Retries the job's last dead run. A workflow resumes at its failed steps: those in `rerun` run again although they
+   * succeeded, and those in `skip` count as successful.
+   */
+  retry(
+    options: OperationOptions & { rerun?: readonly StepRef[]; skip?: readonly StepRef[] } = {},
+  ): Promise<"ACCEPTED" | "NOT_DEAD" | "NOT_FOUND"> {
+    const { rerun, skip } = options;
+    const fields = { rerun_steps: rerun?.map(stepName), skip_steps: skip?.map(stepName) };
+    return this.#perform(path("jobs", this.id, "retry"), options, fields, rerun || skip ? WORKFLOWS : undefined);
+  }
+
+  /** Changes only the given settings. If the job's revision is not `expectedRevision`, the outcome is `REVISION_CONFLICT`. */
+  async update(
+    changes: JobChanges<Input>,
+    options: OperationOptions & { expectedRevision?: number } = {},
+  ): Promise<"UPDATED" | "REVISION_CONFLICT" | "KEY_TAKEN" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    const { payload, ...settings } = changes;
+    const job = { ...(await this.#encodePayload(payload)), ...encodeOptions(settings) };
+    return this.#perform(path("jobs", this.id, "update"), options, { job, expected_revision: options.expectedRevision }, featureOf([job]));
+  }
+
+  /** Explains why a run, or one of its steps, is waiting, was skipped, started late or failed. */
+  explain(options: CallOptions & RunOption & { step?: StepRef } = {}): Promise<Explanation> {
+    return this.#api.read(this.#runPath(options.runId, "explain") + query({ step: options.step && stepName(options.step) }), options);
+  }
+
+  /** Returns the progress of each step of a workflow. */
+  async steps(options: CallOptions & RunOption = {}): Promise<StepStatus[]> {
+    return (await this.#readSteps(options)).steps ?? [];
+  }
+
+  /** Iterates over the children of a step in index order. The only step of a sharded job is called `shards`. */
+  async *children(
+    step: StepRef,
+    options: PageOptions & RunOption & { filter?: "ACTIVE" | "SUCCEEDED" | "FAILED" } = {},
+  ): AsyncGenerator<Child, void> {
+    const { runId = (await this.#readSteps(options)).run?.runId, ...page } = options;
+    const parameters = { ...page, step: stepName(step) };
+    if (runId) yield* this.#api.items<Child>(this.#runPath(runId, "children"), "children", parameters);
+  }
+
+  /** Approves the waiting children of a step. Throws `WORKFLOW_REJECTED` if the step is not waiting for an approval. */
+  async approve(step: StepRef, options: Omit<OperationOptions, "requestId"> & RunOption = {}): Promise<void> {
+    for (const child of await this.#awaitingApproval(stepName(step), options)) await child.resume(options);
+  }
+
+  /** Rejects the waiting children of a step. Throws `WORKFLOW_REJECTED` if the step is not waiting for an approval. */
+  async reject(step: StepRef, options: Omit<OperationOptions, "requestId"> & RunOption = {}): Promise<void> {
+    for (const child of await this.#awaitingApproval(stepName(step), options)) await child.cancel(options);
+  }
+
+  /**
+   * Runs a copy of this periodic job for each of its scheduled times from `from` (inclusive) to `to` (exclusive). `missing`
+   * leaves out the times that have a successful run, and `dryRun` only counts the times.
+   */
+  async backfill(
+    options: ChangeOptions & { from: Date; to: Date; parallel?: number; priority?: number; missing?: boolean; dryRun?: boolean },
+  ): Promise<{ job?: JobHandle; count: number }> {
+    const { from, to, parallel, priority, missing, dryRun } = options;
+    const body = { from_time: from.toISOString(), to_time: to.toISOString(), parallel, priority, missing, dry_run: dryRun };
+    type Backfill = { jobId?: string; plannedTimes?: { count?: number } };
+    const { jobId, plannedTimes } = await this.#api.change<Backfill>(path("jobs", this.id, "backfill"), body, options, WORKFLOWS);
+    return { job: jobId ? new JobHandle(this.#api, jobId, this.#definition) : undefined, count: plannedTimes?.count ?? 0 };
+  }
+
+  async #awaitingApproval(name: string, { signal, requestTimeout, runId }: CallOptions & RunOption): Promise<JobHandle[]> {
+    const { steps, run } = await this.#readSteps({ signal, requestTimeout, runId });
+    const status = steps?.find(({ step }) => step.name === name);
+    const waiting: JobHandle[] = [];
+    for await (const child of status?.step.approval
+      ? this.children(name, { signal, requestTimeout, runId: run?.runId, filter: "ACTIVE" })
+      : []) {
+      if (child.state === "SUSPENDED") waiting.push(new JobHandle(this.#api, child.jobId, this.#definition));
+    }
+    if (waiting.length) return waiting;
+    const state = status ? `its state is ${status.state}` : "the job has no such step";
+    throw new CallError("WORKFLOW_REJECTED", `step ${name} of job ${this.id} is not waiting for an approval; ${state}`, false, false);
+  }
+
+  #readSteps(options: CallOptions & RunOption): Promise<{ steps?: StepStatus[]; run?: RunInfo }> {
+    return this.#api.read(this.#runPath(options.runId, "steps"), options);
+  }
+
+  #runPath(runId: string | undefined, resource: string): string {
+    if (!runId) return path("jobs", this.id, resource);
+    const [jobId = "", number = ""] = runId.split("/");
+    return path("jobs", jobId, "runs", number, resource);
+  }
+
+  async #encodePayload(payload: unknown): Promise<Fields> {
+    if (payload === undefined) return {};
+    const { payloadType, defaults } = this.#definition;
+    const bytes = await payloadType.encodeValid(payload);
+    return { content_type: defaults.contentType ?? payloadType.contentType, payload_base64: bytes.toString("base64") };
+  }
+
+  async #perform<Outcome>(target: string, options: OperationOptions, fields: Fields = {}, feature?: Feature): Promise<Outcome> {
+    return (await this.#api.change<{ outcome: Outcome }>(target, { ...fields, reason: options.reason }, options, feature)).outcome;
+  }
+}

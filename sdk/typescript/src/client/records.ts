@@ -1,0 +1,99 @@
+/** The records that reads return. They have the fields of the HTTP API in camel case, with times as `Date`. */
+
+/** The state of a finished job. `DEAD` means that it exhausted its retries. */
+export type FinalState = "SUCCEEDED" | "FAILED" | "DEAD" | "SKIPPED" | "CANCELLED";
+
+/** The state of a job or run. */
+export type JobState = "WAITING" | "READY" | "EXECUTING" | "SUSPENDED" | FinalState;
+
+/** The severity of a job log line. */
+export type LogLevel = "DEBUG" | "INFO" | "WARN" | "ERROR";
+
+/** A job as the cluster stores it. */
+export interface JobInfo {
+  jobId: string;
+  state: JobState;
+  /** A counter that starts at 1 and increases with each change. */
+  revision: number;
+  jobType: "REAL_TIME" | "TRIGGER_TIME" | "CRON" | "REPEAT";
+  /** The specification. Its other members are the fields of the API's `Job` in camel case. */
+  spec: { taskId: string; nodeGroup: string; kind: string; params?: Record<string, string>; payload?: Buffer; [field: string]: unknown };
+  secretParamNames?: string[];
+  createTime: Date;
+  /** The time of the next occurrence or retry. */
+  nextTime?: Date;
+  endTime?: Date;
+  /** The active run, or otherwise the last one. */
+  run?: RunInfo;
+  /** A sentence that explains why the job is not running. */
+  whyWaiting?: string;
+  /** Why the job is not running. `gate` is set if a gate holds it back. */
+  waiting?: { reason: string; gate?: { name: string; key: string; code: string; runIds: string[] } };
+}
+
+/** One occurrence of a job, with its attempts. */
+export interface RunInfo {
+  runId: string;
+  state: JobState;
+  plannedTime?: Date;
+  endTime?: Date;
+  error?: string;
+  result?: Buffer;
+  progress?: { done: number; total: number };
+  /** `execution` is the attempt's fencing token in decimal. */
+  attempts?: { execution: string; tasktracker: string; action?: string; error?: string; startTime?: Date; endTime?: Date }[];
+}
+
+/** The final state of a job, with the result or error of its last run. */
+export interface FinishedJob {
+  state: FinalState;
+  /** The encoded result. `JobHandle.result` decodes it. */
+  result: Buffer;
+  error: string;
+  attempts: number;
+}
+
+/** An entry of the job log. */
+export interface LogEntry {
+  time: Date;
+  level: LogLevel;
+  /** `BIZ` for a line that the job's code logged. The other types are events, such as `SENT` and `FINISHED`. */
+  type: string;
+  text: string;
+  runId?: string;
+}
+
+/** The progress of a workflow's step. The numbers count its children. */
+export interface StepStatus {
+  step: { name: string; kind?: string; approval?: boolean };
+  state: "PENDING" | "RUNNING" | "SUCCEEDED" | "FAILED" | "BLOCKED" | "NOT_NEEDED" | "SKIPPED" | "CANCELLED";
+  total: number;
+  active: number;
+  succeeded: number;
+  failed: number;
+  awaitingApproval?: boolean;
+  error?: string;
+}
+
+/** A child job of a step. */
+export interface Child {
+  jobId: string;
+  index: number;
+  key?: string;
+  state: JobState;
+  result?: Buffer;
+  error?: string;
+}
+
+/** Why a run is waiting, was skipped, started late or failed. */
+export interface Explanation {
+  summary: string;
+  causes: { code: string; description: string; remedy?: string; step?: string }[];
+}
+
+/** One page of a list. */
+export interface Page<Item> {
+  items: Item[];
+  /** Pass it as `pageToken`, with the same filters. It is undefined on the last page. */
+  nextPageToken?: string;
+}

@@ -1,0 +1,106 @@
+/** Passes jobs through the submit middleware, encodes them and sends them. */
+import { createHash, randomUUID } from "node:crypto";
+import type { AnyJobDefinition } from "../definition.js";
+import { encodeOptions } from "../encode.js";
+import { CallError, invalidArgument, messageOf } from "../errors.js";
+import { type Fields, path } from "../http/json.js";
+import { featureOf } from "../http/levels.js";
+import type { Submission, SubmitMiddleware, SubmitResult } from "../middleware.js";
+import { type JobOptions, withDefaults } from "../options.js";
+import { abortable } from "../time.js";
+import { currentJob } from "../worker/context.js";
+import type { Api, ChangeOptions } from "./api.js";
+
+/** A job for `JobClient.submitMany`. Create it with `prepareJob`. */
+export interface PreparedJob {
+  readonly definition: AnyJobDefinition;
+  readonly payload: unknown;
+  readonly options: JobOptions;
+}
+
+type BatchResult = SubmitResult | { outcome: "REFUSED"; refusal: { reason: string; message: string; violations?: { field: string }[] } };
+
+export class Submitter {
+  constructor(
+    private readonly api: Api,
+    private readonly nodeGroup: string,
+    private readonly middleware: readonly SubmitMiddleware[],
+  ) {}
+
+  async one(job: PreparedJob, call: ChangeOptions): Promise<SubmitResult> {
+    const send = (fields: Fields) => this.#sendOne(fields, call);
+    return abortable(this.#throughMiddleware(job, call.requestId, send), call.signal);
+  }
+
+  /** Runs the middleware of all jobs concurrently, and sends the jobs that pass it in one request. */
+  async many(jobs: readonly PreparedJob[], call: ChangeOptions): Promise<(SubmitResult | Error)[]> {
+    const encoded = new Map<number, Fields>();
+    const arrivals: (() => void)[] = [];
+    const allArrived = Promise.all(jobs.map(() => new Promise<void>((resolve) => arrivals.push(resolve))));
+    const batch = allArrived.then(() => this.#sendMany(encoded, call));
+    const results = jobs.map((job, index) => {
+      const send = async (fields: Fields) => {
+        // Middleware that calls `next` again cannot join the batch, which has been sent.
+        if (encoded.has(index)) return this.#sendOne(fields, { ...call, requestId: undefined });
+        encoded.set(index, fields);
+        arrivals[index]?.();
+        return accepted((await batch).get(index) as BatchResult);
+      };
+      return this.#throughMiddleware(job, call.requestId && `${call.requestId}/${index}`, send)
+        .catch((error) => (error instanceof Error ? error : new Error(messageOf(error))))
+        .finally(arrivals[index]);
+    });
+    const all = Promise.all(results);
+    // A failure of the request itself rejects the whole call, after the middleware has seen it.
+    return abortable(
+      Promise.allSettled([batch, all])
+        .then(() => batch)
+        .then(() => all),
+      call.signal,
+    );
+  }
+
+  async #throughMiddleware(
+    job: PreparedJob,
+    seed: string | undefined,
+    send: (fields: Fields) => Promise<SubmitResult>,
+  ): Promise<SubmitResult> {
+    const { definition, payload } = job;
+    // A repeated request must have the same body, so the default task id is derived from the request id.
+    const taskId = seed ? createHash("sha256").update(seed).digest("hex").slice(0, 32) : randomUUID();
+    const dispatch = async (depth: number, submission: Submission): Promise<SubmitResult> => {
+      const middleware = this.middleware[depth];
+      if (middleware) return middleware(submission, (changed) => dispatch(depth + 1, changed));
+      const { options, kind } = submission;
+      if (options.debounce !== undefined && !options.taskId) {
+        throw invalidArgument("taskId", "it is required with debounce, which merges the submits that have the same task id");
+      }
+      const bytes = await definition.payloadType.encodeValid(submission.payload);
+      const fields = { kind, task_id: taskId, content_type: definition.payloadType.contentType, ...encodeOptions(options) };
+      return send({ ...fields, payload_base64: bytes.toString("base64") });
+    };
+    const defaults = withDefaults<JobOptions>({ nodeGroup: this.nodeGroup, trace: currentJob()?.trace }, definition.defaults);
+    return dispatch(0, { kind: definition.kind, payload, options: withDefaults(defaults, job.options) });
+  }
+
+  async #sendOne(fields: Fields, call: ChangeOptions): Promise<SubmitResult> {
+    return accepted(await this.api.change(path("jobs"), fields, call, featureOf([fields])));
+  }
+
+  async #sendMany(encoded: Map<number, Fields>, call: ChangeOptions): Promise<Map<number, BatchResult | undefined>> {
+    if (encoded.size === 0) return new Map();
+    const indexes = [...encoded.keys()].sort((a, b) => a - b);
+    const jobs = indexes.map((index) => encoded.get(index) as Fields);
+    const { results } = await this.api.change<{ results: BatchResult[] }>(path("jobs", "batch"), { jobs }, call, featureOf(jobs));
+    return new Map(indexes.map((index, position) => [index, results[position]]));
+  }
+}
+
+function accepted(result: BatchResult): SubmitResult {
+  if (result.outcome !== "REFUSED") {
+    return { jobId: result.jobId, outcome: result.outcome, revision: result.revision, unchanged: result.unchanged ?? false };
+  }
+  const error = new CallError(result.refusal.reason, result.refusal.message, false, false);
+  error.fields = result.refusal.violations?.map((violation) => violation.field) ?? [];
+  throw error;
+}

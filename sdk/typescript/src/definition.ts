@@ -1,0 +1,73 @@
+/** Job definitions, which submitters and workers share. */
+import { type Codec, type StandardSchema, type Validator, ValueType } from "./codecs.js";
+import type { JobOptions } from "./options.js";
+
+/**
+ * A kind of job, with the types of its payload and result and its default options. Create one with {@link defineJob}.
+ *
+ * `Input` is the type that submitters pass. It differs from `Payload` only if a schema transforms the value.
+ */
+export interface JobDefinition<Payload = undefined, Result = unknown, Input = Payload> {
+  readonly kind: string;
+  readonly defaults: JobOptions;
+  /** @internal */
+  readonly payloadType: ValueFormat<Input, Payload>;
+  /** @internal */
+  readonly resultType: ValueFormat<Result, Result>;
+}
+
+/** The members are properties and not methods, so that the compiler checks their parameters strictly. */
+interface ValueFormat<Input, Output> {
+  readonly contentType: string;
+  readonly encode: (value: Input) => Buffer;
+  readonly encodeValid: (value: Input) => Promise<Buffer>;
+  readonly decode: (bytes: Buffer, contentType?: string) => Promise<Output>;
+}
+
+/** A definition with any payload and result. */
+// biome-ignore lint/suspicious/noExplicitAny: The type parameters are invariant, so `unknown` would match no definition.
+export type AnyJobDefinition = JobDefinition<any, any, any>;
+
+/** The default options of a kind of job, and the handling of its payload and result. */
+export interface DefinitionOptions<Payload, Result, Input = Payload> extends JobOptions {
+  /** Checks the payload at submit and again before the job runs. An invalid payload fails the job without a retry. */
+  validate?: Validator<Payload, Input>;
+  /** Checks the result when the job returns it and when a client reads it. */
+  validateResult?: Validator<Result>;
+  /** The encoding of the payload. Defaults to JSON. */
+  payloadCodec?: Codec<Input>;
+  /** The encoding of the result. Defaults to JSON. */
+  resultCodec?: Codec<Result>;
+}
+
+/** Defines a kind of job whose payload type is inferred from a Standard Schema. */
+export function defineJob<Payload, Result, Input>(
+  kind: string,
+  options: DefinitionOptions<Payload, Result, Input> & { validate: StandardSchema<Input, Payload> },
+): JobDefinition<Payload, Result, Input>;
+/**
+ * Defines a kind of job.
+ *
+ * ```ts
+ * const ship = defineJob<{ orderId: string }, string>("order.ship", { retries: 3, backoff: "10s", timeout: "1m" });
+ * ```
+ */
+export function defineJob<Payload = undefined, Result = unknown>(
+  kind: string,
+  options?: DefinitionOptions<Payload, Result>,
+): JobDefinition<Payload, Result>;
+export function defineJob<Payload, Result, Input>(
+  kind: string,
+  options: DefinitionOptions<Payload, Result, Input> = {},
+): JobDefinition<Payload, Result, Input> {
+  const { validate, validateResult, payloadCodec, resultCodec, ...defaults } = options;
+  const payloadType = new ValueType(`payload of ${kind}`, payloadCodec, validate);
+  const resultType = new ValueType(`result of ${kind}`, resultCodec, validateResult);
+  // The defaults may hold secret params, so they are hidden from `console.log` and JSON.
+  return Object.defineProperty({ kind, defaults, payloadType, resultType }, "defaults", { enumerable: false });
+}
+
+/** The payload and options of a call. The payload may be omitted only if its type allows `undefined`. */
+export type PayloadArguments<Input, Options> = undefined extends Input
+  ? [payload?: Input, options?: Options]
+  : [payload: Input, options?: Options];

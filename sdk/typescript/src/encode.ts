@@ -1,0 +1,110 @@
+/** Converts options to the fields of the API's `Job` and `Step`. `null` is passed on, because it resets a field in an update. */
+import { invalidArgument } from "./errors.js";
+import { type Fields, snakeCase } from "./http/json.js";
+import { EXCLUSIVE_OPTIONS, type JobOptions } from "./options.js";
+import { formatDuration } from "./time.js";
+
+/** One function for each option, which returns the fields that the option sets. */
+export type Encoders<Options> = { [Name in keyof Options]-?: (value: NonNullable<Options[Name]>) => Fields };
+
+const DURATION_FIELDS = ["interval", "initial", "max", "delay", "max_wait", "running_longer_than", "no_success_for"];
+
+const JOB_ENCODERS: Encoders<JobOptions> = {
+  nodeGroup: (node_group) => ({ node_group }),
+  taskId: (task_id) => ({ task_id }),
+  onConflict: (on_conflict) => ({ on_conflict }),
+  params: (params) => ({ params }),
+  secretParams: (secret_params) => ({ secret_params }),
+  priority: (priority) => ({ priority }),
+  contentType: (content_type) => ({ content_type }),
+  at: (time) => ({ trigger_time: timestamp(time) }),
+  delay: (delay) => ({ trigger_delay: duration(delay) }),
+  cron: (cron) => ({ cron: typeof cron === "string" ? { expression: cron } : message(cron) }),
+  every: (every) => ({ repeat: message(typeof every === "object" ? every : { interval: every }) }),
+  startTime: (time) => ({ start_time: timestamp(time) }),
+  endTime: (time) => ({ end_time: timestamp(time) }),
+  spread: (spread) => ({ spread: duration(spread) }),
+  allowOverlap: (allow) => ({ rely_on_previous_cycle: !allow }),
+  misfire: (rule) => ({ misfire: typeof rule === "number" ? { catch_up: rule } : rule && { [rule.toLowerCase()]: {} } }),
+  misfireAfter: (after) => ({ misfire_after: duration(after) }),
+  retries: (retries_max) => ({ retry: { retries_max } }),
+  backoff: (delay) => ({ retry: delay && typeof delay === "object" ? { exponential: message(delay) } : { fixed: duration(delay) } }),
+  timeout: (timeout) => ({ run_timeout: duration(timeout) }),
+  startDeadline: (deadline) => ({ start_deadline: duration(deadline) }),
+  gate(gate) {
+    // Without the explicit null, an update would declare this gate with the limits of the job's previous gate.
+    if (typeof gate === "string") return { gate: { name: gate, limits: null } };
+    if (gate === null) return { gate };
+    const { name, ...limits } = gate;
+    return { gate: { name, limits: message(limits) } };
+  },
+  gateKey: (key) => ({ gate: { key } }),
+  debounce: (debounce) => ({ debounce: message(typeof debounce === "object" ? debounce : { delay: debounce }) }),
+  labels: (labels) => ({ labels }),
+  stickyKey: (sticky_key) => ({ sticky_key }),
+  feedbackGroup: (submit_node_group) => ({ submit_node_group, need_feedback: Boolean(submit_node_group) }),
+  needFeedback: (need_feedback) => ({ need_feedback }),
+  trace: (trace) => ({ trace }),
+  description: (description) => ({ description }),
+  owner: (owner) => ({ owner }),
+  tags: (tags) => ({ tags }),
+  notify: (notify) => ({ notify: message(notify) }),
+  steps(steps) {
+    // The cluster would take a job with an empty list for a plain job.
+    if (!steps?.length) throw invalidArgument("steps", "the list is empty; a workflow needs at least one step");
+    return { steps: steps.map((step) => step.fields) };
+  },
+  onFailure: (on_failure) => ({ on_failure }),
+  shards: (shards) => (shards === "auto" ? { auto_shards: true } : { shards }),
+  broadcast: (broadcast) => (broadcast ? { broadcast } : {}),
+  parallel: (parallel) => ({ parallel }),
+  tolerate: (tolerate) => ({ tolerate: tolerate === "all" ? -1 : tolerate }),
+  maySpawn: (targets) => ({ may_spawn: [...new Map(spawnTargets(targets).map((target) => [JSON.stringify(target), target])).values()] }),
+};
+
+/** Encodes job options, and further options that `extra` describes. An unknown option is an error. */
+export function encodeOptions<Extra = object>(options: object, extra?: Encoders<Extra>): Fields {
+  const values = options as Fields;
+  const encoders: Record<string, (value: never) => Fields> = { ...JOB_ENCODERS, ...extra };
+  const unknown = Object.keys(values).find((name) => !Object.hasOwn(encoders, name));
+  if (unknown) throw invalidArgument(unknown, "unknown option; see JobOptions in the API reference");
+  for (const group of EXCLUSIVE_OPTIONS) {
+    const [first, second] = group.filter((name) => (values[name] ?? false) !== false);
+    if (second) throw invalidArgument(second, `cannot be combined with ${first}; pass only one of them`);
+  }
+  const fields: Fields = {};
+  for (const [name, encode] of Object.entries(encoders)) {
+    if (values[name] === undefined) continue;
+    for (const [field, value] of Object.entries(encode(values[name] as never))) {
+      // Several options contribute to `retry` and to `gate`.
+      fields[field] = fields[field] && typeof value === "object" ? { ...(fields[field] as Fields), ...value } : value;
+    }
+  }
+  return fields;
+}
+
+/** Encodes an object whose members have the names of the API's fields in camel case. */
+export function message(value: object): Fields {
+  const entries = Object.entries(value ?? {}).map(([name, member]) => {
+    const field = snakeCase(name);
+    return [field, DURATION_FIELDS.includes(field) && typeof member === "number" ? duration(member) : member];
+  });
+  return value && Object.fromEntries(entries);
+}
+
+function duration(value: number | string): string {
+  return value === null ? value : formatDuration(value);
+}
+
+/** JSON would turn an invalid date into null, and the job would run at once. */
+function timestamp(time: Date): string {
+  return time === null ? time : new Date(time).toISOString();
+}
+
+/** A definition adds its own targets, because a descendant can only narrow the list. */
+function spawnTargets(targets: JobOptions["maySpawn"], parentGroup?: string): Fields[] {
+  return (targets ?? []).flatMap((target) => {
+    const { nodeGroup = parentGroup, maySpawn }: JobOptions = "defaults" in target ? target.defaults : target;
+    return [{ kind: target.kind, node_group: nodeGroup }, ...spawnTargets(maySpawn, nodeGroup)];
+  });
+}

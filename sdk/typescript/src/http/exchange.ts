@@ -1,0 +1,125 @@
+/** One HTTP request to one JobTracker, and the conversion of its failures to errors. */
+import * as http from "node:http";
+import * as https from "node:https";
+import { CallError, messageOf } from "../errors.js";
+import { onAbort } from "../time.js";
+import type { Address, Credentials } from "./access.js";
+import { parseResponse } from "./json.js";
+
+export interface Exchange {
+  address: Address;
+  agent: http.Agent;
+  credentials: Credentials;
+  method: string;
+  path: string;
+  body?: string;
+  requestId?: string;
+  timeoutMs: number;
+  signal: AbortSignal;
+}
+
+export interface HttpResponse {
+  status: number;
+  headers: http.IncomingHttpHeaders;
+  text: string;
+}
+
+/** A TLS or token problem that prevents the connection. Retrying at once does not help. */
+export class SetupError extends CallError {
+  constructor(
+    message: string,
+    readonly isPlaintextPeer = false,
+  ) {
+    super("NO_JOBTRACKER", message, false, false);
+  }
+}
+
+/** A JobTracker never returns 502, but a proxy in front of it can. */
+const RETRYABLE_STATUSES = [429, 502, 503, 504];
+const RETRY_AFTER_MS_MAX = 5000;
+
+/** Sends the request. It rejects with a `CallError` if there is no complete response. */
+export function exchange({
+  address,
+  agent,
+  credentials,
+  method,
+  path,
+  body,
+  requestId,
+  timeoutMs,
+  signal,
+}: Exchange): Promise<HttpResponse> {
+  const isTls = agent instanceof https.Agent;
+  if (credentials.token && !isTls && !address.isLoopback) {
+    return Promise.reject(new SetupError(`cannot send a token to ${address.name} in plain text; use TLS (https://, RAFTSMAN_CA_FILE)`));
+  }
+  const headers: Record<string, string> = {};
+  if (body !== undefined) headers["content-type"] = "application/json";
+  if (requestId) headers["idempotency-key"] = requestId;
+  if (credentials.token) headers.authorization = `Bearer ${credentials.token}`;
+  let cleanUp = () => {};
+  return new Promise<HttpResponse>((resolve, reject) => {
+    let wasSent = false;
+    const options = { host: address.host, port: address.port, agent, method, path, headers };
+    const request = isTls ? https.request({ ...options, ...credentials.tls }) : http.request(options);
+    const fail = (error: Error) => {
+      reject(connectionError(address, error, wasSent));
+      request.destroy();
+    };
+    request.on("error", fail);
+    request.on("socket", (socket) => {
+      wasSent = request.reusedSocket || !socket.connecting;
+      if (!wasSent) socket.once(isTls ? "secureConnect" : "connect", () => (wasSent = true));
+    });
+    request.on("response", (response) => {
+      const chunks: Buffer[] = [];
+      response.on("data", (chunk) => chunks.push(chunk));
+      response.on("error", fail);
+      response.on("end", () =>
+        resolve({ status: response.statusCode ?? 0, headers: response.headers, text: Buffer.concat(chunks).toString() }),
+      );
+    });
+    request.end(body);
+    const timer = setTimeout(() => fail(new Error(`timed out after ${Math.round(timeoutMs)} ms`)), timeoutMs);
+    const detach = onAbort(signal, () => fail(new Error("aborted")));
+    cleanUp = () => {
+      clearTimeout(timer);
+      detach();
+    };
+  }).finally(() => cleanUp());
+}
+
+/** Returns the body of a successful response, and throws the error of any other. */
+export function readResponse({ status, headers, text }: HttpResponse): unknown {
+  let body: { error?: { message?: string; details?: { reason?: string; field_violations?: { field: string }[] }[] } } | undefined;
+  try {
+    body = parseResponse(text) as typeof body;
+  } catch {
+    // The response came from a proxy or another intermediary.
+  }
+  if (status < 300 && body && typeof body === "object") return body;
+  const details = Array.isArray(body?.error?.details) ? body.error.details : [];
+  const reason = details.find((detail) => detail.reason)?.reason ?? "INTERNAL";
+  const message = body?.error?.message ?? `unexpected response with status ${status}: ${text.trim().slice(0, 200)}`;
+  const retryable = RETRYABLE_STATUSES.includes(status) || reason === "STREAM_REPLACED";
+  const maybeDone = headers["x-raftsman-outcome"] !== "not-applied" && (retryable || status >= 500 || status < 300);
+  const error = new CallError(reason, message, retryable, maybeDone);
+  error.fields = details.flatMap((detail) => detail.field_violations ?? []).map((violation) => violation.field);
+  error.retryAfter = Math.min(1000 * Number(headers["retry-after"]) || 0, RETRY_AFTER_MS_MAX);
+  throw error;
+}
+
+function connectionError(address: Address, error: NodeJS.ErrnoException, wasSent: boolean): CallError {
+  const code = error.code ?? "";
+  const handshake = `the TLS handshake with ${address.name} failed`;
+  if (/wrong version number|packet length too long/.test(error.message))
+    return new SetupError(`${handshake}: the server does not use TLS`, true);
+  if (/ALERT/.test(code) || /ssl.*alert/i.test(error.message)) {
+    return new SetupError(`${handshake} (${code}); if the server requires a client certificate, set certFile and keyFile`);
+  }
+  if (/CERT|UNABLE_TO_/.test(code)) {
+    return new SetupError(`${handshake}: its certificate is not trusted (${error.message}); set caFile or RAFTSMAN_CA_FILE to its CA`);
+  }
+  return new CallError("NO_JOBTRACKER", `no response from ${address.name} (${messageOf(error) || code})`, true, wasSent);
+}

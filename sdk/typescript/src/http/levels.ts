@@ -1,0 +1,56 @@
+/** Feature levels. During an upgrade, a JobTracker may forward a request to an older leader, which ignores newer fields. */
+import { CallError, isDenied } from "../errors.js";
+import { type Fields, path } from "./json.js";
+import type { Request, Transport } from "./transport.js";
+
+export interface Feature {
+  level: number;
+  name: string;
+}
+
+export const OVERRIDES: Feature = { level: 8, name: "run overrides" };
+export const WORKFLOWS: Feature = { level: 9, name: "workflows and routing" };
+export const GATES: Feature = { level: 10, name: "gates, debounce, calendars, start and end times, and spread" };
+
+const WORKFLOW_FIELDS = ["steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn"];
+const GATE_FIELDS = ["gate", "debounce", "start_time", "end_time", "spread"];
+
+/** Returns the newest feature that encoded jobs or steps use. */
+export function featureOf(jobs: readonly Fields[]): Feature | undefined {
+  if (jobs.some(usesGates)) return GATES;
+  return jobs.some((job) => WORKFLOW_FIELDS.some((field) => field in job)) ? WORKFLOWS : undefined;
+}
+
+function usesGates(job: Fields): boolean {
+  const cron = job.cron as Fields | undefined;
+  return Boolean(
+    GATE_FIELDS.some((field) => job[field]) || cron?.calendar || cron?.shift || (job.steps as Fields[] | undefined)?.some(usesGates),
+  );
+}
+
+export class FeatureLevel {
+  #level = 0;
+
+  constructor(private readonly transport: Transport) {}
+
+  /** Throws unless the cluster supports the feature. The level never decreases, so it is read again only while it is too low. */
+  async require(feature: Feature | undefined, limits: Pick<Request, "signal" | "timeoutMs">): Promise<void> {
+    if (!feature || this.#level >= feature.level) return;
+    const read = (request: Request) => this.transport.call<{ feature_level?: number }>({ ...limits, ...request });
+    try {
+      const { value } = await read({ method: "GET", path: path("cluster") }).catch((error) => {
+        if (!isDenied(error)) throw error;
+        // A scoped token may not read the cluster, but it learns the level when it opens a client session.
+        return read({ method: "POST", path: path("clients"), body: { identity: "typescript-sdk" } });
+      });
+      this.#level = Math.max(this.#level, value.feature_level ?? 0);
+    } catch (error) {
+      // A worker's token may do neither. The JobTracker still rejects a field that it does not support.
+      if (isDenied(error)) return;
+      throw error;
+    }
+    if (this.#level >= feature.level) return;
+    const problem = `${feature.name} need feature level ${feature.level}, but the cluster has ${this.#level}`;
+    throw new CallError("NODE_BEHIND", `${problem}; upgrade all JobTrackers, then run \`raftsman cluster finish-upgrade\``, false, false);
+  }
+}

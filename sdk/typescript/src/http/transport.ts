@@ -1,0 +1,143 @@
+/** Retries each request on the next JobTracker, with the same body and idempotency key, until one responds. */
+import * as http from "node:http";
+import * as https from "node:https";
+import { CallError, isDenied } from "../errors.js";
+import { onAbort, pause } from "../time.js";
+import { Access, type Address, type ConnectionOptions } from "./access.js";
+import { type Exchange, exchange, type HttpResponse, readResponse, SetupError } from "./exchange.js";
+
+export interface Request {
+  method: "GET" | "POST" | "DELETE";
+  path: string;
+  body?: object;
+  /** The idempotency key. Only requests that change state have one. */
+  requestId?: string;
+  /** The time limit, including retries. By default, there is none. */
+  timeoutMs?: number;
+  attemptTimeoutMs?: number;
+  signal?: AbortSignal;
+  onRetry?: (error: CallError) => void;
+}
+
+export interface Response<T> {
+  value: T;
+  /** The monotonic time at which the successful attempt was sent. */
+  sentAt: number;
+}
+
+/** The time that a JobTracker has to respond before the next one is tried. */
+export const ATTEMPT_TIMEOUT_MS = 5000;
+/** Long polls return within one second. Their limit is short, so that a frozen leader is detected quickly. */
+export const LONG_POLL_TIMEOUT_MS = 2500;
+/** The delay before a background loop retries a request whose token, certificate or identity was rejected. */
+export const REJECTION_DELAY_MS = 1000;
+/** The range of the exponential backoff that applies after every JobTracker has been tried. */
+const BACKOFF_MS_MIN = 50;
+const BACKOFF_MS_MAX = 1000;
+/** A JobTracker that gave no response is not chosen for being the leader for this long. Only its peers may be able to reach it. */
+const UNREACHABLE_MS = 300_000;
+const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 16, noDelay: true };
+
+export class Transport {
+  readonly #access: Access;
+  readonly #plain = new http.Agent(AGENT_OPTIONS);
+  readonly #secure = new https.Agent(AGENT_OPTIONS);
+  readonly #calls = new Set<AbortController>();
+  readonly #unreachableUntil = new Map<string, number>();
+  #current = 0;
+  #isClosed = false;
+
+  constructor(options: ConnectionOptions) {
+    this.#access = new Access(options);
+  }
+
+  /** Rejects with a `CallError`, or with the reason of the request's signal. */
+  async call<T>(request: Request): Promise<Response<T>> {
+    if (this.#isClosed) throw closedError(false);
+    const call = new AbortController();
+    const detach = onAbort(request.signal, () => call.abort(request.signal?.reason));
+    this.#calls.add(call);
+    try {
+      return await this.#retry<T>(request, call.signal);
+    } finally {
+      detach();
+      this.#calls.delete(call);
+    }
+  }
+
+  /** Aborts the calls in flight and closes all connections. */
+  close(): void {
+    this.#isClosed = true;
+    for (const call of this.#calls) call.abort(closedError(true));
+    this.#plain.destroy();
+    this.#secure.destroy();
+  }
+
+  async #retry<T>(request: Request, signal: AbortSignal): Promise<Response<T>> {
+    const { addresses } = this.#access;
+    const { method, path, requestId } = request;
+    const deadline = performance.now() + (request.timeoutMs ?? Infinity);
+    const body = request.body && JSON.stringify(request.body);
+    let [maybeDone, backoff, setupFailures] = [false, BACKOFF_MS_MIN, 0];
+    for (let attempts = 1; ; attempts++) {
+      signal.throwIfAborted();
+      const index = this.#current;
+      const sentAt = performance.now();
+      const timeoutMs = Math.min(Math.max(deadline - sentAt, 1), request.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS);
+      try {
+        const value = await this.#attempt({ address: addresses[index] as Address, method, path, body, requestId, timeoutMs, signal });
+        return { value: value as T, sentAt };
+      } catch (error) {
+        signal.throwIfAborted();
+        if (!(error instanceof CallError)) throw error;
+        maybeDone ||= requestId !== undefined && error.maybeDone;
+        error.maybeDone = maybeDone;
+        if (error instanceof SetupError ? ++setupFailures === addresses.length : !error.retryable) throw error;
+        if (index === this.#current) this.#current = (index + 1) % addresses.length;
+        const triedAll = attempts % addresses.length === 0;
+        const wait = Math.max(error.retryAfter, triedAll ? backoff * (0.5 + Math.random() / 2) : 0);
+        // An attempt without enough time for a response would turn a certain "not applied" into an unknown outcome.
+        if (performance.now() + wait + BACKOFF_MS_MIN >= deadline) throw error;
+        if (triedAll) {
+          request.onRetry?.(error);
+          [backoff, setupFailures] = [Math.min(2 * backoff, BACKOFF_MS_MAX), 0];
+        }
+        await pause(wait, signal);
+      }
+    }
+  }
+
+  async #attempt(attempt: Omit<Exchange, "agent" | "credentials">): Promise<unknown> {
+    const credentials = this.#access.credentials();
+    let response = await this.#send({ ...attempt, credentials });
+    if (response.status === 401) {
+      const rotated = this.#access.reload();
+      if (rotated.token !== credentials.token) response = await this.#send({ ...attempt, credentials: rotated });
+    }
+    const value = readResponse(response);
+    const leader = String(response.headers["x-raftsman-leader"]);
+    const index = this.#access.addresses.findIndex((address) => address.name === leader);
+    if (index >= 0 && performance.now() >= (this.#unreachableUntil.get(leader) ?? 0)) this.#current = index;
+    return value;
+  }
+
+  async #send(attempt: Omit<Exchange, "agent">): Promise<HttpResponse> {
+    const { mode } = this.#access;
+    try {
+      return await exchange({ ...attempt, agent: mode === "off" ? this.#plain : this.#secure });
+    } catch (error) {
+      if (mode === "prefer" && error instanceof SetupError && error.isPlaintextPeer) return exchange({ ...attempt, agent: this.#plain });
+      if (!attempt.signal.aborted) this.#unreachableUntil.set(attempt.address.name, performance.now() + UNREACHABLE_MS);
+      throw error;
+    }
+  }
+}
+
+/** Whether replacing a token file or certificate would fix the error. A running worker waits for that. */
+export function isCredentialError(error: unknown): error is CallError {
+  return isDenied(error) || error instanceof SetupError;
+}
+
+function closedError(maybeDone: boolean): CallError {
+  return new CallError("CLIENT_CLOSED", "the client is closed; create a new one", false, maybeDone);
+}

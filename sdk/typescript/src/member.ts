@@ -1,0 +1,32 @@
+/** What workers and feedback listeners have in common as members of a node group. */
+import { randomBytes, randomInt } from "node:crypto";
+import { hostname } from "node:os";
+
+/** The fields that identify a member in each of its requests. */
+export interface Member {
+  node_group: string;
+  identity: string;
+  /** The incarnation id, which distinguishes restarts under one identity. */
+  start_number: number;
+}
+
+export const DRAIN_TIMEOUT_MS = 25_000;
+/** How long a member that has finished its work waits for an unresponsive cluster before it shuts down anyway. */
+export const LEAVE_TIMEOUT_MS = 4000;
+/** A response that was already in flight can deliver finished work again, so this many ids are remembered. */
+const REMEMBERED_MAX = 16_384;
+
+export function newMember(nodeGroup: string, identity: string): Member {
+  return { node_group: nodeGroup, identity, start_number: randomInt(1, 2 ** 48) };
+}
+
+export function generateIdentity(): string {
+  return `${hostname().slice(0, 40)}-${process.pid}-${randomBytes(3).toString("hex")}`;
+}
+
+/** Adds an entry, and evicts the oldest one if the map is full. */
+export function remember<Value>(recent: Map<string, Value>, key: string, value: Value): void {
+  recent.delete(key);
+  recent.set(key, value);
+  if (recent.size > REMEMBERED_MAX) recent.delete(recent.keys().next().value as string);
+}

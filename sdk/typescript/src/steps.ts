@@ -1,0 +1,109 @@
+/** The steps of workflows. */
+import type { JobDefinition } from "./definition.js";
+import { type Encoders, encodeOptions } from "./encode.js";
+import type { Fields } from "./http/json.js";
+import { type JobOptions, withDefaults } from "./options.js";
+import type { Duration } from "./time.js";
+
+/** A template for the child jobs of a workflow. Create one with {@link step}. */
+export interface Step<Result = unknown> {
+  readonly name: string;
+  /** @internal */
+  readonly fields: Fields;
+  /** @internal */
+  readonly decodeResult?: (bytes: Buffer) => Promise<Result>;
+}
+
+/** A step, or its name. */
+export type StepRef<Result = unknown> = Step<Result> | string;
+
+/** The job options that a step has too. It takes their defaults from its job definition. */
+const SHARED_OPTIONS = [
+  ...["nodeGroup", "params", "priority", "contentType", "retries", "backoff", "timeout", "startDeadline", "gate", "gateKey"],
+  ...["labels", "steps", "onFailure", "shards", "broadcast", "parallel", "tolerate", "maySpawn"],
+] as const;
+
+/** The settings of a step that a job does not have. */
+export interface StepLinks<Input = unknown> {
+  /** The steps that must have ended first. Their results are in `JobContext.inputs`. */
+  after?: readonly StepRef[];
+  /** Runs the step if all its predecessors succeeded (the default), if one did not, or in either case. */
+  when?: "SUCCESS" | "FAILURE" | "ALWAYS";
+  /** A step with one child, whose result becomes the payload. It implies `after`. */
+  payloadFrom?: StepRef<Input>;
+  /** Creates one child for each item that this step emitted. It implies `after`. */
+  itemsFrom?: StepRef;
+  /** Only in steps that a job returns: creates one child for each item that the job emitted. */
+  eachItem?: boolean;
+  /** How long each child waits before it becomes due. */
+  delay?: Duration;
+  /** Whether the step waits for `JobHandle.approve`. */
+  approval?: boolean;
+  /** Whether the key of each item, or otherwise the workflow's `stickyKey`, is the sticky key of the child. */
+  sticky?: boolean;
+  /** Whether each child sends feedback to the workflow's `feedbackGroup`. */
+  needFeedback?: boolean;
+  /** Whether the key of each item is the child's key at the gate. */
+  gateKeyFromItem?: boolean;
+}
+
+/** The settings of a step. */
+export interface StepOptions<Input = unknown> extends StepLinks<Input>, Pick<JobOptions, (typeof SHARED_OPTIONS)[number]> {
+  /** The payload. Defaults to that of the workflow. */
+  payload?: Input;
+}
+
+const LINK_ENCODERS: Encoders<StepLinks> = {
+  after: (steps) => ({ after: steps.map(stepName) }),
+  when: (when) => ({ when }),
+  payloadFrom: (source) => ({ payload_from: stepName(source) }),
+  itemsFrom: (source) => ({ items_from: stepName(source) }),
+  eachItem: (each_item) => (each_item ? { each_item } : {}),
+  delay: (delay) => ({ delay: encodeOptions({ delay }).trigger_delay }),
+  approval: (approval) => ({ approval }),
+  sticky: (sticky) => ({ sticky }),
+  needFeedback: (need_feedback) => ({ need_feedback }),
+  gateKeyFromItem: (key_from_item) => (key_from_item ? { gate: { key_from_item } } : {}),
+};
+
+/**
+ * Creates a step that runs `job`. If `job` has steps itself, they are nested. If it is `null`, the step only waits for its
+ * `delay` or its approval.
+ */
+export function step<Payload, Result, Input>(
+  name: string,
+  job: JobDefinition<Payload, Result, Input> | null,
+  options: StepOptions<NoInfer<Input>> = {},
+): Step<Result> {
+  const { payload, ...given } = options;
+  const defaults = Object.fromEntries(SHARED_OPTIONS.map((option) => [option, job?.defaults[option]]));
+  const fields: Fields = { name, ...encodeOptions(withDefaults<object>(defaults, given), LINK_ENCODERS) };
+  if (!job) return { name, fields };
+  if (!fields.steps) fields.kind = job.kind;
+  if ("payload" in options) fields.payload_base64 = job.payloadType.encode(payload as Input).toString("base64");
+  if ("payload" in options || given.payloadFrom || given.itemsFrom || given.eachItem) fields.content_type ??= job.payloadType.contentType;
+  return { name, fields, decodeResult: (bytes) => job.resultType.decode(bytes) };
+}
+
+/** The brand is a registered symbol, so that the ESM and CommonJS builds agree on it. */
+const CONTINUATION = Symbol.for("raftsman.Continuation");
+
+/** Steps that a job returns in place of a result. Create it with {@link continueWith}. */
+export interface Continuation {
+  readonly steps: readonly Step[];
+  /** @internal */
+  readonly continuationFields: Fields;
+}
+
+/** Return this from a job to continue its run with steps. The job's `maySpawn` must list their kinds. */
+export function continueWith(steps: readonly Step[], options: Pick<JobOptions, "onFailure"> = {}): Continuation {
+  return Object.assign({ steps, continuationFields: encodeOptions({ ...options, steps }) }, { [CONTINUATION]: true });
+}
+
+export function isContinuation(value: unknown): value is Continuation {
+  return CONTINUATION in Object(value);
+}
+
+export function stepName(reference: StepRef): string {
+  return typeof reference === "string" ? reference : reference.name;
+}

@@ -1,0 +1,104 @@
+/** Runs a job's function without a cluster. */
+import type { JobState, LogLevel } from "../client/records.js";
+import { jsonCodec } from "../codecs.js";
+import type { JobDefinition } from "../definition.js";
+import { Stopped } from "../errors.js";
+import type { ExecutionMiddleware } from "../middleware.js";
+import { type JobOptions, withDefaults } from "../options.js";
+import { isContinuation, type Step } from "../steps.js";
+import { milliseconds, onAbort, TIMER_MS_MAX } from "../time.js";
+import type { JobHandler } from "../worker/context.js";
+import { execute, type Runner } from "../worker/execute.js";
+import { JobLog } from "../worker/job-log.js";
+import { type Action, DEFAULT_LIMITS, type Push } from "../worker/protocol.js";
+import { type StepCall, StepChannel } from "../worker/step-channel.js";
+
+/** The circumstances of a test execution. The job options default to those of the definition. */
+export interface RunJobOptions extends Pick<JobOptions, "params" | "secretParams" | "taskId" | "nodeGroup" | "trace" | "timeout"> {
+  /** The attempt number. Defaults to 1. */
+  attempt?: number;
+  /** The worker's middleware. */
+  middleware?: readonly ExecutionMiddleware[];
+  /** The outcomes of preceding steps. Results are encoded as JSON, and the state defaults to `SUCCEEDED`. */
+  inputs?: readonly { step: string; result?: unknown; state?: JobState; key?: string; error?: string }[];
+  /** Asks the job to stop, like a cancellation. */
+  signal?: AbortSignal;
+}
+
+/** What a test execution would have reported to the cluster. */
+export interface JobRun<Result> {
+  outcome: Action;
+  /** The result after encoding and decoding, if the job succeeded. */
+  result?: Result;
+  /** The error text, if the job did not succeed. */
+  error?: string;
+  /** The delay that the job requested with `Later`. */
+  retryAfter?: string;
+  logs: { level: LogLevel; text: string }[];
+  progress?: { done: number; total: number };
+  /** The emitted items, encoded. */
+  items: { key: string; payload: Buffer }[];
+  /** The steps that the job returned. */
+  steps: readonly Step[];
+}
+
+/** Runs one attempt with the worker's own decoding, validation, middleware, size limits and error mapping. */
+export async function runJob<Payload, Result, Input>(
+  definition: JobDefinition<Payload, Result, Input>,
+  handler: JobHandler<NoInfer<Payload>, NoInfer<Result>>,
+  payload: NoInfer<Input>,
+  options: RunJobOptions = {},
+): Promise<JobRun<Result>> {
+  const {
+    params,
+    secretParams,
+    taskId = "test",
+    nodeGroup = "default",
+    trace,
+    timeout,
+  } = withDefaults<JobOptions>(definition.defaults, options);
+  const push: Push = {
+    ...{ execution: "1", job_id: "1.0", run_id: "1.0/0", task_id: taskId, node_group: nodeGroup, kind: definition.kind, trace },
+    attempt: options.attempt ?? 1,
+    params: { ...params, ...secretParams },
+    planned_time: new Date().toISOString(),
+    content_type: definition.payloadType.contentType,
+    payload_base64: definition.payloadType.encode(payload).toString("base64"),
+  };
+  const items: JobRun<Result>["items"] = [];
+  const stop = new AbortController();
+  const timer = timeout ? setTimeout(() => stop.abort(new Stopped("TIMED_OUT")), Math.min(milliseconds(timeout), TIMER_MS_MAX)) : undefined;
+  const detach = onAbort(options.signal, () => stop.abort(new Stopped("TERMINATED")));
+  const log = new JobLog(DEFAULT_LIMITS.biz_log_bytes_max);
+  const channel = new StepChannel(localStepCall(options.inputs ?? [], items));
+  const runner = { definition, handler, middleware: options.middleware ?? [] } as Runner;
+  const { outcome, value } = await execute(runner, push, { signal: stop.signal, log, channel, limits: DEFAULT_LIMITS });
+  clearTimeout(timer);
+  detach();
+  log.close();
+  const hasResult = outcome.action === "EXECUTE_SUCCESS" && !isContinuation(value);
+  return {
+    outcome: outcome.action,
+    result: hasResult ? await definition.resultType.decode(Buffer.from(outcome.result_base64 ?? "", "base64")) : undefined,
+    error: outcome.error,
+    retryAfter: outcome.retry_after,
+    logs: log.lines.map(({ level, text }) => ({ level, text })),
+    progress: log.progress,
+    items,
+    steps: isContinuation(value) ? value.steps : [],
+  };
+}
+
+function localStepCall(inputs: NonNullable<RunJobOptions["inputs"]>, items: JobRun<unknown>["items"]): StepCall {
+  const encoded = inputs.map(({ step, result, state = "SUCCEEDED", key = "", error = "" }, position) => {
+    const index = inputs.slice(0, position).filter((other) => other.step === step).length;
+    return { step, index, state, key, error, result_base64: Buffer.from(jsonCodec.encode(result)).toString("base64") };
+  });
+  return async (route, fields) => {
+    if (route === "inputs") return { inputs: encoded.filter((input) => !fields.step || input.step === fields.step) };
+    for (const item of (fields.items ?? []) as { key: string; payload_base64: string }[]) {
+      items.push({ key: item.key, payload: Buffer.from(item.payload_base64, "base64") });
+    }
+    return {};
+  };
+}

@@ -1,0 +1,76 @@
+/** Durations and waiting. */
+
+/** A number of milliseconds, or a string such as `"250ms"`, `"30s"`, `"5m"` or `"1h30m"`. */
+export type Duration = number | string;
+
+const UNITS: [RegExp, number][] = [
+  [/^ns$/, 1e-6],
+  [/^[uµ]s$/, 1e-3],
+  [/^(ms|millis(econds?)?)$/, 1],
+  [/^(s|secs?|seconds?)$/, 1000],
+  [/^(m|mins?|minutes?)$/, 60_000],
+  [/^(h|hrs?|hours?)$/, 3_600_000],
+  [/^(d|days?)$/, 86_400_000],
+  [/^(w|weeks?)$/, 604_800_000],
+];
+
+/** Node runs a timer at once if its delay is longer than this. */
+export const TIMER_MS_MAX = 2 ** 31 - 1;
+
+/** Converts a duration to milliseconds. */
+export function milliseconds(duration: Duration): number {
+  let total = typeof duration === "number" ? duration : Number.NaN;
+  if (typeof duration === "string" && /^\s*([\d.]+\s*[a-zµ]+\s*)+$/.test(duration)) {
+    const parts = [...duration.matchAll(/([\d.]+)\s*([a-zµ]+)/g)];
+    total = parts.reduce(
+      (sum, [, count, unit = ""]) => sum + Number(count) * (UNITS.find(([name]) => name.test(unit))?.[1] ?? Number.NaN),
+      0,
+    );
+  }
+  if (!(total >= 0)) throw new RangeError(`invalid duration "${duration}"; use milliseconds, or a string such as "30s" or "1h30m"`);
+  return total;
+}
+
+/** Converts a duration to the API's format. The cluster validates it. */
+export function formatDuration(duration: Duration): string {
+  return typeof duration === "string" ? duration : `${Math.ceil(duration)}ms`;
+}
+
+/** Waits, and rejects with the signal's reason as soon as it is aborted. */
+export function pause(ms: number, signal?: AbortSignal): Promise<void> {
+  let timer: NodeJS.Timeout;
+  const elapsed = new Promise<void>((resolve) => {
+    timer = setTimeout(resolve, ms);
+  });
+  return abortable(elapsed, signal).finally(() => clearTimeout(timer));
+}
+
+/** Settles like `promise`, or rejects with the signal's reason if that comes first. */
+export function abortable<T>(promise: Promise<T>, signal?: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const detach = onAbort(signal, () => reject(signal?.reason));
+    promise.then(resolve, reject).finally(detach);
+  });
+}
+
+/** Calls share one event listener for each signal, because Node warns about a leak when a signal has more than ten. */
+const abortListeners = new WeakMap<AbortSignal, Set<() => void>>();
+
+/** Calls `listener` when the signal is aborted, or at once if it already is. Returns a function that removes it. */
+export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
+  if (signal?.aborted) listener();
+  if (!signal || signal.aborted) return () => {};
+  const listeners = abortListeners.get(signal) ?? new Set();
+  if (listeners.size === 0) signal.addEventListener("abort", dispatchAbort);
+  abortListeners.set(signal, listeners);
+  // The wrapper keeps two registrations of one function apart.
+  const entry = () => listener();
+  listeners.add(entry);
+  return () => {
+    if (listeners.delete(entry) && listeners.size === 0) signal.removeEventListener("abort", dispatchAbort);
+  };
+}
+
+function dispatchAbort(this: AbortSignal): void {
+  for (const listener of abortListeners.get(this) ?? []) listener();
+}

@@ -1,0 +1,145 @@
+/** The API for job code. */
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { JobState, LogLevel } from "../client/records.js";
+import { type Codec, ValueType } from "../codecs.js";
+import { InvalidValueError } from "../errors.js";
+import { toRecord } from "../http/json.js";
+import type { TraceContext } from "../options.js";
+import { type Continuation, type StepRef, stepName } from "../steps.js";
+import type { JobLog } from "./job-log.js";
+import type { Push } from "./protocol.js";
+import type { StepChannel } from "./step-channel.js";
+
+/** A job's function. It returns the result or further steps. An exception is retried; see also `Failed` and `Later`. */
+export type JobHandler<Payload, Result> = (job: JobContext<Payload>) => Result | Continuation | Promise<Result | Continuation>;
+
+/** The outcome of one child of a preceding step. */
+export interface StepInput<Result = unknown> {
+  step: string;
+  index: number;
+  /** The key of the child's item, or the worker of a broadcast. */
+  key: string;
+  state: JobState;
+  error: string;
+  /** Decodes the child's result. Throws if the child did not succeed. */
+  result(): Promise<Result>;
+}
+
+const INPUT_PAGE_SIZE = 1000;
+
+/** One execution of a job, which is passed to the job's function. */
+export class JobContext<Payload = unknown> {
+  /** The job id, such as `42.0`. */
+  readonly jobId: string;
+  /** The run id, such as `42.0/3`. It stays the same across retries. */
+  readonly runId: string;
+  readonly taskId: string;
+  readonly nodeGroup: string;
+  readonly kind: string;
+  /** The attempt number within the run, starting at 1. */
+  readonly attempt: number;
+  /** The run's scheduled time. It stays the same across retries. */
+  readonly plannedTime?: Date;
+  /** The W3C trace context of the submit, if it had one. */
+  readonly trace?: TraceContext;
+  /** The name of the step that created the job. It is empty outside a workflow. */
+  readonly step: string;
+  readonly #push: Push;
+  readonly #log: JobLog;
+  readonly #channel: StepChannel;
+
+  /** @internal */
+  constructor(
+    push: Push,
+    /** The decoded and validated payload. */
+    readonly payload: Payload,
+    /** Aborted after a cancellation, the run timeout, a lost connection or the drain timeout. Its reason is a `Stopped`. */
+    readonly signal: AbortSignal,
+    output: { log: JobLog; channel: StepChannel },
+  ) {
+    this.jobId = push.job_id;
+    this.runId = push.run_id;
+    this.taskId = push.task_id;
+    this.nodeGroup = push.node_group;
+    this.kind = push.kind;
+    this.attempt = push.attempt;
+    this.plannedTime = push.planned_time ? new Date(push.planned_time) : undefined;
+    this.trace = push.trace?.traceparent ? push.trace : undefined;
+    this.step = push.parent?.step ?? "";
+    this.#push = push;
+    this.#log = output.log;
+    this.#channel = output.channel;
+  }
+
+  /** The job's params, including its secret params. They do not appear when the context is logged. */
+  get params(): Readonly<Record<string, string>> {
+    return this.#push.params ?? {};
+  }
+
+  /** A number that increases with every execution. Have the systems that the job writes to reject a lower one than they have seen. */
+  get fencingToken(): bigint {
+    return BigInt(this.#push.execution);
+  }
+
+  /** The job's index among the children of its step, and their number. Outside a fan-out, it is 0 of 1. */
+  get shard(): { index: number; total: number } {
+    return { index: Number(this.params["shard.index"] ?? 0), total: Number(this.params["shard.total"] ?? 1) };
+  }
+
+  /** The key of the item that the job processes. It is empty if there is none. */
+  get itemKey(): string {
+    return this.params["item.key"] ?? "";
+  }
+
+  /** Writes a line to the job log. It never waits for the network. */
+  log(text: string, level: LogLevel = "INFO"): void {
+    this.#log.add(level, String(text));
+  }
+
+  /** Reports that `done` of `total` units are finished. Without a total, `done` is a percentage. */
+  progress(done: number, total = 100): void {
+    const count = (value: number) => Math.min(Math.max(Math.round(value) || 0, 0), Number.MAX_SAFE_INTEGER);
+    this.#log.setProgress(count(done), count(total));
+  }
+
+  /**
+   * Emits items, each of which becomes the payload of a child job. They take effect only if this job succeeds. If one cannot
+   * be sent, the job fails even if it catches the error. `key` names an item in at most 256 bytes, and `codec` defaults to JSON.
+   */
+  async emit<Item>(
+    items: (Iterable<Item> | AsyncIterable<Item>) & object,
+    options: { key?: (item: Item) => string; codec?: Codec<Item> } = {},
+  ): Promise<void> {
+    const type = new ValueType("item", options.codec);
+    for await (const item of items) await this.#channel.add(() => type.encode(item), options.key?.(item) ?? "");
+  }
+
+  /** Iterates over the outcomes of the children of one preceding step, or of all. A `Step` gives the results their type. */
+  async *inputs<Result = unknown>(step: StepRef<Result> = ""): AsyncGenerator<StepInput<Result>, void> {
+    type InputPage = { inputs?: (Omit<StepInput, "result"> & { result?: Buffer })[]; nextPageToken?: string };
+    const decode =
+      (typeof step !== "string" && step.decodeResult) || ((bytes: Buffer) => new ValueType<Result, Result>("input").decode(bytes));
+    let token: string | undefined;
+    do {
+      const page: InputPage = toRecord(
+        await this.#channel.call("inputs", { step: stepName(step), page_size: INPUT_PAGE_SIZE, page_token: token }),
+      );
+      for (const { result = Buffer.alloc(0), ...input } of page.inputs ?? []) {
+        const problem = `child ${input.index} of step ${input.step} ended as ${input.state} and has no result; check its state first`;
+        yield { ...input, result: () => (input.state === "SUCCEEDED" ? decode(result) : Promise.reject(new InvalidValueError(problem))) };
+      }
+      token = page.nextPageToken;
+    } while (token);
+  }
+}
+
+/** The storage is global, so that the ESM and CommonJS builds share it. */
+const globals = globalThis as Record<symbol, AsyncLocalStorage<JobContext> | undefined>;
+const STORAGE = Symbol.for("raftsman.currentJob");
+globals[STORAGE] ??= new AsyncLocalStorage();
+export const jobStorage: AsyncLocalStorage<JobContext> = globals[STORAGE];
+
+/** Returns the context of the job that is calling, or `undefined` outside a job. */
+export function currentJob(): JobContext | undefined {
+  return jobStorage.getStore();
+}

@@ -1,0 +1,78 @@
+/** Runs a job's function: decodes the payload, applies middleware, and maps the return value or exception to an outcome. */
+import type { AnyJobDefinition } from "../definition.js";
+import { Failed, Later, messageOf } from "../errors.js";
+import { bytes } from "../http/json.js";
+import type { ExecutionMiddleware } from "../middleware.js";
+import { isContinuation } from "../steps.js";
+import { JobContext, type JobHandler, jobStorage } from "./context.js";
+import { type JobLog, truncate } from "./job-log.js";
+import type { Limits, Outcome, Push } from "./protocol.js";
+import type { StepChannel } from "./step-channel.js";
+
+export interface Runner {
+  definition: AnyJobDefinition;
+  handler: JobHandler<unknown, unknown>;
+  middleware: readonly ExecutionMiddleware[];
+}
+
+export interface Environment {
+  signal: AbortSignal;
+  log: JobLog;
+  channel: StepChannel;
+  limits: Limits;
+}
+
+export interface Completion {
+  outcome: Outcome;
+  /** The value that the function returned. */
+  value?: unknown;
+  /** The exception, unless the execution succeeded. */
+  thrown?: unknown;
+}
+
+/** Never rejects, because an execution without an outcome would hang. */
+export async function execute({ definition, handler, middleware }: Runner, push: Push, environment: Environment): Promise<Completion> {
+  const { signal, channel, limits } = environment;
+  try {
+    const payload = await definition.payloadType.decode(bytes(push.payload, push.payload_base64), push.content_type).catch(failPermanently);
+    const job = new JobContext(push, payload, signal, environment);
+    const dispatch = async (depth: number): Promise<unknown> => {
+      const wrapper = middleware[depth];
+      return wrapper ? wrapper(job, () => dispatch(depth + 1)) : handler(job);
+    };
+    const value = await jobStorage.run(job, dispatch, 0);
+    const result = isContinuation(value) ? Buffer.alloc(0) : await definition.resultType.encodeValid(value).catch(failPermanently);
+    if (result.length > limits.result_bytes_max) {
+      throw new Failed(`the result has ${result.length} bytes; at most ${limits.result_bytes_max} are allowed`);
+    }
+    await channel.finish(isContinuation(value) ? value.continuationFields : undefined);
+    return { outcome: { action: "EXECUTE_SUCCESS", result_base64: result.toString("base64") }, value };
+  } catch (thrown) {
+    const outcome = failure(thrown, signal);
+    return { outcome: { ...outcome, error: truncate(outcome.error, limits.error_bytes_max) }, thrown };
+  }
+}
+
+/** A retry would get the same payload, or repeat the work only to return the same kind of result. */
+function failPermanently(cause: unknown): never {
+  throw new Failed(messageOf(cause), { cause });
+}
+
+function failure(thrown: unknown, signal: AbortSignal): Outcome & { error: string } {
+  if (thrown instanceof Failed) return { action: "EXECUTE_FAILED", error: messageOf(thrown) };
+  if (thrown instanceof Later) return { action: "EXECUTE_LATER", error: messageOf(thrown), retry_after: thrown.after };
+  // Node's own APIs wrap the signal's reason in an AbortError, whose message hides it.
+  const wasStopped = signal.aborted && [thrown, (thrown as Error | undefined)?.cause].includes(signal.reason);
+  return { action: "EXECUTE_EXCEPTION", error: wasStopped ? messageOf(signal.reason) : describe(thrown) };
+}
+
+/** The causes that an error's description includes. The limit also ends a cycle. */
+const CAUSES_MAX = 4;
+
+/** Returns the stack of an error and of its causes. Other properties are left out, because they often hold credentials. */
+export function describe(thrown: unknown, depth = 0): string {
+  const { stack, cause } = Object(thrown) as Partial<Error>;
+  const message = messageOf(thrown);
+  const text = typeof stack !== "string" ? message : stack.includes(message) ? stack : `${message}\n${stack}`;
+  return cause === undefined || depth === CAUSES_MAX ? text : `${text}\nCaused by: ${describe(cause, depth + 1)}`;
+}

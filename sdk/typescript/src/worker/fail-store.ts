@@ -1,0 +1,78 @@
+/** The FailStore: keeps each result in a file until the cluster acknowledges it, so that results survive a process crash. */
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { messageOf } from "../errors.js";
+import type { Log } from "../logger.js";
+import { generateIdentity } from "../member.js";
+import type { ExecutionResult, Line } from "./protocol.js";
+
+export interface StoredResult {
+  result: ExecutionResult;
+  lines: Line[];
+}
+
+/** Results and log lines may hold secrets, so only their owner can read them. */
+const FILE_MODE = 0o600;
+const DIRECTORY_MODE = 0o700;
+
+/**
+ * Node has no file locks. Each identity therefore has its own subdirectory, and the cluster ensures that only one process
+ * has an identity at a time.
+ */
+export class FailStore {
+  readonly identity: string;
+  readonly #directory: string;
+
+  constructor(
+    root: string,
+    identity: string | undefined,
+    private readonly log: Log,
+  ) {
+    mkdirSync(root, { recursive: true, mode: DIRECTORY_MODE });
+    const identityFile = join(root, "identity");
+    if (!identity && !existsSync(identityFile)) writeAtomically(identityFile, generateIdentity());
+    this.identity = identity || readFileSync(identityFile, "utf8").trim();
+    this.#directory = join(root, `results-${encodeURIComponent(this.identity)}`);
+    mkdirSync(this.#directory, { recursive: true, mode: DIRECTORY_MODE });
+  }
+
+  /** Returns the results that earlier processes could not deliver. */
+  load(): StoredResult[] {
+    const files = readdirSync(this.#directory).filter((name) => name.endsWith(".json"));
+    return files.flatMap((name) => {
+      const file = join(this.#directory, name);
+      const text = readFileSync(file, "utf8");
+      try {
+        const stored: StoredResult = JSON.parse(text);
+        if (stored.result.execution && Array.isArray(stored.lines)) return [stored];
+      } catch {
+        // The host crashed before the file reached the disk.
+      }
+      this.log.write("warn", `discarding the incomplete result file ${file}; its job will run again`);
+      rmSync(file, { force: true });
+      return [];
+    });
+  }
+
+  save(stored: StoredResult): void {
+    this.#change(stored.result, (file) => writeAtomically(file, JSON.stringify(stored)));
+  }
+
+  remove(result: ExecutionResult): void {
+    this.#change(result, (file) => rmSync(file, { force: true }));
+  }
+
+  /** A full or broken disk must not keep the result from the cluster. */
+  #change(result: ExecutionResult, change: (file: string) => void): void {
+    try {
+      change(join(this.#directory, `${encodeURIComponent(result.execution)}.json`));
+    } catch (error) {
+      this.log.write("error", `cannot update the result file of run ${result.run_id}: ${messageOf(error)}`);
+    }
+  }
+}
+
+function writeAtomically(file: string, text: string): void {
+  writeFileSync(`${file}.new`, text, { mode: FILE_MODE });
+  renameSync(`${file}.new`, file);
+}

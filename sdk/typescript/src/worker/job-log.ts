@@ -1,0 +1,79 @@
+/**
+ * Buffers the log lines and progress of one execution. Lines are numbered from 1 and limited in total size. Near the limit,
+ * only the most recent lines are retained, because they usually explain a failure. They are sent when the execution ends.
+ */
+import type { LogLevel } from "../client/records.js";
+import type { Line } from "./protocol.js";
+
+const LINE_BYTES_MAX = 8192;
+/** The bytes that the cluster counts for a line in addition to its text. */
+const LINE_OVERHEAD = 16;
+/** This share of the limit is reserved for the most recent lines. */
+const TAIL_SHARE = 0.25;
+
+export class JobLog {
+  /** The lines that the cluster has not acknowledged. */
+  lines: Line[] = [];
+  /** The latest progress, until it is sent. */
+  progress?: { done: number; total: number };
+  readonly #tail: Omit<Line, "number">[] = [];
+  #number = 0;
+  #bytes = 0;
+  #tailBytes = 0;
+  #droppedBytes = 0;
+  #isClosed = false;
+
+  constructor(
+    private readonly bytesMax: number,
+    private readonly onWrite: () => void = () => {},
+  ) {}
+
+  add(level: LogLevel, text: string): void {
+    if (this.#isClosed) return;
+    const line = { time: new Date().toISOString(), level, text: truncate(text, LINE_BYTES_MAX) };
+    const cost = Buffer.byteLength(line.text) + LINE_OVERHEAD;
+    this.#bytes += cost;
+    if (this.#bytes <= this.bytesMax * (1 - TAIL_SHARE)) {
+      this.#append(line);
+      this.onWrite();
+      return;
+    }
+    this.#tail.push(line);
+    // The margin leaves room for the line that counts the dropped bytes.
+    for (this.#tailBytes += cost; this.#tail.length && this.#tailBytes > this.bytesMax * TAIL_SHARE - 4 * LINE_OVERHEAD; ) {
+      const dropped = Buffer.byteLength(this.#tail.shift()?.text ?? "");
+      this.#tailBytes -= dropped + LINE_OVERHEAD;
+      this.#droppedBytes += dropped;
+    }
+  }
+
+  setProgress(done: number, total: number): void {
+    if (this.#isClosed) return;
+    this.progress = { done, total };
+    this.onWrite();
+  }
+
+  /** Releases the retained lines for sending. Later lines are ignored. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    if (this.#droppedBytes) this.#append({ time: new Date().toISOString(), level: "WARN", text: `${this.#droppedBytes} bytes dropped` });
+    for (const line of this.#tail) this.#append(line);
+  }
+
+  acknowledge(upTo: number): void {
+    this.lines = this.lines.filter((line) => line.number > upTo);
+  }
+
+  #append(line: Omit<Line, "number">): void {
+    this.lines.push({ number: ++this.#number, ...line });
+  }
+}
+
+/** Shortens text to `bytesMax` bytes by removing its middle. It also replaces lone surrogates, which the cluster rejects. */
+export function truncate(text: string, bytesMax: number): string {
+  const data = Buffer.from(text);
+  if (data.length <= bytesMax) return data.toString();
+  const half = Math.floor((bytesMax - 48) / 2);
+  return `${data.subarray(0, half)}[... ${data.length - 2 * half} bytes cut ...]${data.subarray(-half)}`;
+}

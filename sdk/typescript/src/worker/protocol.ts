@@ -1,0 +1,72 @@
+/** The messages of the TaskTracker protocol over HTTP. */
+import type { LogLevel } from "../client/records.js";
+import type { TraceContext } from "../options.js";
+
+/** The outcome of an execution. `EXECUTE_LATER` and `EXECUTE_EXCEPTION` are retried if the job has retries left. */
+export type Action = "EXECUTE_SUCCESS" | "EXECUTE_FAILED" | "EXECUTE_LATER" | "EXECUTE_EXCEPTION";
+
+export type ReturnReason = "UNKNOWN_KIND" | "DRAINING" | "NO_SLOT" | "INTERRUPTED";
+
+export interface Push {
+  execution: string;
+  run_id: string;
+  job_id: string;
+  task_id: string;
+  node_group: string;
+  kind: string;
+  attempt: number;
+  params?: Record<string, string>;
+  content_type?: string;
+  payload?: unknown;
+  payload_base64?: string;
+  planned_time?: string;
+  run_timeout?: string;
+  trace?: TraceContext;
+  parent?: { step?: string };
+}
+
+export interface Outcome {
+  action: Action;
+  result_base64?: string;
+  error?: string;
+  retry_after?: string;
+}
+
+export interface ExecutionResult extends Outcome {
+  execution: string;
+  run_id: string;
+  start_time: string;
+  end_time: string;
+  resent?: boolean;
+}
+
+export interface Line {
+  number: number;
+  time: string;
+  level: LogLevel;
+  text: string;
+}
+
+export interface Limits {
+  result_bytes_max: number;
+  error_bytes_max: number;
+  biz_log_bytes_max: number;
+  terminate_grace: string;
+}
+
+/** The limits that apply until the cluster has sent its own. */
+export const DEFAULT_LIMITS: Limits = {
+  result_bytes_max: 65_536,
+  error_bytes_max: 8192,
+  biz_log_bytes_max: 65_536,
+  terminate_grace: "10s",
+};
+
+export interface PollResponse {
+  stop_working_after: string;
+  jobs?: Push[];
+  stop?: { execution: string; reason?: string }[];
+  drain?: { leave?: boolean };
+  slots?: number;
+  limits?: Partial<Limits>;
+}

@@ -1,0 +1,267 @@
+/** A worker's long-poll session: accepts executions, tracks them and enforces their deadlines. All times are monotonic. */
+import { setMaxListeners } from "node:events";
+import { CallError, Failed, type StopCode, Stopped } from "../errors.js";
+import { type Fields, path } from "../http/json.js";
+import { FeatureLevel, featureOf, GATES } from "../http/levels.js";
+import {
+  isCredentialError,
+  LONG_POLL_TIMEOUT_MS,
+  REJECTION_DELAY_MS,
+  type Request,
+  type Response,
+  type Transport,
+} from "../http/transport.js";
+import type { Log } from "../logger.js";
+import { LEAVE_TIMEOUT_MS, type Member, remember } from "../member.js";
+import { milliseconds, pause } from "../time.js";
+import { type Completion, execute, type Runner } from "./execute.js";
+import type { FailStore } from "./fail-store.js";
+import type { JobLog } from "./job-log.js";
+import { DEFAULT_LIMITS, type PollResponse, type Push, type ReturnReason } from "./protocol.js";
+import { Reporter } from "./reporter.js";
+import { type StepCall, StepChannel } from "./step-channel.js";
+
+export interface SessionSettings {
+  transport: Transport;
+  member: Member;
+  runners: ReadonlyMap<string, Runner>;
+  concurrency: number;
+  labels?: Record<string, string>;
+  blockedMax: number;
+  store?: FailStore;
+  log: Log;
+  onConnected(): void;
+  onCompleted(push: Push, completion: Completion): void;
+  onFailure(error: Error): void;
+}
+
+interface Execution {
+  push: Push;
+  stop: AbortController;
+  log: JobLog;
+  startTime: string;
+  timeoutAt: number;
+  /** True once it is so far past its run timeout that it no longer occupies a slot. */
+  isBlocked: boolean;
+}
+
+const TICK_MS = 100;
+/** How long jobs have to stop after the drain timeout. They are then returned to the cluster although they still run. */
+const DRAIN_GRACE_MS = 2000;
+/** How long to wait for an identity that is in use. The cluster may consider a killed predecessor online for this long. */
+const IDENTITY_WAIT_MS = 15_000;
+/** The cluster ends a run as DEAD three grace periods after its timeout and sends other work, so the slot is freed before that. */
+const GRACES_UNTIL_FREE = 2;
+/** A new leader does not watch earlier timeouts, so the run is also failed from here. Normally it is already DEAD by then. */
+const GRACES_UNTIL_FAILED = 4;
+
+export class Session {
+  readonly #closed = new AbortController();
+  readonly #reporter: Reporter;
+  readonly #level: FeatureLevel;
+  readonly #running = new Map<string, Execution>();
+  /** Executions whose functions are still pending although the cluster no longer counts them. */
+  readonly #abandoned = new Set<Execution>();
+  /** Recently ended executions, each with its reason if it was returned. */
+  readonly #ended = new Map<string, ReturnReason | undefined>();
+  #limits = DEFAULT_LIMITS;
+  #hasConnected = false;
+  #isDraining = false;
+  #leaseUntil = 0;
+  #drainUntil = Infinity;
+  #idleSince = Infinity;
+
+  constructor(private readonly settings: SessionSettings) {
+    const { member, log, store, transport } = settings;
+    const { signal } = this.#closed;
+    const send = async <T>(route: string, fields: Fields) =>
+      (await this.#post<T>({ path: path(route), body: { ...member, ...fields }, signal })).value;
+    this.#reporter = new Reporter(send, signal, log, store);
+    this.#level = new FeatureLevel(transport);
+  }
+
+  get isHealthy(): boolean {
+    return performance.now() < this.#leaseUntil && !this.#isDraining && !this.#closed.signal.aborted;
+  }
+
+  /** Polls until the session has drained. Rejects if the cluster rejects the worker. */
+  async run(): Promise<void> {
+    const ticker = setInterval(() => this.#enforceDeadlines(), TICK_MS);
+    try {
+      this.#reporter.resendStored();
+      for (let number = 1; await this.#poll(number); ) number++;
+    } catch (error) {
+      if (!this.#closed.signal.aborted) throw error;
+      if (this.#hasConnected) this.settings.log.write("error", "no JobTracker responded during shutdown, so results may be unreported");
+    } finally {
+      clearInterval(ticker);
+      this.#closed.abort();
+      for (const execution of this.#running.values()) stop(execution, "DISCONNECTED");
+    }
+  }
+
+  /** Stops accepting executions, and ends the session once the running ones have finished. */
+  drain(timeoutMs: number): void {
+    this.#drainUntil = Math.min(this.#drainUntil, performance.now() + timeoutMs);
+    this.#isDraining = true;
+  }
+
+  /** Sends one poll, which is also the heartbeat. Returns whether the session continues. */
+  async #poll(number: number): Promise<boolean> {
+    const { member, runners, concurrency, labels } = this.settings;
+    const running = [...this.#running.keys(), ...this.#reporter.returning.keys()];
+    const owed = [...this.#reporter.unacknowledged.keys()];
+    const leave = this.#isDrained();
+    const offer = { kinds: [...runners.keys()], capacity: concurrency, labels };
+    const { value, sentAt } = await this.#sendPoll({
+      ...member,
+      ...offer,
+      poll_number: number,
+      running,
+      owed,
+      draining: this.#isDraining,
+      leave,
+    });
+    if (leave) return false;
+    this.#leaseUntil = sentAt + milliseconds(value.stop_working_after);
+    this.#limits = { ...this.#limits, ...Object.fromEntries(Object.entries(value.limits ?? {}).filter(([, limit]) => limit)) };
+    if (value.drain?.leave) this.drain(Infinity);
+    if (!this.#hasConnected) this.settings.onConnected();
+    this.#hasConnected = true;
+    // After the lease has expired, the cluster may have given these jobs to another worker.
+    if (performance.now() < this.#leaseUntil) for (const push of value.jobs ?? []) this.#accept(push, value.slots || concurrency);
+    for (const request of value.stop ?? []) stop(this.#running.get(request.execution), "TERMINATED", request.reason);
+    return true;
+  }
+
+  /** If the identity is in use, waits for its previous holder to go offline. A proxy's error page does not end a session. */
+  async #sendPoll(body: object): Promise<Response<PollResponse>> {
+    const { signal } = this.#closed;
+    for (let waited = 0; ; waited += REJECTION_DELAY_MS) {
+      try {
+        return await this.#post({ path: path("poll"), body, attemptTimeoutMs: LONG_POLL_TIMEOUT_MS, signal });
+      } catch (error) {
+        if (!(error instanceof CallError)) throw error;
+        const isTemporary =
+          error.reason === "IDENTITY_IN_USE" ? waited <= IDENTITY_WAIT_MS : error.reason === "INTERNAL" && this.#hasConnected;
+        if (!isTemporary) throw error;
+        this.settings.log.retrying(error.message);
+        await pause(REJECTION_DELAY_MS, signal);
+      }
+    }
+  }
+
+  /** Retries a request until it gets a response. Only the first poll gives up on credentials, because they can be rotated. */
+  async #post<T>(request: Omit<Request, "method">): Promise<Response<T>> {
+    const onRetry = (error: Error) => this.settings.log.retrying(`${request.path} failed: ${error.message}`);
+    for (;;) {
+      try {
+        return await this.settings.transport.call<T>({ ...request, method: "POST", onRetry });
+      } catch (error) {
+        if (!isCredentialError(error) || (!this.#hasConnected && request.path === path("poll"))) throw error;
+        onRetry(error);
+        await pause(REJECTION_DELAY_MS, request.signal);
+      }
+    }
+  }
+
+  /** Starts an execution or returns it to the cluster. A redelivered execution is not started again. */
+  #accept(push: Push, slots: number): void {
+    const id = push.execution;
+    if (this.#running.has(id) || this.#reporter.unacknowledged.has(id) || this.#reporter.returning.has(id)) return;
+    const runner = this.settings.runners.get(push.kind);
+    if (this.#ended.has(id)) {
+      const reason = this.#ended.get(id);
+      if (reason) this.#return(id, reason);
+    } else if (!runner) this.#return(id, "UNKNOWN_KIND");
+    else if (this.#isDraining) this.#return(id, "DRAINING");
+    else if (this.#running.size >= slots && [...this.#running.values()].filter((other) => !other.isBlocked).length >= slots)
+      this.#return(id, "NO_SLOT");
+    else void this.#execute(push, runner);
+  }
+
+  async #execute(push: Push, runner: Runner): Promise<void> {
+    const log = this.#reporter.openLog(push.execution, this.#limits.biz_log_bytes_max);
+    const timeoutAt = performance.now() + milliseconds(push.run_timeout || Infinity);
+    const execution = { push, log, timeoutAt, stop: new AbortController(), startTime: new Date().toISOString(), isBlocked: false };
+    const { signal } = execution.stop;
+    // A job may pass its signal to any number of concurrent calls.
+    setMaxListeners(0, signal);
+    this.#running.set(push.execution, execution);
+    const channel = new StepChannel(this.#stepCall(push.execution, signal));
+    const completion = await execute(runner, push, { signal, log, channel, limits: this.#limits });
+    if (this.#abandoned.delete(execution)) return;
+    const wasInterrupted = ["DISCONNECTED", "DRAINING"].includes((signal.reason as Stopped | undefined)?.code ?? "");
+    if (wasInterrupted && completion.outcome.action === "EXECUTE_EXCEPTION") this.#interrupt(execution);
+    else this.#complete(execution, completion);
+  }
+
+  #stepCall(execution: string, signal: AbortSignal): StepCall {
+    const { node_group, identity } = this.settings.member;
+    return async (route, fields) => {
+      if (featureOf([fields]) === GATES) await this.#level.require(GATES, { signal });
+      const request = { method: "POST", path: path(route), body: { node_group, identity, execution, ...fields }, signal } as const;
+      return (await this.settings.transport.call<Fields>(request)).value;
+    };
+  }
+
+  #complete({ push, log, startTime }: Execution, completion: Completion): void {
+    const { execution, run_id } = push;
+    this.#running.delete(execution);
+    remember(this.#ended, execution, undefined);
+    this.#reporter.queueResult(
+      { execution, run_id, start_time: startTime, end_time: new Date().toISOString(), ...completion.outcome },
+      log,
+    );
+    this.settings.onCompleted(push, completion);
+  }
+
+  #interrupt({ push, log, stop }: Execution): void {
+    this.settings.log.write("warn", `${push.kind} ${push.run_id} is returned to the cluster (${stop.signal.reason.message})`);
+    this.#running.delete(push.execution);
+    this.#return(push.execution, "INTERRUPTED", log);
+  }
+
+  #return(execution: string, reason: ReturnReason, log?: JobLog): void {
+    remember(this.#ended, execution, reason);
+    this.#reporter.queueReturn(execution, reason, log);
+  }
+
+  #enforceDeadlines(): void {
+    const now = performance.now();
+    const grace = milliseconds(this.#limits.terminate_grace);
+    for (const execution of this.#running.values()) {
+      if (now >= this.#leaseUntil) stop(execution, "DISCONNECTED");
+      else if (now >= this.#drainUntil) stop(execution, "DRAINING");
+      else if (now >= execution.timeoutAt) stop(execution, "TIMED_OUT");
+      execution.isBlocked ||= now >= execution.timeoutAt + GRACES_UNTIL_FREE * grace;
+      if (now >= execution.timeoutAt + GRACES_UNTIL_FAILED * grace) this.#failBlocked(execution);
+      else if (now >= this.#drainUntil + DRAIN_GRACE_MS) {
+        this.#abandoned.add(execution);
+        this.#interrupt(execution);
+      }
+    }
+    this.#idleSince = this.#isDrained() ? Math.min(this.#idleSince, now) : Infinity;
+    if (now >= Math.min(this.#idleSince, this.#drainUntil + DRAIN_GRACE_MS) + LEAVE_TIMEOUT_MS) this.#closed.abort();
+  }
+
+  /** The run gets no retry, because that would run concurrently with the blocked function. */
+  #failBlocked(execution: Execution): void {
+    const thrown = new Failed("did not stop after its run timeout");
+    this.#abandoned.add(execution);
+    this.#complete(execution, { outcome: { action: "EXECUTE_FAILED", error: thrown.message }, thrown });
+    const { blockedMax, onFailure } = this.settings;
+    if (this.#abandoned.size <= blockedMax || this.#isDraining) return;
+    const problem = `${this.#abandoned.size} jobs are blocked past their run timeout (blockedMax = ${blockedMax})`;
+    onFailure(new CallError("TOO_MANY_BLOCKED_JOBS", `${problem}; restart the process, and pass job.signal to slow calls`, false, false));
+  }
+
+  #isDrained(): boolean {
+    return this.#isDraining && !this.#running.size && !this.#reporter.unacknowledged.size && !this.#reporter.returning.size;
+  }
+}
+
+/** Only the first request has an effect. */
+function stop(execution: Execution | undefined, code: StopCode, detail?: string): void {
+  if (execution && !execution.stop.signal.aborted) execution.stop.abort(new Stopped(code, detail));
+}

@@ -1,0 +1,59 @@
+/** The requests of one execution that concern workflows: it sends items and returned steps, and reads inputs. */
+import { CallError, Failed, InvalidValueError, messageOf } from "../errors.js";
+import type { Fields } from "../http/json.js";
+
+/** Sends a request on behalf of an execution, and retries it until the execution is asked to stop. */
+export type StepCall = (route: "emit" | "inputs", fields: Fields) => Promise<Fields>;
+
+/** The cluster's limits for one request. The size counts payloads and keys. */
+const BATCH_ITEMS_MAX = 1000;
+const BATCH_BYTES_MAX = 1 << 20;
+
+export class StepChannel {
+  #batch: Fields[] = [];
+  #batchBytes = 0;
+  #first = 0;
+  /** Requests are sent in order. Once one fails this stays rejected, so the execution cannot succeed with items missing. */
+  #sent: Promise<unknown> = Promise.resolve();
+
+  constructor(readonly call: StepCall) {}
+
+  /** Buffers an item, and waits while a full batch is sent. */
+  async add(encode: () => Buffer, key: string): Promise<void> {
+    let payload: Buffer;
+    try {
+      payload = encode();
+    } catch (error) {
+      return this.#enqueue(() => Promise.reject(error));
+    }
+    const size = payload.length + Buffer.byteLength(key);
+    const isFull = this.#batch.length === BATCH_ITEMS_MAX || this.#batchBytes + size > BATCH_BYTES_MAX;
+    const sent = isFull ? this.#flush() : undefined;
+    this.#batch.push({ payload_base64: payload.toString("base64"), key });
+    this.#batchBytes += size;
+    await sent;
+  }
+
+  /** Sends the last items and the returned steps. */
+  async finish(steps?: Fields): Promise<void> {
+    await this.#flush();
+    if (steps) await this.#enqueue(() => this.call("emit", { first: this.#first, ...steps }));
+  }
+
+  #flush(): Promise<void> {
+    const request = { first: this.#first, items: this.#batch.splice(0) };
+    this.#first += request.items.length;
+    this.#batchBytes = 0;
+    return this.#enqueue(async () => request.items.length && this.call("emit", request));
+  }
+
+  async #enqueue(send: () => Promise<unknown>): Promise<void> {
+    this.#sent = this.#sent.then(send);
+    try {
+      await this.#sent;
+    } catch (cause) {
+      const isPermanent = cause instanceof InvalidValueError || cause instanceof CallError;
+      throw isPermanent ? new Failed(`cannot emit items or steps: ${messageOf(cause)}`, { cause }) : cause;
+    }
+  }
+}

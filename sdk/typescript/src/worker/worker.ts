@@ -1,0 +1,256 @@
+/** The Worker, which is the SDK's TaskTracker: its handlers, schedules and lifecycle. */
+import { EventEmitter } from "node:events";
+import { JobClient } from "../client/client.js";
+import type { PreparedJob } from "../client/submit.js";
+import type { JobDefinition } from "../definition.js";
+import { invalidArgument, messageOf } from "../errors.js";
+import type { ConnectionOptions } from "../http/access.js";
+import { Transport } from "../http/transport.js";
+import { Log, type Logger } from "../logger.js";
+import { DRAIN_TIMEOUT_MS, generateIdentity, newMember } from "../member.js";
+import type { ExecutionMiddleware } from "../middleware.js";
+import { type JobOptions, withDefaults } from "../options.js";
+import { type Duration, milliseconds, onAbort } from "../time.js";
+import type { JobHandler } from "./context.js";
+import { type Completion, describe, type Runner } from "./execute.js";
+import { FailStore } from "./fail-store.js";
+import type { Action, Push } from "./protocol.js";
+import { registerSchedules } from "./schedules.js";
+import { Session } from "./session.js";
+
+/** The settings of a {@link Worker}. */
+export interface WorkerOptions extends ConnectionOptions {
+  /** The node group whose jobs the worker runs. Defaults to the group that its job definitions name, and then to `default`. */
+  nodeGroup?: string;
+  /** The maximum number of jobs that run at a time. Defaults to 1. */
+  concurrency?: number;
+  /** The worker's name in the cluster. By default, one is generated, and stored in `resultsDir` if that is set. */
+  identity?: string;
+  /** The labels that the worker offers to jobs that require them. */
+  labels?: Record<string, string>;
+  /** A directory that keeps each result until the cluster acknowledges it. Without one, a crash in between runs the job again. */
+  resultsDir?: string;
+  /** How long `close` lets running jobs finish before it aborts their signals. Defaults to 25 seconds. */
+  drainTimeout?: Duration;
+  /** The worker fails if more jobs than this have ignored their run timeout and are still pending. Defaults to `concurrency`. */
+  blockedMax?: number;
+  /** Wraps every execution. The first one is outermost. */
+  middleware?: readonly ExecutionMiddleware[];
+  /** Receives failed executions and connection problems. Defaults to `console`. */
+  logger?: Logger;
+  /** Whether `start` registers the schedules. Defaults to true. */
+  registerSchedules?: boolean;
+  /** The client that registers the schedules, with its token and middleware. Defaults to one with the worker's connection. */
+  client?: JobClient;
+}
+
+/** The options of a schedule. It needs `cron` or `every`, here or in its job definition. */
+export type ScheduleOptions = Omit<JobOptions, "taskId" | "onConflict" | "at" | "delay" | "debounce">;
+
+/** An execution that has ended on this worker. The cluster may not have its result yet. */
+export interface ExecutionEvent {
+  kind: string;
+  jobId: string;
+  runId: string;
+  attempt: number;
+  outcome: Action;
+}
+
+/** The events of a {@link Worker}, with the arguments of their listeners. */
+export interface WorkerEvents {
+  completed: [execution: ExecutionEvent, result: unknown];
+  failed: [execution: ExecutionEvent, error: unknown];
+}
+
+/**
+ * Runs the jobs of one node group.
+ *
+ * ```ts
+ * await new Worker({ concurrency: 8 }).handle(ship, async (job) => send(job.payload, job.signal)).run();
+ * ```
+ */
+export class Worker extends EventEmitter<WorkerEvents> {
+  readonly #options: WorkerOptions;
+  readonly #transport: Transport;
+  readonly #log: Log;
+  readonly #drainTimeoutMs: number;
+  readonly #runners = new Map<string, Runner>();
+  readonly #schedules = new Map<string, PreparedJob>();
+  readonly #closing = new AbortController();
+  #session?: Session;
+  #ready?: Promise<void>;
+  #closed: Promise<void> = Promise.resolve();
+  #failure?: unknown;
+
+  constructor(options: WorkerOptions = {}) {
+    super({ captureRejections: true });
+    const { concurrency = 1 } = options;
+    if (!Number.isInteger(concurrency) || concurrency < 1)
+      throw invalidArgument("concurrency", `${concurrency} is invalid; use an integer from 1`);
+    this.#options = { ...options };
+    this.#transport = new Transport(options);
+    this.#log = new Log(options.logger);
+    this.#drainTimeoutMs = milliseconds(options.drainTimeout ?? DRAIN_TIMEOUT_MS);
+  }
+
+  /** True only while the worker has a session with the cluster, and is neither draining nor failed. */
+  get healthy(): boolean {
+    return this.#session?.isHealthy ?? false;
+  }
+
+  /** Registers the function that runs the jobs of a definition. */
+  handle<Payload, Result, Input>(
+    definition: JobDefinition<Payload, Result, Input>,
+    handler: JobHandler<NoInfer<Payload>, NoInfer<Result>>,
+  ): this {
+    this.#requireUnstarted("handle");
+    if (this.#runners.has(definition.kind))
+      throw invalidArgument("kind", `"${definition.kind}" already has a handler; register each kind once`);
+    this.#runners.set(definition.kind, { definition, handler: handler as Runner["handler"], middleware: this.#options.middleware ?? [] });
+    return this;
+  }
+
+  /** Declares a periodic job, which `start` creates or replaces. `name` is its task id, so it must stay the same across releases. */
+  schedule<Payload, Result, Input>(
+    name: string,
+    definition: JobDefinition<Payload, Result, Input>,
+    payload: NoInfer<Input>,
+    options: ScheduleOptions = {},
+  ): this {
+    this.#requireUnstarted("schedule");
+    if (this.#schedules.has(name)) throw invalidArgument("name", `two schedules are called "${name}"; give each its own name`);
+    const { cron, every } = withDefaults(definition.defaults, options);
+    if (!cron && !every) throw invalidArgument("cron", `the schedule "${name}" does not repeat; set cron or every`);
+    this.#schedules.set(name, { definition, payload, options: { ...options, taskId: name, onConflict: "REPLACE" } });
+    return this;
+  }
+
+  /**
+   * Starts the worker, and resolves when it is connected and its schedules are registered, or when it has been closed. It
+   * keeps trying while the cluster is unreachable, and rejects if the cluster rejects the worker or a schedule. Aborting
+   * `signal` before then closes the worker.
+   */
+  async start({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
+    signal?.throwIfAborted();
+    this.#ready ??= this.#launch();
+    const detach = onAbort(signal, () => void this.close());
+    await this.#ready.finally(detach);
+    signal?.throwIfAborted();
+  }
+
+  /**
+   * Starts the worker if necessary, and resolves when it has shut down. Rejects if it failed. It drains when `signal` is aborted,
+   * or when the process receives one of `processSignals`, which defaults to SIGTERM and SIGINT.
+   */
+  async run(options: { signal?: AbortSignal; processSignals?: readonly NodeJS.Signals[] } = {}): Promise<void> {
+    const { signal, processSignals = ["SIGTERM", "SIGINT"] } = options;
+    this.#ready ??= this.#launch();
+    // A second signal ends the drain at once.
+    const close = () => void this.close(this.#closing.signal.aborted ? { timeout: 0 } : {});
+    const detach = onAbort(signal, () => void this.close());
+    for (const name of processSignals) process.on(name, close);
+    try {
+      await this.#ready;
+      await this.#closed;
+      if (this.#failure) throw this.#failure;
+    } finally {
+      detach();
+      for (const name of processSignals) process.off(name, close);
+    }
+  }
+
+  /**
+   * Stops taking jobs, waits for the running ones and leaves the cluster. After `timeout`, or when `signal` is aborted, their
+   * signals are aborted and they are returned to the cluster. `timeout` defaults to `drainTimeout`.
+   */
+  async close({ timeout, signal }: { timeout?: Duration; signal?: AbortSignal } = {}): Promise<void> {
+    this.#session?.drain(milliseconds(timeout ?? this.#drainTimeoutMs));
+    this.#closing.abort();
+    const detach = onAbort(signal, () => this.#session?.drain(0));
+    await this.#closed.finally(detach);
+  }
+
+  /** @internal */
+  override [EventEmitter.captureRejectionSymbol](error: unknown, ..._event: unknown[]): void {
+    this.#log.write("error", `an event listener failed: ${describe(error)}`);
+  }
+
+  #launch(): Promise<void> {
+    this.#requireUnstarted("start");
+    if (this.#runners.size === 0) throw invalidArgument("handlers", "the worker has none; call handle before starting it");
+    const { resultsDir, concurrency = 1, blockedMax = concurrency, labels } = this.#options;
+    const nodeGroup = this.#nodeGroup();
+    const store = resultsDir ? new FailStore(resultsDir, this.#options.identity, this.#log) : undefined;
+    const member = newMember(nodeGroup, store?.identity ?? this.#options.identity ?? generateIdentity());
+    let onConnected = () => {};
+    const connected = new Promise<void>((resolve) => {
+      onConnected = resolve;
+    });
+    const onFailure = (error: unknown) => this.#fail(error);
+    const onCompleted = (push: Push, completion: Completion) => this.#announce(push, completion);
+    const settings = { transport: this.#transport, log: this.#log, runners: this.#runners, member, concurrency, labels, blockedMax, store };
+    this.#session = new Session({ ...settings, onConnected, onCompleted, onFailure });
+    const ended = this.#session
+      .run()
+      .catch(onFailure)
+      .finally(() => {
+        this.#closing.abort();
+        this.#transport.close();
+      });
+    const registered = this.#register(nodeGroup).catch((error) => this.#closing.signal.aborted || onFailure(error));
+    this.#closed = Promise.all([ended, registered]).then(() => {});
+    return Promise.all([Promise.race([connected, ended]), registered]).then(async () => {
+      if (!this.#failure) return;
+      await this.#closed;
+      throw this.#failure;
+    });
+  }
+
+  #nodeGroup(): string {
+    const declared = [...this.#runners.values()].map((runner) => runner.definition).filter(({ defaults }) => defaults.nodeGroup);
+    if (this.#options.nodeGroup) return this.#options.nodeGroup;
+    const groups = [...new Set(declared.map(({ defaults }) => defaults.nodeGroup))];
+    if (groups.length > 1)
+      throw invalidArgument("nodeGroup", `the handlers belong to ${groups.join(" and ")}; use one worker for each group`);
+    return groups[0] ?? "default";
+  }
+
+  async #register(nodeGroup: string): Promise<void> {
+    if (this.#options.registerSchedules === false || this.#schedules.size === 0) return;
+    const client = this.#options.client ?? new JobClient({ ...this.#options, middleware: [] });
+    const schedules = [...this.#schedules.values()].map((job) => ({
+      ...job,
+      options: { ...job.options, nodeGroup: job.options.nodeGroup ?? job.definition.defaults.nodeGroup ?? nodeGroup },
+    }));
+    try {
+      await registerSchedules(client, schedules, this.#log, this.#closing.signal);
+    } finally {
+      if (!this.#options.client) await client.close();
+    }
+  }
+
+  #announce({ kind, job_id: jobId, run_id: runId, attempt }: Push, { outcome: { action }, value, thrown }: Completion): void {
+    const execution = { kind, jobId, runId, attempt, outcome: action };
+    if (action !== "EXECUTE_SUCCESS") {
+      const message = `${kind} ${runId} attempt ${attempt} ended as ${action}: ${describe(thrown)}`;
+      this.#log.write(action === "EXECUTE_LATER" ? "warn" : "error", message, execution);
+    }
+    try {
+      if (action === "EXECUTE_SUCCESS") this.emit("completed", execution, value);
+      else this.emit("failed", execution, thrown);
+    } catch (error) {
+      this[EventEmitter.captureRejectionSymbol](error);
+    }
+  }
+
+  #fail(error: unknown): void {
+    this.#log.write("error", `the worker is shutting down: ${messageOf(error)}`);
+    this.#failure ??= error;
+    void this.close();
+  }
+
+  #requireUnstarted(method: string): void {
+    if (this.#session || this.#closing.signal.aborted)
+      throw new Error(`cannot call ${method} on a worker that was started or closed; create a new one`);
+  }
+}

@@ -1,0 +1,183 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { setTimeout } from "node:timers/promises";
+import { continueWith, defineJob, JobClient, type Stopped, step } from "raftsman";
+import { type Body, collect, fakeJobTracker, fixture, until, untilAborted } from "./support.js";
+
+const task = defineJob("task");
+const never = () => new Promise<never>(() => {});
+
+describe("a worker", { concurrency: true }, () => {
+  it("logs a failure with its kind, run, attempt and stack, and survives a broken listener", async (t) => {
+    const { client, newWorker, logged } = fixture(t);
+    const worker = newWorker().handle(task, (job) => (job.attempt === 1 ? Promise.reject(new Error("disk on fire")) : "ok"));
+    const events: unknown[] = [];
+    worker.on("failed", ({ attempt }) => events.push(attempt) && assert.fail("broken listener"));
+    worker.on("completed", async (_, result) => events.push(result) && assert.fail("broken listener"));
+    await worker.start();
+    const job = await client.submit(task, undefined, { retries: 1, backoff: 1 });
+    assert.deepEqual([await job.result(), events], ["ok", [1, "ok"]]);
+    assert.match(logged.join("\n"), new RegExp(`task ${job.id}/0 attempt 1 .*disk on fire\\n +at .*worker.test.js`));
+  });
+
+  it("aborts the signal at the run timeout", async (t) => {
+    const { client, newWorker } = fixture(t);
+    await newWorker()
+      .handle(task, (job) => untilAborted(job.signal).catch((reason: Stopped) => reason.code))
+      .start();
+    assert.equal(await (await client.submit(task, undefined, { timeout: 100 })).result(), "TIMED_OUT");
+  });
+
+  it("is healthy only between connecting and draining, and finishes its jobs first", async (t) => {
+    const { client, newWorker } = fixture(t);
+    let finish: ((result: string) => void) | undefined;
+    const worker = newWorker().handle(task, () => new Promise((resolve) => (finish = resolve)));
+    assert.equal(worker.healthy, false);
+    await worker.start();
+    const job = await client.submit(task);
+    await until(() => finish && worker.healthy);
+    const closed = worker.close();
+    assert.equal(worker.healthy, false);
+    finish?.("done");
+    await closed;
+    assert.equal(await job.result(), "done");
+  });
+
+  it("returns a job that ignores the drain deadline", async (t) => {
+    const { client, newWorker } = fixture(t);
+    let signal: AbortSignal | undefined;
+    const worker = newWorker({ drainTimeout: 1 }).handle(task, (job) => {
+      signal = job.signal;
+      return never();
+    });
+    await worker.start();
+    const job = await client.submit(task);
+    await until(() => signal);
+    await worker.close();
+    assert.equal(signal?.reason.code, "DRAINING");
+    await newWorker()
+      .handle(task, () => "second worker")
+      .start();
+    assert.equal(await job.result(), "second worker");
+  });
+
+  it("fails blocked jobs, then itself, and never rounds a fencing token", async (t) => {
+    const execution = "18446744073709551615";
+    const results: NonNullable<Body["results"]> = [];
+    const addresses = await fakeJobTracker(t, (_, body) => {
+      results.push(...(body.results ?? []));
+      const jobs = body.poll_number === 1 ? [{ execution, run_id: "1.0/0", kind: "task", attempt: 1, run_timeout: "1ms" }] : [];
+      return setTimeout(20, { stop_working_after: "1h", limits: { terminate_grace: "10ms" }, jobs });
+    });
+    let token: bigint | undefined;
+    const worker = fixture(t)
+      .newWorker({ addresses, blockedMax: 0 })
+      .handle(task, (job) => {
+        token = job.fencingToken;
+        return never();
+      });
+    await assert.rejects(worker.run({ processSignals: [] }), { reason: "TOO_MANY_BLOCKED_JOBS" });
+    assert.deepEqual(
+      [token, results[0]?.action, results[0]?.error],
+      [BigInt(execution), "EXECUTE_FAILED", "did not stop after its run timeout"],
+    );
+  });
+
+  it("keeps polling after an error page from a proxy", async (t) => {
+    let polls = 0;
+    const addresses = await fakeJobTracker(t, () => (++polls === 2 ? 500 : setTimeout(20, { stop_working_after: "1h" })));
+    const worker = fixture(t).newWorker({ addresses }).handle(task, never);
+    await Promise.all([worker.run({ processSignals: [] }), until(() => polls > 3).then(() => worker.close())]);
+  });
+
+  it("passes its trace context to the jobs that it submits", async (t) => {
+    const { client, newWorker } = fixture(t);
+    const child = defineJob("child");
+    await newWorker()
+      .handle(child, (job) => job.trace)
+      .handle(task, async () => (await client.submit(child)).result())
+      .start();
+    const trace = { traceparent: `00-${"a".repeat(32)}-${"b".repeat(16)}-01`, tracestate: "shop=1" };
+    assert.deepEqual(await (await client.submit(task, undefined, { trace })).result(), trace);
+  });
+
+  it("runs a workflow with items, inputs, returned steps and an approval", async (t) => {
+    const { client, newWorker } = fixture(t);
+    const square = defineJob<number, number>("square");
+    const sum = defineJob<number, number>("sum");
+    const split = defineJob<number>("split", { maySpawn: [square, sum] });
+    const squares = step("squares", square, { eachItem: true });
+    const worker = newWorker().handle(square, (job) => (job.itemKey === `n${job.payload}` ? job.payload ** 2 : 0));
+    worker.handle(split, async (job) => {
+      await job.emit([1, 2, job.payload], { key: (item) => `n${item}` });
+      return continueWith([squares, step("sum", sum, { after: [squares], gate: { name: "sums", concurrency: 1 } })]);
+    });
+    worker.handle(sum, async (job) => {
+      let total = 0;
+      for await (const input of job.inputs(squares)) total += await input.result();
+      return total;
+    });
+    await worker.start();
+    const steps = [step("ok", null, { approval: true }), step("split", split, { after: ["ok"] })];
+    const job = await client.submit(defineJob<number, number>("close", { steps }), 3);
+    await until(async () => (await job.steps())[0]?.awaitingApproval);
+    await assert.rejects(job.approve("split"), { reason: "WORKFLOW_REJECTED" });
+    await job.approve("ok");
+    assert.equal(await job.result(), 14);
+    assert.deepEqual(
+      (await collect(job.children("split"))).map((child) => child.state),
+      ["SUCCEEDED"],
+    );
+  });
+});
+
+describe("a schedule", { concurrency: true }, () => {
+  it("keeps its due run, interval and suspension when replicas restart together", async (t) => {
+    const { client, newWorker } = fixture(t);
+    // No worker handles the scheduled kind, so the first run stays due.
+    const report = defineJob<string>("report", { retries: 2, backoff: { initial: "1s", jitterPercent: 20 } });
+    const deploy = (payload: string) =>
+      Promise.all([1, 2].map(() => newWorker().handle(task, never).schedule("hourly", report, payload, { every: "1h" }).start()));
+    await deploy("v1");
+    const job = await client.task("hourly");
+    await until(async () => (await job.get()).state === "READY");
+    const snapshot = async () => job.get().then(({ revision, state, nextTime, run }) => ({ revision, state, nextTime, runId: run?.runId }));
+    await until(async () => (await snapshot()).nextTime);
+    const before = await snapshot();
+    await deploy("v1");
+    assert.deepEqual(await snapshot(), { ...before, revision: 1 });
+    await job.suspend();
+    await deploy("v2");
+    const { state, spec } = await job.get();
+    assert.deepEqual([state, String(spec.payload)], ["SUSPENDED", '"v2"']);
+  });
+
+  it("fails the start if the cluster rejects it", async (t) => {
+    const worker = fixture(t).newWorker().handle(task, never).schedule("broken", task, undefined, { cron: "never" });
+    await assert.rejects(worker.start(), { message: /cannot register the schedule "broken"/, fields: ["cron.expression"] });
+    assert.equal(worker.healthy, false);
+  });
+
+  it("is registered once the cluster is available", async (t) => {
+    const { newWorker, logged } = fixture(t);
+    const isWarned = () => logged.some((line) => line.includes('cannot register the schedule "late"'));
+    const addresses = await fakeJobTracker(t, () => (isWarned() ? { job_id: "1.0", outcome: "ACCEPTED" } : 503));
+    const client = new JobClient({ addresses, requestTimeout: "1s" });
+    await newWorker({ client }).handle(task, never).schedule("late", task, undefined, { every: "1h" }).start();
+    assert.ok(isWarned());
+  });
+
+  it("needs a unique name and a period, and can be switched off", async (t) => {
+    const { client, newWorker } = fixture(t);
+    const worker = newWorker({ registerSchedules: false }).handle(task, never).schedule("one", task, undefined, { every: "1h" });
+    assert.throws(() => worker.schedule("one", task, undefined, { every: "2h" }), /two schedules are called "one"/);
+    assert.throws(() => worker.schedule("two", task, undefined), /does not repeat/);
+    await worker.start();
+    await assert.rejects(client.task("one"), { reason: "JOB_NOT_FOUND" });
+  });
+
+  it("can be backfilled", async (t) => {
+    const job = await fixture(t).client.submit(task, undefined, { cron: "@daily" });
+    assert.equal((await job.backfill({ from: new Date("2020-01-01"), to: new Date("2020-01-04"), dryRun: true })).count, 3);
+  });
+});
