@@ -1,3 +1,37 @@
 #!/usr/bin/env bash
-# Runs the README's first job in an empty project, on a cluster of RAFTSMAN_BINARY.
-exec "$(dirname "$0")/../conformance/quick_start.py" "$(dirname "$0")"
+# Usage: check.sh [FLAGS OF GO TEST, such as -race]
+#
+# Runs the tests and the recipes against RAFTSMAN_BINARY. Then it serves the module as a zip from a file proxy, and runs the README's
+# quick start in an empty project that has no other source for it.
+set -euo pipefail
+RAFTSMAN_BINARY=$(realpath "${RAFTSMAN_BINARY:?set it to the raftsman executable}")
+export RAFTSMAN_BINARY
+cd "$(dirname "$0")"
+./go-version.sh
+# The tests mostly wait for the cluster.
+PARALLEL_TESTS=16
+VERSION=v0.1.0
+
+module=$(go list -m)
+dependencies=$(go list -m all)
+[ "$dependencies" = "$module" ] || { echo "the SDK must depend only on the standard library, but has: $dependencies" >&2; exit 1; }
+go test -count 1 -parallel "$PARALLEL_TESTS" "$@" ./...
+../../scripts/test/with-postgres.sh go -C recipes test -count 1 "$@" ./...
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+content=$work/content/$module@$VERSION versions=$work/proxy/$module/@v
+mkdir -p "$content" "$versions"
+# As in a published module, nested modules are left out and the repository's license is added.
+tar -c --exclude ./recipes --exclude ./build . | tar -x -C "$content"
+cp ../../LICENSE "$content"
+(cd "$work/content" && find . -type f | python3 -c '
+import sys, zipfile
+with zipfile.ZipFile(sys.argv[1], "w") as archive:
+    for name in sys.stdin.read().splitlines():
+        archive.write(name)' "$versions/$VERSION.zip")
+cp go.mod "$versions/$VERSION.mod"
+echo "{\"Version\": \"$VERSION\"}" > "$versions/$VERSION.info"
+echo "$VERSION" > "$versions/list"
+GOPROXY=file://$work/proxy GONOPROXY=none GONOSUMDB=$module GOMODCACHE=$work/modules GOFLAGS=-modcacherw GOWORK=off \
+    ../conformance/quick_start.py .

@@ -1,104 +1,126 @@
-// Package raftsman submits jobs to Raftsman and runs them, over its HTTP API and with nothing but the standard library: an example to be
-// copied and changed.
-//
-//	job, err := raftsman.New("n1:5870,n2:5870").Submit(ctx, raftsman.Job{TaskID: "ship-1", NodeGroup: "trade", Kind: "order.ship"})
 package raftsman
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"net/url"
+	"crypto/tls"
+	"log/slog"
+	"slices"
+	"sync/atomic"
 	"time"
 )
 
-// Job is what is to run. Fields that are left out have the defaults of the JobTracker.
-type Job struct {
-	TaskID    string            `json:"task_id"`
-	NodeGroup string            `json:"node_group"`
-	Kind      string            `json:"kind"`
-	Payload   []byte            `json:"payload_base64,omitempty"` // encoding/json writes bytes as base64
-	Params    map[string]string `json:"params,omitempty"`
-	Priority  int               `json:"priority,omitempty"`
-	Delay     string            `json:"trigger_delay,omitempty"` // such as "90s"
-	Cron      *Cron             `json:"cron,omitempty"`
-	Retry     *Retry            `json:"retry,omitempty"`
-	// OnConflict says what happens to a live job with the same task id: IGNORE, REPLACE or REJECT.
-	OnConflict string `json:"on_conflict,omitempty"`
-	// Feedback asks for it, and names the group of JobClients that shall hear how each run ended.
-	Feedback      bool   `json:"need_feedback,omitempty"`
-	FeedbackGroup string `json:"submit_node_group,omitempty"`
+const defaultRequestTimeout = 30 * time.Second
+
+// TLSMode determines whether a client uses TLS.
+type TLSMode string
+
+// The TLS modes.
+const (
+	TLSOff     TLSMode = "off"     // Plain text.
+	TLSPrefer  TLSMode = "prefer"  // TLS, or plain text if a JobTracker has no TLS. An invalid certificate is still an error.
+	TLSRequire TLSMode = "require" // TLS only.
+)
+
+// Config configures a [Client]. Every field is optional, and an empty field is read from the environment variable that it names.
+type Config struct {
+	// Addresses lists JobTrackers as host:port, separated by commas (RAFTSMAN_ADDR). Default: 127.0.0.1:5870.
+	Addresses string
+	// NodeGroup is the node group of jobs that specify none. Default: "default".
+	NodeGroup string
+	// TLS is the TLS mode (RAFTSMAN_TLS). By default, TLS is required if an address starts with https:// or a TLS setting is given.
+	TLS TLSMode
+	// CAFile is a PEM file of trusted CAs (RAFTSMAN_CA_FILE). Default: the system's CAs. Each new connection reads it again.
+	CAFile string
+	// CertFile and KeyFile hold a client certificate (RAFTSMAN_CERT_FILE, RAFTSMAN_KEY_FILE). Each new connection reads them again.
+	CertFile, KeyFile string
+	// TLSConfig is the base configuration, to which the files above are applied.
+	TLSConfig *tls.Config
+	// Token is the API token (RAFTSMAN_TOKEN).
+	Token Secret
+	// TokenFile holds the API token (RAFTSMAN_TOKEN_FILE) and takes precedence over Token. Each request reads it again.
+	TokenFile string
+	// RequestTimeout limits a request and its retries if the context has no deadline. Default: 30 seconds. [NoDuration] removes the limit.
+	RequestTimeout time.Duration
+	// Middleware wraps every submit. The first one is outermost.
+	Middleware []SubmitMiddleware
+	// Logger receives warnings, and is the default logger of TaskTrackers and Listeners. Default: [slog.Default].
+	Logger *slog.Logger
 }
 
-// Cron is a schedule by the calendar; without a zone it is in UTC.
-type Cron struct {
-	Expression string `json:"expression"`
-	TimeZone   string `json:"time_zone,omitempty"`
+// Client submits and manages jobs. It connects on first use and is safe for concurrent use. A request is retried on the next JobTracker
+// until one responds, and takes effect at most once.
+type Client struct {
+	transport      *transport
+	problem        error
+	nodeGroup      string
+	requestTimeout time.Duration
+	middleware     []SubmitMiddleware
+	logger         *slog.Logger
+	featureLevel   atomic.Int32
 }
 
-// Retry allows retries, after a fixed delay such as "30s".
-type Retry struct {
-	Max   int    `json:"retries_max"`
-	Fixed string `json:"fixed,omitempty"`
-}
-
-// Submitted is the cluster's answer to a submit: ACCEPTED, EXISTS or REPLACED.
-type Submitted struct {
-	JobID   string `json:"job_id"`
-	Outcome string `json:"outcome"`
-}
-
-// Ended is how a job ended: SUCCEEDED, FAILED, DEAD, SKIPPED or CANCELLED.
-type Ended struct {
-	State  string
-	Result []byte
-	Error  string
-}
-
-// Submit gives a job to the cluster. It is done once, however often it has to be sent; ctx says how long that may take.
-func (c *Client) Submit(ctx context.Context, job Job) (Submitted, error) {
-	var answer Submitted
-	_, err := c.call(ctx, "POST", "/v1/jobs", job, &answer)
-	return answer, err
-}
-
-// Result waits until a job has ended.
-func (c *Client) Result(ctx context.Context, jobID string) (Ended, error) {
-	for {
-		var answer struct {
-			Done  bool
-			State string
-			Run   struct {
-				Result      json.RawMessage
-				ResultExact []byte `json:"result_base64"`
-				Error       string
-			}
-		}
-		wait := waitSlice
-		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < wait {
-			wait = time.Until(deadline)
-		}
-		path := fmt.Sprintf("/v1/jobs/%s/result?timeout=%dms", url.PathEscape(jobID), wait.Milliseconds())
-		_, err := c.call(ctx, "GET", path, nil, &answer)
-		if err != nil || answer.Done {
-			return Ended{answer.State, unshown(answer.Run.Result, answer.Run.ResultExact), answer.Run.Error}, err
-		}
-	}
-}
-
-// Run submits a job to the JobTrackers of RAFTSMAN_ADDR and waits until it has ended.
-func Run(job Job) (Ended, error) {
-	client, ctx := New(""), context.Background()
-	submitted, err := client.Submit(ctx, job)
+// NewClient returns a client, or an error if a setting is invalid or a file cannot be read. It does not contact the cluster.
+func NewClient(config Config) (*Client, error) {
+	access, err := newAccess(config)
 	if err != nil {
-		return Ended{}, err
+		return nil, err
 	}
-	return client.Result(ctx, submitted.JobID)
+	return &Client{
+		transport: &transport{
+			access: access, http: access.httpClient(), logger: config.Logger,
+			unreachableUntil: make([]atomic.Int64, len(access.addresses)),
+		},
+		nodeGroup:      firstOf(config.NodeGroup, "default"),
+		requestTimeout: firstOf(config.RequestTimeout, defaultRequestTimeout),
+		middleware:     slices.Clone(config.Middleware),
+		logger:         config.Logger,
+	}, nil
 }
 
-// Cancel ends a job: CANCELLED, CANCEL_REQUESTED if it executes, ALREADY_FINISHED or NOT_FOUND.
-func (c *Client) Cancel(ctx context.Context, jobID string) (string, error) {
-	var answer Submitted
-	_, err := c.call(ctx, "POST", "/v1/jobs/"+url.PathEscape(jobID)+"/cancel", struct{}{}, &answer)
-	return answer.Outcome, err
+// New returns a client for a comma-separated list of JobTrackers, or for RAFTSMAN_ADDR if the list is empty. The other settings of
+// [Config] come from the environment, and an invalid one is the error of every call. Only the context limits a call's retries.
+func New(addresses string) *Client {
+	client, err := NewClient(Config{Addresses: addresses, RequestTimeout: NoDuration})
+	if err != nil {
+		return &Client{problem: err}
+	}
+	return client
+}
+
+// Close closes idle connections. The client reconnects if it is used again.
+func (c *Client) Close() {
+	if c.transport != nil {
+		c.transport.http.CloseIdleConnections()
+	}
+}
+
+func (c *Client) check() error {
+	if c == nil || c.transport == nil && c.problem == nil {
+		return invalid("client", "the client is not initialized; create it with NewClient or New")
+	}
+	return c.problem
+}
+
+// request sends a call within the client's request timeout.
+func (c *Client) request(ctx context.Context, request call, response any) error {
+	if err := c.check(); err != nil {
+		return err
+	}
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline && c.requestTimeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.requestTimeout)
+		defer cancel()
+	}
+	_, err := c.transport.send(ctx, request, response)
+	return err
+}
+
+// persist sends a call until it has a final response or ctx ends. It also repeats the call after the errors that shouldRetry accepts.
+func (c *Client) persist(ctx context.Context, request call, response any, shouldRetry func(error) bool) (time.Time, error) {
+	for {
+		sent, err := c.transport.send(ctx, request, response)
+		if err == nil || !shouldRetry(err) || !sleep(ctx, retryDelay) {
+			return sent, err
+		}
+	}
 }

@@ -3,108 +3,129 @@ package raftsman
 import (
 	"context"
 	"encoding/json"
-	"sync"
+	"errors"
+	"fmt"
+	"log/slog"
 	"time"
 )
 
-const reportEvery = time.Second
-
-// Execution is one attempt at a run, as the JobTracker tells it.
+// Execution is one attempt at a run of a job. Its methods are safe for concurrent use.
 type Execution struct {
-	ID      string `json:"execution"` // the fencing token: a number that only grows
-	RunID   string `json:"run_id"`
-	JobID   string `json:"job_id"`
-	TaskID  string `json:"task_id"`
-	Kind    string
-	Params  map[string]string
+	// ID is the fencing token: a decimal number that is larger for every later execution.
+	ID string `json:"execution"`
+	// RunID is the same for all attempts at a run, which makes it a good idempotency key.
+	RunID string `json:"run_id"`
+	// JobID is the id of the run's job.
+	JobID string `json:"job_id"`
+	// TaskID is the application's name for the job.
+	TaskID string `json:"task_id"`
+	// Kind is the job's kind.
+	Kind string
+	// Params are the job's parameters, including the secret ones.
+	Params map[string]string
+	// Attempt starts at 1. Both retries and lost TaskTrackers increase it.
 	Attempt int
-	Shown   json.RawMessage `json:"payload"`
-	Exact   []byte          `json:"payload_base64"`
+	// Shown is the payload as the HTTP API displays it. Use [Execution.Payload] instead.
+	Shown json.RawMessage `json:"payload"`
+	// Exact is the payload if Shown is ambiguous. Use [Execution.Payload] instead.
+	Exact []byte `json:"payload_base64"`
+	// NodeGroup is the job's node group.
+	NodeGroup string `json:"node_group"`
+	// ContentType is the payload's media type.
+	ContentType string `json:"content_type"`
+	// Retries is the number of retries that failures have caused.
+	Retries int
+	// PlannedTime is the run's scheduled time.
+	PlannedTime time.Time `json:"planned_time"`
+	// Trace is the trace context of the submit.
+	Trace TraceContext
+	// Parent is set for the child of a workflow.
+	Parent *Parent
 
-	cancel   context.CancelFunc
-	mutex    sync.Mutex
-	why      string
-	cutOff   bool
-	lines    []line
-	written  int
-	progress *progress
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
+	startTime time.Time
+	appLogger *slog.Logger
+	log       logBuffer
+	steps     stepChannel
 }
 
-type line struct {
-	Number int       `json:"number"`
-	Time   time.Time `json:"time"`
-	Level  string    `json:"level"`
-	Text   string    `json:"text"`
+type executionKey struct{}
+
+// ExecutionFrom returns the execution to which ctx belongs, or nil outside a job.
+func ExecutionFrom(ctx context.Context) *Execution {
+	job, _ := ctx.Value(executionKey{}).(*Execution)
+	return job
 }
 
-type progress struct {
-	Execution string `json:"execution"`
-	Done      int    `json:"done"`
-	Total     int    `json:"total"`
+// Payload returns the bytes that were submitted.
+func (e *Execution) Payload() []byte { return shownBytes(e.Shown, e.Exact) }
+
+// Log writes a line to the job log. The level is DEBUG, INFO, WARN or ERROR. It never blocks; beyond the cluster's limit of 64 KiB for
+// an execution, the lines in the middle are dropped.
+func (e *Execution) Log(level, text string) { e.log.add(level, text) }
+
+// Logger returns a logger that writes both to the job log and to the TaskTracker's logger. The latter also gets the kind, run id and
+// attempt.
+func (e *Execution) Logger() *slog.Logger {
+	return slog.New(&logHandler{next: firstOf(e.appLogger, slog.Default()).Handler(), job: e})
 }
 
-// Payload is what the submitter sent, byte by byte.
-func (e *Execution) Payload() []byte { return unshown(e.Shown, e.Exact) }
-
-// Log writes a line into the job log; level is DEBUG, INFO, WARN or ERROR.
-func (e *Execution) Log(level, text string) {
-	e.mutex.Lock()
-	defer e.mutex.Unlock()
-	e.written++
-	e.lines = append(e.lines, line{e.written, time.Now().UTC().Truncate(time.Millisecond), level, text})
-}
-
-// Progress tells how far it is.
+// Progress reports how many units of work are done. A total of 0 means unknown.
 func (e *Execution) Progress(done, total int) {
-	e.mutex.Lock()
-	defer e.mutex.Unlock()
-	e.progress = &progress{e.ID, done, total}
+	e.log.setProgress(Progress{Done: max(done, 0), Total: max(total, 0)})
 }
 
-// WhyStopped is the reason once the handler's context has ended.
+// WhyStopped returns a human-readable reason once the job was asked to stop. [context.Cause] returns it as an error.
 func (e *Execution) WhyStopped() string {
-	e.mutex.Lock()
-	defer e.mutex.Unlock()
-	return e.why
-}
-
-func (e *Execution) isCutOff() bool {
-	e.mutex.Lock()
-	defer e.mutex.Unlock()
-	return e.cutOff
-}
-
-func (e *Execution) stop(why string, cutOff bool) {
-	e.mutex.Lock()
-	defer e.mutex.Unlock()
-	if e.why == "" {
-		e.why, e.cutOff = why, cutOff
+	if e.ctx == nil {
+		return ""
 	}
-	e.cancel()
-}
-
-// report sends what an execution says, until it has ended and all of it is sent.
-func (t *TaskTracker) report(job *Execution, ended, reported chan struct{}) {
-	defer close(reported)
-	for over := false; !over; {
-		select {
-		case <-time.After(reportEvery):
-		case <-ended:
-			over = true
-		}
-		job.mutex.Lock()
-		lines, done := job.lines, job.progress
-		job.lines, job.progress = nil, nil
-		job.mutex.Unlock()
-		say := map[string]interface{}{}
-		if len(lines) > 0 {
-			say["logs"] = []interface{}{map[string]interface{}{"execution": job.ID, "lines": lines}}
-		}
-		if done != nil {
-			say["progress"] = []*progress{done}
-		}
-		if len(say) > 0 {
-			t.insist("report", say)
-		}
+	var termination *terminationError
+	switch cause := context.Cause(e.ctx); {
+	case cause == nil || cause == context.Canceled:
+		return ""
+	case errors.As(cause, &termination) && termination.reason != "":
+		return termination.reason
+	default:
+		return cause.Error()
 	}
 }
+
+// String identifies the execution without its payload or parameters, which may be secret.
+func (e *Execution) String() string {
+	return fmt.Sprintf("%s %s (attempt %d)", e.Kind, e.RunID, e.Attempt)
+}
+
+// GoString is the same as String.
+func (e *Execution) GoString() string { return e.String() }
+
+// LogValue is the same as String, for log/slog.
+func (e *Execution) LogValue() slog.Value { return slog.StringValue(e.String()) }
+
+// begin creates the job's context. The caller must call the returned function after the job has returned.
+func (e *Execution) begin(parent context.Context, logger *slog.Logger, timeout time.Duration, limits limits) (release func()) {
+	e.startTime = time.Now()
+	e.appLogger = logger.With("kind", e.Kind, "run_id", e.RunID, "attempt", e.Attempt)
+	e.log.bytesMax, e.log.changed = limits.LogBytes, make(chan struct{}, 1)
+	e.ctx, e.cancel = context.WithCancelCause(context.WithValue(WithTrace(parent, e.Trace), executionKey{}, e))
+	stopTimer := func() {}
+	if timeout > 0 {
+		e.ctx, stopTimer = context.WithTimeoutCause(e.ctx, timeout, ErrTimeout)
+	}
+	return func() {
+		stopTimer()
+		e.cancel(nil)
+	}
+}
+
+type terminationError struct{ reason string }
+
+func (e *terminationError) Error() string {
+	if e.reason == "" {
+		return ErrTerminated.Error()
+	}
+	return ErrTerminated.Error() + ": " + e.reason
+}
+
+func (e *terminationError) Unwrap() error { return ErrTerminated }

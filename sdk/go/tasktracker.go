@@ -3,209 +3,156 @@ package raftsman
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math/rand"
-	"os"
-	"sync"
+	"io"
+	"log/slog"
+	"net/http"
+	"sync/atomic"
 	"time"
 )
 
-// Handler runs one execution. ctx ends when it is to stop. An error is an exception, which the job's policy retries; `Failed` and `Later`
-// say something more exact.
+// The defaults of [NewTaskTracker] and [NewListener].
+const (
+	DefaultSlots        = 8
+	DefaultDrainTimeout = 25 * time.Second // Below the 30 seconds after which Kubernetes kills a pod.
+	DefaultBlockedMax   = 8
+)
+
+// Handler is an untyped job function. It should return soon after ctx ends. An error is retried according to the job's options, unless
+// it comes from [Permanent] or [Failed]. A panic fails only its own attempt.
 type Handler func(ctx context.Context, job *Execution) ([]byte, error)
 
-// Outcome is an error that says what follows.
-type Outcome struct {
-	Action string
-	After  time.Duration
-	Why    string
-}
+// Middleware wraps every execution.
+type Middleware func(next Handler) Handler
 
-func (o *Outcome) Error() string { return o.Why }
-
-// Failed says that no retry is of any use.
-func Failed(why string) error { return &Outcome{Action: "EXECUTE_FAILED", Why: why} }
-
-// Later says to come again after a while, or by the job's policy if that is 0.
-func Later(after time.Duration, why string) error {
-	return &Outcome{Action: "EXECUTE_LATER", After: after, Why: why}
-}
-
-// TaskTracker runs the jobs of a node group by the rules of docs/guides/tasktracker-over-http.md.
+// TaskTracker runs the jobs of a node group. Create it with [NewTaskTracker], and set its fields before [TaskTracker.Run].
 type TaskTracker struct {
-	Client    *Client
+	// Client connects to the cluster.
+	Client *Client
+	// NodeGroup is the group whose jobs the TaskTracker runs.
 	NodeGroup string
-	Identity  string             // a stable name of its own; else one is made of the host's and the process's
-	Slots     int                // how many run at a time; 1 unless it says more
-	Handlers  map[string]Handler // by kind
-	Ready     func()             // called once the cluster knows it
+	// Identity is a name that is unique in the node group. By default, it is generated from the host name and the process id.
+	Identity string
+	// Slots is the maximum number of simultaneous executions. 0 means 1.
+	Slots int
+	// Handlers are the job functions by kind. [AddWorker] adds typed ones.
+	Handlers map[string]Handler
+	// Ready is called once the cluster has accepted the TaskTracker. It must return quickly.
+	Ready func()
+	// Fallback runs all kinds that are not in Handlers.
+	Fallback Handler
+	// Middleware wraps every execution. The first one is outermost.
+	Middleware []Middleware
+	// Labels make the TaskTracker eligible for the jobs that require them.
+	Labels map[string]string
+	// DrainTimeout is how long running jobs may continue after the context of Run has ended. Their contexts then end, and they are
+	// returned to the cluster. 0 means no limit.
+	DrainTimeout time.Duration
+	// BlockedMax is how many jobs may keep running long after their timeout. Beyond that, Run drains and returns
+	// [ErrTooManyBlockedJobs], because only a restart ends their goroutines. 0 means no limit.
+	BlockedMax int
+	// ResultsDir stores each result until the cluster acknowledges it, so that a crash does not repeat finished work. It also stores
+	// the generated identity. Each TaskTracker needs its own directory.
+	ResultsDir string
+	// Schedules are registered in the background at each start. Their node group defaults to that of the TaskTracker.
+	Schedules []Schedule
+	// ScheduleClient registers the schedules if the token of Client may not submit jobs.
+	ScheduleClient *Client
+	// SkipSchedules switches the registration off.
+	SkipSchedules bool
+	// Logger receives failed executions and connection problems. Default: [Config.Logger].
+	Logger *slog.Logger
 
-	start   uint64
-	mutex   sync.Mutex
-	running map[string]*Execution // until the cluster has acknowledged the end
-	leaving bool
+	session atomic.Pointer[session]
 }
 
-type poll struct {
-	Who
-	Number   int      `json:"poll_number"`
-	Capacity int      `json:"capacity"`
-	Kinds    []string `json:"kinds"`
-	Running  []string `json:"running"`
-	Draining bool     `json:"draining"`
-	Leave    bool     `json:"leave"`
-}
-
-// Who stands in each call of a TaskTracker.
+// Who identifies a TaskTracker or Listener in each of its requests.
 type Who struct {
-	NodeGroup string `json:"node_group"`
-	Identity  string `json:"identity"`
-	Start     uint64 `json:"start_number"`
+	NodeGroup string `json:"node_group"`   // The node group.
+	Identity  string `json:"identity"`     // The name, which may stay the same across restarts.
+	Start     uint64 `json:"start_number"` // A random number that distinguishes one start from the next.
 }
 
-type news struct {
-	StopWorkingAfter string `json:"stop_working_after"`
-	Jobs             []*Execution
-	Stop             []struct{ Execution, Reason string }
-	Drain            struct{ Leave bool }
+// NewTaskTracker returns a TaskTracker with [DefaultSlots], [DefaultDrainTimeout] and [DefaultBlockedMax].
+func NewTaskTracker(client *Client, nodeGroup string) *TaskTracker {
+	return &TaskTracker{
+		Client: client, NodeGroup: nodeGroup, Slots: DefaultSlots, DrainTimeout: DefaultDrainTimeout, BlockedMax: DefaultBlockedMax,
+	}
 }
 
-// Run polls until ctx ends or an operator lets it leave; what runs is finished first.
+// Run runs jobs until ctx ends or an operator asks the TaskTracker to leave. It then waits for the running jobs, reports their results
+// and returns nil. It waits for a cluster that is unreachable, but returns an error if the TaskTracker or a schedule is rejected.
+//
+// The contexts of jobs have the values of ctx, but do not end with it.
 func (t *TaskTracker) Run(ctx context.Context) error {
-	if t.Identity == "" {
-		host, _ := os.Hostname()
-		t.Identity = fmt.Sprintf("%s-%d", host, os.Getpid())
+	if err := t.Client.check(); err != nil {
+		return err
 	}
-	t.start, t.running = uint64(rand.New(rand.NewSource(time.Now().UnixNano())).Int63()|1), map[string]*Execution{}
-	ask := poll{Who: t.who(), Capacity: t.Slots}
-	for kind := range t.Handlers {
-		ask.Kinds = append(ask.Kinds, kind)
+	if len(t.Handlers) == 0 && t.Fallback == nil {
+		return invalid("handlers", "the TaskTracker has no job functions; register one with AddWorker")
 	}
-	// Cut off from the cluster for too long, it stops everything: others may run it by then.
-	cutOff := time.AfterFunc(time.Hour, func() { t.stopAll("cut off from the cluster") })
-	defer cutOff.Stop()
-	for {
-		ask.Number++
-		t.describe(&ask, ctx.Err() != nil)
-		var told news
-		sent, err := t.ask("poll", ask, &told)
-		if err != nil || ask.Leave {
-			return err
-		}
-		if ask.Number == 1 && t.Ready != nil {
-			t.Ready()
-		}
-		stopAfter, err := time.ParseDuration(told.StopWorkingAfter)
+	if err := validateSchedules(t.Schedules); err != nil {
+		return err
+	}
+	s := newSession(ctx, t)
+	defer s.close()
+	if !t.session.CompareAndSwap(nil, s) {
+		return errors.New("the TaskTracker is already running; create another one to run two")
+	}
+	defer t.session.Store(nil)
+	if t.ResultsDir != "" {
+		store, err := openResultStore(t.ResultsDir)
 		if err != nil {
 			return err
 		}
-		cutOff.Reset(time.Until(sent.Add(stopAfter)))
-		t.obey(told)
-	}
-}
-
-func (t *TaskTracker) who() Who { return Who{t.NodeGroup, t.Identity, t.start} }
-
-func (t *TaskTracker) describe(ask *poll, draining bool) {
-	t.mutex.Lock()
-	defer t.mutex.Unlock()
-	ask.Running = []string{}
-	for execution := range t.running {
-		ask.Running = append(ask.Running, execution)
-	}
-	ask.Draining = draining || t.leaving
-	ask.Leave = ask.Draining && len(ask.Running) == 0
-}
-
-func (t *TaskTracker) obey(told news) {
-	t.mutex.Lock()
-	defer t.mutex.Unlock()
-	t.leaving = t.leaving || told.Drain.Leave
-	for _, job := range told.Jobs {
-		if t.running[job.ID] == nil { // it comes again while no poll has named it
-			t.running[job.ID] = job
-			ctx, stop := context.WithCancel(context.Background())
-			job.cancel = stop
-			go t.execute(ctx, job)
+		defer store.close()
+		if s.store = store; t.Identity == "" {
+			if t.Identity, err = store.identity(); err != nil {
+				return err
+			}
 		}
 	}
-	for _, order := range told.Stop {
-		if job := t.running[order.Execution]; job != nil {
-			job.stop(order.Reason, false)
+	if t.Identity == "" {
+		t.Identity = generateIdentity()
+	}
+	return s.run(ctx)
+}
+
+// Healthy reports whether the TaskTracker has a session with the cluster and is neither draining nor failed.
+func (t *TaskTracker) Healthy() bool {
+	s := t.session.Load()
+	return s != nil && s.isHealthy()
+}
+
+// HealthHandler returns a readiness probe that responds with 200 while [TaskTracker.Healthy] is true, and otherwise with 503.
+func (t *TaskTracker) HealthHandler() http.Handler {
+	return http.HandlerFunc(func(response http.ResponseWriter, _ *http.Request) {
+		if !t.Healthy() {
+			http.Error(response, "the TaskTracker is disconnected, draining or stopped", http.StatusServiceUnavailable)
+			return
 		}
-	}
+		_, _ = io.WriteString(response, "ok\n")
+	})
 }
 
-func (t *TaskTracker) stopAll(why string) {
-	t.mutex.Lock()
-	defer t.mutex.Unlock()
-	for _, job := range t.running {
-		job.stop(why, true)
+func (t *TaskTracker) handlerFor(kind string) Handler {
+	if handler := t.Handlers[kind]; handler != nil {
+		return handler
 	}
+	return t.Fallback
 }
 
-type result struct {
-	Execution string `json:"execution"`
-	RunID     string `json:"run_id"`
-	Action    string `json:"action"`
-	Result    []byte `json:"result_base64,omitempty"`
-	Error     string `json:"error,omitempty"`
-	After     string `json:"retry_after,omitempty"`
+func (t *TaskTracker) logger() *slog.Logger {
+	if t.Client == nil {
+		return firstOf(t.Logger, slog.Default())
+	}
+	return firstOf(t.Logger, t.Client.logger, slog.Default())
 }
 
-func (t *TaskTracker) execute(ctx context.Context, job *Execution) {
-	ended := make(chan struct{})
-	reported := make(chan struct{})
-	go t.report(job, ended, reported)
-	bytes, err := run(ctx, t.Handlers[job.Kind], job)
-	close(ended)
-	<-reported // lines that come after the result are dropped
-	said := result{Execution: job.ID, RunID: job.RunID, Action: "EXECUTE_SUCCESS", Result: bytes}
-	if err != nil {
-		said.Action, said.Result, said.Error = "EXECUTE_EXCEPTION", nil, err.Error()
+func (t *TaskTracker) registerSchedules(ctx context.Context) error {
+	schedules := make([]Schedule, len(t.Schedules))
+	for i, schedule := range t.Schedules {
+		schedule.Request.NodeGroup = firstOf(schedule.Request.NodeGroup, t.NodeGroup)
+		schedules[i] = schedule
 	}
-	var outcome *Outcome
-	if errors.As(err, &outcome) {
-		said.Action = outcome.Action
-		if outcome.After > 0 {
-			said.After = fmt.Sprintf("%dms", outcome.After.Milliseconds())
-		}
-	}
-	if said.Action == "EXECUTE_EXCEPTION" && job.isCutOff() {
-		t.insist("return", map[string]interface{}{"executions": []string{job.ID}, "reason": "INTERRUPTED"})
-	} else if problem := t.insist("complete", map[string]interface{}{"results": []result{said}}); problem != nil {
-		// The result is refused, since it is too large, say.
-		said.Action, said.Result, said.Error = "EXECUTE_FAILED", nil, problem.Error()
-		t.insist("complete", map[string]interface{}{"results": []result{said}})
-	}
-	t.mutex.Lock()
-	defer t.mutex.Unlock()
-	delete(t.running, job.ID) // not before: what no poll names comes again
-}
-
-func run(ctx context.Context, handler Handler, job *Execution) (bytes []byte, err error) {
-	defer func() {
-		if panicked := recover(); panicked != nil {
-			err = fmt.Errorf("panic: %v", panicked)
-		}
-	}()
-	return handler(ctx, job)
-}
-
-func (t *TaskTracker) insist(call string, say map[string]interface{}) error {
-	say["node_group"], say["identity"], say["start_number"] = t.NodeGroup, t.Identity, t.start
-	_, err := t.ask(call, say, &struct{}{})
-	return err
-}
-
-// ask repeats a call until it is answered, also while another live process has the identity.
-func (t *TaskTracker) ask(call string, say, answer interface{}) (time.Time, error) {
-	for {
-		sent, err := t.Client.call(context.Background(), "POST", "/v1/"+call, say, answer)
-		var refused *Error
-		if !errors.As(err, &refused) || refused.Reason != "IDENTITY_IN_USE" {
-			return sent, err
-		}
-		time.Sleep(time.Second)
-	}
+	return firstOf(t.ScheduleClient, t.Client).RegisterSchedules(ctx, schedules...)
 }

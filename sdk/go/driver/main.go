@@ -1,4 +1,4 @@
-// The driver of the conformance suite; ../../conformance/README.md has its words.
+// Command driver runs the commands of the conformance suite, which sdk/conformance/README.md describes.
 package main
 
 import (
@@ -10,148 +10,159 @@ import (
 	"os"
 	"os/signal"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
-	"github.com/raftsman/raftsman/sdk/go"
+	raftsman "github.com/raftsman/raftsman/sdk/go"
 )
 
-type object = map[string]interface{}
+const lineBytesMax, inboxSize = 64 << 20, 1024
 
-// command has the members of all lines.
+type object = map[string]any
+
+type duration time.Duration
+
+func (d *duration) UnmarshalText(text []byte) error {
+	parsed, err := time.ParseDuration(string(text))
+	*d = duration(parsed)
+	return err
+}
+
+// command has the fields of all commands.
 type command struct {
-	Do, Level, Text, Action, Error, Identity string
-	Execution                                string
-	Call, Percent, Slots                     int
-	Timeout                                  string
-	JobID                                    string   `json:"job_id"`
-	NodeGroup                                string   `json:"node_group"`
-	Kinds                                    []string `json:"kinds"`
-	Result                                   []byte   `json:"result_base64"`
-	RetryAfter                               string   `json:"retry_after"`
-	Job                                      struct {
-		raftsman.Job
-		Delay      string `json:"delay"`
-		Cron       string `json:"cron"`
-		MaxRetries int    `json:"max_retries"`
-		Group      string `json:"feedback_group"`
-		RetryDelay string `json:"retry_delay"`
-	}
+	Do, Level, Text, Action, Error, Identity, Execution, Group, Reason string
+
+	Call, Percent, Slots int
+	Timeout              duration
+	Kinds                []string
+	Job                  job
+	Jobs                 []job
+	JobID                string   `json:"job_id"`
+	RunID                string   `json:"run_id"`
+	NodeGroup            string   `json:"node_group"`
+	ResultsDir           string   `json:"results_dir"`
+	Result               []byte   `json:"result_base64"`
+	RetryAfter           duration `json:"retry_after"`
+	DrainTimeout         duration `json:"drain_timeout"`
 }
 
 type driver struct {
-	client *raftsman.Client
-	out    sync.Mutex
-	told   sync.Map // execution -> chan command
-	work   context.Context
-	left   chan struct{}
-}
-
-func (d *driver) say(line object) {
-	d.out.Lock()
-	defer d.out.Unlock()
-	text, _ := json.Marshal(line)
-	fmt.Println(string(text))
+	client   *raftsman.Client
+	output   sync.Mutex
+	inboxes  sync.Map // The commands for job functions and feedback handlers, by execution id or run id.
+	ctx      context.Context
+	trackers atomic.Int32
 }
 
 func main() {
-	work, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	d := &driver{client: raftsman.New(""), work: work}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	d := &driver{client: raftsman.New(""), ctx: ctx}
+	context.AfterFunc(ctx, d.exitIfDrained)
 	input := bufio.NewScanner(os.Stdin)
-	input.Buffer(nil, 64<<20)
+	input.Buffer(nil, lineBytesMax)
 	for input.Scan() {
 		var line command
 		if err := json.Unmarshal(input.Bytes(), &line); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(2)
 		}
-		d.obey(line)
+		d.dispatch(line)
 	}
+	os.Exit(0)
 }
 
-func (d *driver) obey(line command) {
+func (d *driver) dispatch(line command) {
 	switch line.Do {
-	case "submit", "result", "cancel":
-		go d.answer(line)
+	case "client": // An HTTP client has no identity.
+	case "submit", "submit_many", "submit_examples", "result", "cancel", "terminate":
+		go d.respond(line)
 	case "tasktracker":
-		go d.track(line)
-	case "log", "progress", "end", "throw":
-		if execution, ok := d.told.Load(line.Execution); ok {
-			execution.(chan command) <- line
+		d.trackers.Add(1)
+		go d.runTracker(line)
+	case "listen":
+		go d.listen(line.Group)
+	default:
+		if inbox, ok := d.inboxes.Load(line.Execution + line.RunID); ok {
+			inbox.(chan command) <- line
 		}
 	}
 }
 
-func (d *driver) answer(line command) {
-	ctx := context.Background()
-	if within, err := time.ParseDuration(line.Timeout); err == nil {
-		limited, done := context.WithTimeout(ctx, within)
-		defer done()
-		ctx = limited
+func (d *driver) emit(line object) {
+	d.output.Lock()
+	defer d.output.Unlock()
+	if err := json.NewEncoder(os.Stdout).Encode(line); err != nil {
+		fmt.Fprintln(os.Stderr, err)
 	}
-	var told object
-	var err error
-	switch line.Do {
-	case "submit":
-		job := line.Job.Job
-		job.Delay, job.FeedbackGroup, job.Feedback = line.Job.Delay, line.Job.Group, line.Job.Group != ""
-		if line.Job.Cron != "" {
-			job.Cron = &raftsman.Cron{Expression: line.Job.Cron}
-		}
-		if line.Job.MaxRetries > 0 {
-			job.Retry = &raftsman.Retry{Max: line.Job.MaxRetries, Fixed: line.Job.RetryDelay}
-		}
-		submitted, failed := d.client.Submit(ctx, job)
-		told, err = object{"job_id": submitted.JobID, "outcome": submitted.Outcome}, failed
-	case "result":
-		ended, failed := d.client.Result(ctx, line.JobID)
-		told, err = object{"state": ended.State, "result_base64": ended.Result, "failure": ended.Error}, failed
-	case "cancel":
-		outcome, failed := d.client.Cancel(ctx, line.JobID)
-		told, err = object{"job_id": line.JobID, "outcome": outcome}, failed
-	}
-	var refused *raftsman.Error
-	if errors.As(err, &refused) {
-		told = object{"error": object{"reason": refused.Reason, "retryable": refused.Retryable, "maybe_done": refused.MaybeDone,
-			"message": refused.Message, "fields": refused.Fields}}
-	} else if err != nil {
-		told = object{"error": object{"message": err.Error()}}
-	}
-	told["answer"] = line.Call
-	d.say(told)
 }
 
-func (d *driver) track(line command) {
-	handlers := map[string]raftsman.Handler{}
-	for _, kind := range line.Kinds {
-		handlers[kind] = d.run
-	}
-	tracker := raftsman.TaskTracker{Client: d.client, NodeGroup: line.NodeGroup, Identity: line.Identity, Slots: line.Slots,
-		Handlers: handlers, Ready: func() { d.say(object{"event": "ready"}) }}
-	left := object{"event": "left"}
-	if err := tracker.Run(d.work); err != nil {
-		left["error"] = object{"message": err.Error()}
-	}
-	d.say(left)
-	if d.work.Err() != nil {
+func (d *driver) openInbox(id string) chan command {
+	inbox := make(chan command, inboxSize)
+	d.inboxes.Store(id, inbox)
+	return inbox
+}
+
+func (d *driver) exitIfDrained() {
+	if d.ctx.Err() != nil && d.trackers.Load() == 0 {
 		os.Exit(0)
 	}
 }
 
-// run is the user's function: it does what it is told until it is told to end.
-func (d *driver) run(ctx context.Context, job *raftsman.Execution) ([]byte, error) {
-	lines := make(chan command, 16)
-	d.told.Store(job.ID, lines)
-	defer d.say(object{"event": "returned", "execution": job.ID})
-	d.say(object{"event": "began", "execution": job.ID, "fencing_token": job.ID, "run_id": job.RunID, "task_id": job.TaskID,
-		"kind": job.Kind, "params": job.Params, "payload_base64": job.Payload(), "attempt": job.Attempt})
-	stopped := ctx.Done()
-	for {
+func (d *driver) listen(group string) {
+	listener := raftsman.NewListener(d.client, group, func(_ context.Context, feedback raftsman.Feedback) error {
+		inbox := d.openInbox(feedback.RunID)
+		d.emit(object{"event": "feedback", "run_id": feedback.RunID, "success": feedback.Success, "attempt": feedback.Attempt,
+			"result_base64": []byte(feedback.Result)})
+		if line := <-inbox; line.Do == "handler_fails" {
+			return errors.New(line.Error)
+		}
+		return nil
+	})
+	if err := listener.Run(d.ctx); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	}
+}
+
+func (d *driver) runTracker(line command) {
+	tracker := raftsman.NewTaskTracker(d.client, line.NodeGroup)
+	tracker.Identity, tracker.Slots, tracker.ResultsDir = line.Identity, line.Slots, line.ResultsDir
+	tracker.Ready = func() { d.emit(object{"event": "ready"}) }
+	if line.DrainTimeout != 0 {
+		tracker.DrainTimeout = time.Duration(line.DrainTimeout)
+	}
+	for _, kind := range line.Kinds {
+		raftsman.AddWorker(tracker, raftsman.Define[[]byte, []byte](kind), d.work)
+	}
+	if len(line.Kinds) == 0 {
+		tracker.Fallback = raftsman.Define[[]byte, []byte]("").Handler(d.work)
+	}
+	left := object{"event": "left"}
+	if err := tracker.Run(d.ctx); err != nil {
+		left["error"] = describe(err)
+	}
+	d.emit(left)
+	d.trackers.Add(-1)
+	d.exitIfDrained()
+}
+
+// work follows the suite's commands, even after it has been asked to stop.
+func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []byte) ([]byte, error) {
+	inbox := d.openInbox(job.ID)
+	defer d.emit(object{"event": "returned", "execution": job.ID})
+	began := object{"event": "began", "execution": job.ID, "fencing_token": job.ID, "run_id": job.RunID, "task_id": job.TaskID,
+		"kind": job.Kind, "params": job.Params, "payload_base64": payload, "attempt": job.Attempt}
+	if trace := raftsman.TraceFrom(ctx); trace.Traceparent != "" {
+		began["traceparent"] = trace.Traceparent
+	}
+	d.emit(began)
+	for stopped := ctx.Done(); ; {
 		select {
 		case <-stopped:
 			stopped = nil
-			d.say(object{"event": "asked_to_stop", "execution": job.ID, "reason": job.WhyStopped()})
-		case line := <-lines:
+			d.emit(object{"event": "asked_to_stop", "execution": job.ID, "reason": job.WhyStopped()})
+		case line := <-inbox:
 			switch line.Do {
 			case "log":
 				job.Log(line.Level, line.Text)
@@ -168,13 +179,12 @@ func (d *driver) run(ctx context.Context, job *raftsman.Execution) ([]byte, erro
 
 func outcome(line command) error {
 	switch line.Action {
-	case "EXECUTE_SUCCESS":
+	case "", raftsman.ActionSuccess:
 		return nil
-	case "EXECUTE_FAILED":
+	case raftsman.ActionFailed:
 		return raftsman.Failed(line.Error)
-	case "EXECUTE_LATER":
-		after, _ := time.ParseDuration(line.RetryAfter)
-		return raftsman.Later(after, line.Error)
+	case raftsman.ActionLater:
+		return raftsman.Later(time.Duration(line.RetryAfter), line.Error)
 	}
 	return errors.New(line.Error)
 }

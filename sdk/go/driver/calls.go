@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	raftsman "github.com/raftsman/raftsman/sdk/go"
+)
+
+// job is a job in the suite's format.
+type job struct {
+	Kind, Cron, Traceparent string
+
+	Params        map[string]string
+	Priority      *int
+	Delay         duration
+	TaskID        string              `json:"task_id"`
+	NodeGroup     string              `json:"node_group"`
+	Payload       []byte              `json:"payload_base64"`
+	MaxRetries    *int                `json:"max_retries"`
+	RetryDelay    duration            `json:"retry_delay"`
+	FeedbackGroup string              `json:"feedback_group"`
+	OnConflict    raftsman.OnConflict `json:"on_conflict"`
+}
+
+func (j job) request() raftsman.Request {
+	options := raftsman.Options{
+		TaskID: j.TaskID, NodeGroup: j.NodeGroup, Params: j.Params, Priority: j.Priority, Delay: time.Duration(j.Delay),
+		MaxRetries: j.MaxRetries, Backoff: raftsman.Backoff{Fixed: time.Duration(j.RetryDelay)}, FeedbackGroup: j.FeedbackGroup,
+		OnConflict: j.OnConflict, Trace: raftsman.TraceContext{Traceparent: j.Traceparent},
+	}
+	if j.Cron != "" {
+		options.Cron = &raftsman.Cron{Expression: j.Cron}
+	}
+	return raftsman.Define[[]byte, []byte](j.Kind).Request(j.Payload, options)
+}
+
+func (d *driver) respond(line command) {
+	ctx := context.Background()
+	if line.Timeout != 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(line.Timeout))
+		defer cancel()
+	}
+	response, err := d.call(ctx, line)
+	if err != nil {
+		response = object{"error": describe(err)}
+	}
+	response["answer"] = line.Call
+	d.emit(response)
+}
+
+func (d *driver) call(ctx context.Context, line command) (object, error) {
+	switch line.Do {
+	case "submit":
+		handle, err := d.client.SubmitRequest(ctx, line.Job.request())
+		if err != nil {
+			return nil, err
+		}
+		return submitted(handle.Submission), nil
+	case "submit_many":
+		var requests []raftsman.Request
+		for _, job := range line.Jobs {
+			requests = append(requests, job.request())
+		}
+		results, err := d.client.SubmitMany(ctx, requests...)
+		jobs := []object{}
+		for _, result := range results {
+			jobs = append(jobs, submitted(result))
+		}
+		return object{"jobs": jobs}, err
+	case "submit_examples":
+		return object{}, submitExamples(ctx, d.client, line.NodeGroup)
+	case "result":
+		ended, err := d.client.Job(line.JobID).Wait(ctx)
+		return object{"state": ended.State, "result_base64": ended.Result, "failure": ended.Error}, err
+	case "cancel":
+		outcome, err := d.client.Job(line.JobID).Cancel(ctx, line.Reason)
+		return object{"job_id": line.JobID, "outcome": outcome}, err
+	}
+	if line.RunID == "" {
+		outcome, err := d.client.Job(line.JobID).Terminate(ctx, line.Reason)
+		return object{"job_id": line.JobID, "outcome": outcome}, err
+	}
+	outcome, err := d.client.TerminateRun(ctx, line.RunID, line.Reason)
+	return object{"job_id": line.JobID, "outcome": outcome}, err
+}
+
+func submitted(result raftsman.SubmitResult) object {
+	if result.Err != nil {
+		return object{"error": describe(result.Err)}
+	}
+	return object{"job_id": result.JobID, "outcome": result.Outcome}
+}
+
+func describe(err error) object {
+	var failure *raftsman.Error
+	if !errors.As(err, &failure) {
+		return object{"message": err.Error()}
+	}
+	return object{"reason": failure.Reason, "retryable": failure.Retryable, "maybe_done": failure.MaybeDone, "message": err.Error(),
+		"fields": failure.Fields}
+}

@@ -1,0 +1,109 @@
+package raftsman
+
+import (
+	"context"
+	"net/http"
+)
+
+// Gate names the gate that decides when a job's runs may start.
+type Gate struct {
+	// Name is the gate's name within the job's node group.
+	Name string
+	// Limits declare the gate beside the job, unless an operator has set its limits. If nil, the gate must exist.
+	Limits *GateLimits
+}
+
+// GateLimits are the rules of a gate. An unset limit does not restrict runs.
+type GateLimits struct {
+	Concurrency      int      `json:"concurrency,omitempty"`       // The maximum number of permits of one key.
+	TotalConcurrency *int     `json:"total_concurrency,omitempty"` // The same for all keys together. 0 pauses the gate.
+	Rate             string   `json:"rate,omitempty"`              // The maximum rate of starts of one key, such as "100/s".
+	Burst            int      `json:"burst,omitempty"`             // How many starts of one key may happen at once.
+	TotalRate        string   `json:"total_rate,omitempty"`        // The maximum rate of starts of all keys together.
+	TotalBurst       int      `json:"total_burst,omitempty"`       // The burst of TotalRate.
+	Hold             GateHold `json:"hold,omitempty"`              // Default: [HoldExecution], or [HoldRun] if Ordered is set.
+	Ordered          bool     `json:"ordered,omitempty"`           // Whether the runs of a key start one at a time, in order.
+	HaltOnFailure    bool     `json:"halt_on_failure,omitempty"`   // With Ordered: whether a failed run closes its key.
+}
+
+// GateHold is how long a run holds a gate's permit.
+type GateHold string
+
+// The periods for which a permit is held.
+const (
+	HoldExecution GateHold = "EXECUTION" // While a TaskTracker executes the run.
+	HoldRun       GateHold = "RUN"       // From the run's first start to its end, including retries and steps.
+)
+
+// KeyLimits override a gate's limits for one key.
+type KeyLimits struct {
+	Concurrency *int   `json:"concurrency,omitempty"` // The maximum number of permits. 0 pauses the key.
+	Rate        string `json:"rate,omitempty"`        // The maximum rate of starts.
+	Burst       int    `json:"burst,omitempty"`       // The burst of Rate.
+	Weight      int    `json:"weight,omitempty"`      // The key's share when keys compete. Default: 1.
+}
+
+// GateInfo is a gate with its current use.
+type GateInfo struct {
+	Name       string     // The gate's name.
+	Limits     GateLimits // The current limits.
+	Revision   int        // A counter that increases with each change.
+	Declared   bool       // Whether jobs declared the limits, as opposed to an operator.
+	Permits    int        // The permits in use.
+	ReadyRuns  int        `json:"ready_runs"`  // The runs that are due but have not started.
+	HaltedKeys int        `json:"halted_keys"` // The keys that a failure has closed.
+}
+
+// Gates manages the gates of one node group.
+type Gates struct {
+	client    *Client
+	nodeGroup string
+}
+
+// Gates returns the gates of a node group.
+func (c *Client) Gates(nodeGroup string) Gates { return Gates{c, nodeGroup} }
+
+// List returns all gates of the node group.
+func (g Gates) List(ctx context.Context) ([]GateInfo, error) {
+	return list[GateInfo](g.client, g.path(), "gates", object{}).All(ctx)
+}
+
+// Get returns one gate.
+func (g Gates) Get(ctx context.Context, name string) (GateInfo, error) {
+	var response struct{ Gate GateInfo }
+	err := g.client.request(ctx, get(g.path(name)), &response)
+	return response.Gate, err
+}
+
+// Set creates a gate or replaces all its limits. From then on, the limits that jobs declare are ignored.
+func (g Gates) Set(ctx context.Context, name string, limits GateLimits) error {
+	return g.client.request(ctx, post(g.path(name), object{"limits": limits}), &None{})
+}
+
+// Override replaces the limits of one key. Nil limits remove the override.
+func (g Gates) Override(ctx context.Context, name, key string, limits *KeyLimits) error {
+	return g.client.request(ctx, post(g.path(name, "override"), object{"key": key}.set("limits", limits)), &None{})
+}
+
+// Release reopens a key that a failure has halted.
+func (g Gates) Release(ctx context.Context, name, key string) error {
+	return g.client.request(ctx, post(g.path(name, "release"), object{"key": key}), &None{})
+}
+
+// Delete deletes a gate that has no active runs and no halted keys.
+func (g Gates) Delete(ctx context.Context, name string) error {
+	return g.client.request(ctx, call{method: http.MethodDelete, path: g.path(name)}, &None{})
+}
+
+func (g Gates) path(parts ...string) string {
+	return apiPath(append([]string{"groups", g.nodeGroup, "gates"}, parts...)...)
+}
+
+// encodeInto sets the gate of a job or step. A key without a gate is sent too, so that the cluster reports the mistake.
+func (g *Gate) encodeInto(target, keyFields object) {
+	if g != nil {
+		target["gate"] = nil
+		keyFields.set("name", g.Name).set("limits", g.Limits)
+	}
+	target.set("gate", keyFields)
+}

@@ -1,0 +1,172 @@
+// Waiting for jobs and managing them.
+
+package raftsman
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// waitPollTimeout is the length of one long poll for a result. The client then polls again, in case the JobTracker has failed.
+const waitPollTimeout = 3 * time.Second
+
+// JobHandle refers to a job in the cluster. The methods that change the job return the cluster's outcome. An operation that cannot take
+// effect is not an error, but has an outcome such as NOT_FOUND or ALREADY_FINISHED. The reason is recorded in the job log.
+type JobHandle struct {
+	ID         string       // The job's id, such as "42.0".
+	Submission SubmitResult // The response to the submit, if that created the handle.
+
+	client *Client
+}
+
+// Job returns a handle for a job id without contacting the cluster.
+func (c *Client) Job(jobID string) *JobHandle { return &JobHandle{ID: jobID, client: c} }
+
+// Task returns the active job with this task id or, if there is none, the most recent job that had it.
+func (c *Client) Task(ctx context.Context, nodeGroup, taskID string) (*JobHandle, error) {
+	var response struct{ Job JobInfo }
+	if err := c.request(ctx, get(apiPath("groups", nodeGroup, "tasks", taskID)), &response); err != nil {
+		return nil, err
+	}
+	return c.Job(response.Job.ID), nil
+}
+
+// Wait waits until the job has finished in any state. If ctx ends first, the job continues.
+func (j *JobHandle) Wait(ctx context.Context) (Ended, error) {
+	for {
+		var response struct {
+			Done  bool
+			State string
+			Run   RunInfo
+		}
+		request := get(withQuery(j.path("result"), object{}.set("timeout", waitPollTimeout)))
+		err := j.client.request(ctx, request, &response)
+		var failure *Error
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.As(err, &failure) && failure.Reason == "DEADLINE_EXCEEDED" {
+			failure.Message = "job " + j.ID + " did not finish before the context's deadline; it was not cancelled, so wait again"
+		}
+		if err != nil || response.Done {
+			return Ended{State: response.State, Result: response.Run.Result, Error: response.Run.Error}, err
+		}
+	}
+}
+
+// Cancel ends the job and its schedule. It returns CANCELLED, or CANCEL_REQUESTED if an execution was asked to stop.
+func (j *JobHandle) Cancel(ctx context.Context, reason string) (string, error) {
+	return j.perform(ctx, j.path("cancel"), object{}.set("reason", reason))
+}
+
+// Terminate asks the job's current run to stop, and returns REQUESTED or NOT_EXECUTING. Later scheduled runs still take place.
+func (j *JobHandle) Terminate(ctx context.Context, reason string) (string, error) {
+	info, err := j.Get(ctx)
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return "NOT_FOUND", nil
+	case err != nil:
+		return "", err
+	case info.Run == nil:
+		return "NOT_EXECUTING", nil
+	}
+	return j.client.TerminateRun(ctx, info.Run.ID, reason)
+}
+
+// TerminateRun is like [JobHandle.Terminate] for a specific run, such as "42.0/3".
+func (c *Client) TerminateRun(ctx context.Context, runID, reason string) (string, error) {
+	return (&JobHandle{client: c}).perform(ctx, runPath(runID, "terminate"), object{}.set("reason", reason))
+}
+
+// Suspend lets running executions finish, but starts nothing else until the job is resumed. It returns SUSPENDED.
+func (j *JobHandle) Suspend(ctx context.Context, reason string) (string, error) {
+	return j.perform(ctx, j.path("suspend"), object{}.set("reason", reason))
+}
+
+// Resume resumes a suspended job, and returns RESUMED or NOT_SUSPENDED.
+func (j *JobHandle) Resume(ctx context.Context, reason string) (string, error) {
+	return j.perform(ctx, j.path("resume"), object{}.set("reason", reason))
+}
+
+// RetryParams are the optional settings of [JobHandle.Retry].
+type RetryParams struct {
+	Reason     string   // Recorded in the job log.
+	RerunSteps []string // Steps of a workflow that run again although they succeeded.
+	SkipSteps  []string // Failed steps of a workflow that count as successful.
+}
+
+// Retry runs the job's last dead run again, and returns ACCEPTED or NOT_DEAD. A workflow resumes at its failed steps.
+func (j *JobHandle) Retry(ctx context.Context, params RetryParams) (string, error) {
+	body := object{}.set("rerun_steps", params.RerunSteps).set("skip_steps", params.SkipSteps)
+	if len(body) > 0 {
+		if err := j.client.require(ctx, workflowsFeature); err != nil {
+			return "", err
+		}
+	}
+	return j.perform(ctx, j.path("retry"), body.set("reason", params.Reason))
+}
+
+// TriggerParams are the optional settings of [JobHandle.Trigger].
+type TriggerParams struct {
+	Reason  string            // Recorded in the job log.
+	Payload any               // Replaces the payload for this run.
+	Params  map[string]string // Parameters that are added for this run.
+}
+
+// Trigger runs the job now, regardless of its schedule. It returns TRIGGERED, ALREADY_READY or ALREADY_RUNNING.
+func (j *JobHandle) Trigger(ctx context.Context, params TriggerParams) (string, error) {
+	overrides := object{}.set("params", params.Params)
+	if err := setPayload(overrides, params.Payload); err != nil {
+		return "", err
+	}
+	if len(overrides) > 0 {
+		// A scoped token may be unable to read the level. An older JobTracker still rejects the unknown field.
+		if err := j.client.require(ctx, overridesFeature); err != nil && !errors.Is(err, ErrNotAllowed) {
+			return "", err
+		}
+	}
+	return j.perform(ctx, j.path("trigger"), object{}.set("overrides", overrides).set("reason", params.Reason))
+}
+
+// UpdateParams describe the changes of [JobHandle.Update].
+type UpdateParams struct {
+	Options          Options  // The fields that are set are changed.
+	Payload          any      // Replaces the payload unless it is nil.
+	Reset            []string // Top-level fields of the HTTP API's Job that return to their defaults, such as "params".
+	ExpectedRevision int      // If it is not 0 and the job has another revision, the outcome is REVISION_CONFLICT.
+	Reason           string   // Recorded in the job log.
+}
+
+// Update changes an active job, and returns UPDATED. It cannot change a job between one-shot, cron and repeat.
+func (j *JobHandle) Update(ctx context.Context, params UpdateParams) (string, error) {
+	job, err := params.Options.encode()
+	if err != nil {
+		return "", err
+	}
+	if err := setPayload(job, params.Payload); err != nil {
+		return "", err
+	}
+	job.set("content_type", params.Options.ContentType)
+	for _, field := range params.Reset {
+		job[field] = nil
+	}
+	if err := j.client.require(ctx, requiredFeature(job)); err != nil {
+		return "", err
+	}
+	body := object{"job": job}.set("expected_revision", params.ExpectedRevision).set("reason", params.Reason)
+	return j.perform(ctx, j.path("update"), body)
+}
+
+func setPayload(target object, value any) error {
+	payload, contentType, err := encodePayload(value)
+	if value != nil {
+		target.set("content_type", contentType)["payload_base64"] = append([]byte{}, payload...)
+	}
+	return err
+}
+
+func (j *JobHandle) path(resource string) string { return apiPath("jobs", j.ID, resource) }
+
+func (j *JobHandle) perform(ctx context.Context, path string, body object) (string, error) {
+	var response struct{ Outcome string }
+	err := j.client.request(ctx, post(path, body), &response)
+	return response.Outcome, err
+}

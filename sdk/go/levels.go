@@ -1,0 +1,76 @@
+// Feature levels. During an upgrade, a JobTracker may forward a request to an older leader, which would ignore newer fields.
+
+package raftsman
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+)
+
+type feature struct {
+	level  int32
+	name   string
+	fields []string
+}
+
+var (
+	overridesFeature = feature{level: 8, name: "run overrides"}
+	workflowsFeature = feature{9, "workflows and routing", []string{
+		"steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn",
+	}}
+	gatesFeature = feature{10, "gates, debounce, calendars, start and end times, and spread", []string{
+		"gate", "debounce", "start_time", "end_time", "spread",
+	}}
+)
+
+// requiredFeature returns the newest feature that an encoded job or step uses.
+func requiredFeature(job object) feature {
+	if cron, ok := job["cron"].(*Cron); ok && (cron.Calendar != "" || cron.Shift != 0) {
+		return gatesFeature
+	}
+	steps, _ := job["steps"].([]object)
+	for _, step := range steps {
+		if requiredFeature(step).level == gatesFeature.level {
+			return gatesFeature
+		}
+	}
+	for _, candidate := range []feature{gatesFeature, workflowsFeature} {
+		for _, field := range candidate.fields {
+			if _, isUsed := job[field]; isUsed {
+				return candidate
+			}
+		}
+	}
+	return feature{}
+}
+
+// require reads the cluster's level only while the known one is too low, because it never decreases.
+func (c *Client) require(ctx context.Context, needed feature) error {
+	if err := c.check(); err != nil || c.featureLevel.Load() >= needed.level {
+		return err
+	}
+	var response struct {
+		Level int32 `json:"feature_level"`
+	}
+	err := c.request(ctx, get(apiPath("cluster")), &response)
+	if errors.Is(err, ErrNotAllowed) {
+		// A scoped token may not read the cluster, but it learns the level when it opens a client session.
+		err = c.request(ctx, post(apiPath("clients"), object{"identity": "go-sdk"}), &response)
+	}
+	var failure *Error
+	if errors.As(err, &failure) {
+		failure.MaybeDone = false // The caller's own request has not been sent.
+	}
+	if err != nil {
+		return err
+	}
+	if response.Level < needed.level {
+		return &Error{Reason: "NODE_BEHIND", status: http.StatusConflict, Message: fmt.Sprintf(
+			"the cluster has feature level %d, but level %d is required for %s; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`",
+			response.Level, needed.level, needed.name)}
+	}
+	c.featureLevel.Store(response.Level)
+	return nil
+}

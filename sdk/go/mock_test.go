@@ -1,0 +1,159 @@
+// Situations that a dev cluster cannot produce quickly.
+
+package raftsman_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	raftsman "github.com/raftsman/raftsman/sdk/go"
+)
+
+func serve(t *testing.T, handler http.HandlerFunc) string {
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestEveryCallHonoursItsContext(t *testing.T) {
+	t.Parallel()
+	arrived := make(chan struct{})
+	client := raftsman.New(serve(t, func(_ http.ResponseWriter, request *http.Request) {
+		_, _ = io.Copy(io.Discard, request.Body)
+		arrived <- struct{}{}
+		<-request.Context().Done()
+	}))
+	job := client.Job("1.0")
+	for name, call := range map[string]func(context.Context) error{
+		"submit":   func(ctx context.Context) error { _, err := echo.Submit(ctx, client, ""); return err },
+		"wait":     func(ctx context.Context) error { _, err := job.Wait(ctx); return err },
+		"list":     func(ctx context.Context) error { _, err := job.Logs().All(ctx); return err },
+		"schedule": func(ctx context.Context) error { return client.RegisterSchedules(ctx, echo.Schedule("a", "", hourly)) },
+	} {
+		ctx, cancel := context.WithCancel(context.Background())
+		done := make(chan error)
+		go func(call func(context.Context) error) { done <- call(ctx) }(call)
+		receive(t, arrived)
+		cancel()
+		var failure *raftsman.Error
+		err := receive(t, done)
+		equal(t, errors.Is(err, context.Canceled) && errors.As(err, &failure), true)
+		equal(t, failure.MaybeDone, name == "submit" || name == "schedule")
+	}
+}
+
+func TestRequestTimeoutEndsTheRetries(t *testing.T) {
+	t.Parallel()
+	address := serve(t, func(response http.ResponseWriter, _ *http.Request) { response.WriteHeader(http.StatusBadGateway) })
+	client := must(raftsman.NewClient(raftsman.Config{Addresses: address, RequestTimeout: 200 * time.Millisecond}))
+	_, err := echo.Submit(context.Background(), client, "")
+	equal(t, errors.Is(err, raftsman.ErrUnavailable) && errors.Is(err, context.DeadlineExceeded), true)
+}
+
+func TestNewerFieldsWaitForTheFeatureLevel(t *testing.T) {
+	t.Parallel()
+	var level, changes atomic.Int32
+	client, ctx := raftsman.New(serve(t, func(response http.ResponseWriter, request *http.Request) {
+		switch request.URL.Path {
+		case "/v1/cluster":
+			response.WriteHeader(http.StatusForbidden)
+		case "/v1/clients":
+			fmt.Fprintf(response, `{"feature_level":%d}`, level.Load())
+		default:
+			changes.Add(1)
+			fmt.Fprint(response, `{}`)
+		}
+	})), testContext(t)
+	submit := func(options raftsman.Options) func() error {
+		return func() error { _, err := echo.Submit(ctx, client, "", options); return err }
+	}
+	nested := &raftsman.Workflow{Steps: []raftsman.Step{{Kind: "k", Gate: &raftsman.Gate{Name: "api"}}}}
+	for required, calls := range [][]func() error{
+		8: {func() error { _, err := client.Job("1.0").Trigger(ctx, raftsman.TriggerParams{Payload: 1}); return err }},
+		9: {submit(raftsman.Options{StickyKey: "a"}), submit(raftsman.Options{FanOut: raftsman.FanOut{Shards: 2}})},
+		10: {
+			submit(raftsman.Options{Cron: &raftsman.Cron{Expression: "@daily", Calendar: "office"}}),
+			submit(raftsman.Options{Workflow: &raftsman.Workflow{Steps: []raftsman.Step{{Name: "n", Workflow: nested}}}}),
+		},
+	} {
+		level.Store(int32(required - 1))
+		for _, call := range calls {
+			contains(t, call(), "NODE_BEHIND", "finish-upgrade")
+		}
+		equal(t, changes.Load(), 0)
+		level.Store(int32(required))
+		for _, call := range calls {
+			equal(t, call(), nil)
+		}
+		changes.Store(0)
+	}
+}
+
+// serveJobs dispatches executions with the first poll, and sends the bodies of completions and returns to the channel.
+func serveJobs(t *testing.T, jobs string) (*raftsman.TaskTracker, <-chan string) {
+	t.Parallel()
+	reports, release := make(chan string, 10), make(chan struct{})
+	t.Cleanup(func() { close(release) })
+	tracker := raftsman.NewTaskTracker(raftsman.New(serve(t, func(response http.ResponseWriter, request *http.Request) {
+		body, _ := io.ReadAll(request.Body)
+		pushed := jobs
+		if request.URL.Path != "/v1/poll" {
+			reports <- string(body)
+		} else if !strings.Contains(string(body), `"poll_number":1,`) {
+			pushed = ""
+			time.Sleep(20 * time.Millisecond)
+		}
+		fmt.Fprintf(response, `{"stop_working_after":"3600s","limits":{"terminate_grace":"10ms"},"jobs":[%s]}`, pushed)
+	})), "g")
+	raftsman.AddWorker(tracker, echo, func(context.Context, *raftsman.Execution, string) (string, error) {
+		reports <- "started"
+		<-release
+		return "", nil
+	})
+	return tracker, reports
+}
+
+func TestBlockedJobsFailAndStopTheTaskTracker(t *testing.T) {
+	tracker, reports := serveJobs(t, `{"execution":"1","kind":"echo","run_timeout":"1ms"},{"execution":"2","kind":"echo","run_timeout":"1ms"}`)
+	tracker.BlockedMax = 1
+	equal(t, errors.Is(tracker.Run(testContext(t)), raftsman.ErrTooManyBlockedJobs), true)
+	all := receive(t, reports) + receive(t, reports) + receive(t, reports) + receive(t, reports)
+	equal(t, strings.Count(all, `"action":"EXECUTE_FAILED","error":"did not stop after its run timeout"`), 2)
+}
+
+func TestJobThatIgnoresTheShutdownIsReturned(t *testing.T) {
+	tracker, reports := serveJobs(t, `{"execution":"1","kind":"echo"}`)
+	tracker.DrainTimeout = time.Millisecond
+	ctx, stop := context.WithCancel(testContext(t))
+	done := make(chan error)
+	go func() { done <- tracker.Run(ctx) }()
+	equal(t, receive(t, reports), "started")
+	stop()
+	equal(t, receive(t, done), nil)
+	contains(t, receive(t, reports), "INTERRUPTED")
+}
+
+func TestRunEndsWithItsContextDuringAnOutage(t *testing.T) {
+	t.Parallel()
+	client := raftsman.New(serve(t, func(response http.ResponseWriter, _ *http.Request) {
+		response.WriteHeader(http.StatusServiceUnavailable)
+	}))
+	tracker := raftsman.NewTaskTracker(client, "g")
+	raftsman.AddWorker(tracker, echo, echoWork)
+	tracker.DrainTimeout, tracker.Schedules = 0, []raftsman.Schedule{echo.Schedule("a", "", hourly)}
+	listener := raftsman.NewListener(client, "g", func(context.Context, raftsman.Feedback) error { return nil })
+	ctx, stop := context.WithCancel(context.Background())
+	done := make(chan error)
+	go func() { done <- tracker.Run(ctx) }()
+	go func() { done <- listener.Run(ctx) }()
+	stop()
+	equal(t, errors.Join(receive(t, done), receive(t, done)), nil)
+}

@@ -1,0 +1,141 @@
+// How a job function's return values become the outcome of its execution.
+
+package raftsman
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// The outcomes of an execution.
+const (
+	ActionSuccess   = "EXECUTE_SUCCESS"   // The run succeeded.
+	ActionFailed    = "EXECUTE_FAILED"    // The run failed and is not retried.
+	ActionLater     = "EXECUTE_LATER"     // The work cannot be done yet. The run is retried if it has retries left.
+	ActionException = "EXECUTE_EXCEPTION" // An error or panic occurred. The run is retried if it has retries left.
+)
+
+// Outcome is an error that selects the outcome of an execution. A job function may return it wrapped in other errors.
+type Outcome struct {
+	Action string        // [ActionFailed] or [ActionLater].
+	After  time.Duration // The delay before the retry. If it is 0, the job's backoff applies.
+	Why    string        // The error message.
+}
+
+// Error returns the message.
+func (o *Outcome) Error() string { return o.Why }
+
+// Failed returns an error that fails the run without a retry.
+func Failed(why string) error { return &Outcome{Action: ActionFailed, Why: why} }
+
+// Later returns an error that uses one of the job's retries after a delay, or after the job's backoff if the delay is 0.
+func Later(after time.Duration, why string) error {
+	return &Outcome{Action: ActionLater, After: after, Why: why}
+}
+
+// Permanent wraps err so that it fails the run without a retry. It returns nil if err is nil.
+func Permanent(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &permanentError{Outcome{Action: ActionFailed, Why: err.Error()}, err}
+}
+
+type permanentError struct {
+	Outcome
+	cause error
+}
+
+func (e *permanentError) Unwrap() []error { return []error{&e.Outcome, e.cause} }
+
+// limits are those of the cluster, which every poll response repeats.
+type limits struct {
+	ResultBytes int      `json:"result_bytes_max"`
+	ErrorBytes  int      `json:"error_bytes_max"`
+	LogBytes    int      `json:"biz_log_bytes_max"`
+	Grace       duration `json:"terminate_grace"`
+}
+
+var defaultLimits = limits{ResultBytes: 64 << 10, ErrorBytes: 8 << 10, LogBytes: 64 << 10, Grace: duration(10 * time.Second)}
+
+// executionResult is the API's ExecutionResult.
+type executionResult struct {
+	Execution  string `json:"execution"`
+	RunID      string `json:"run_id"`
+	Action     string `json:"action"`
+	Result     []byte `json:"result_base64,omitempty"`
+	Error      string `json:"error,omitempty"`
+	RetryAfter string `json:"retry_after,omitempty"`
+	StartTime  string `json:"start_time"`
+	EndTime    string `json:"end_time"`
+	Resent     bool   `json:"resent,omitempty"`
+}
+
+// execute runs a job with its middleware, sends its items and steps, and logs a failure. It also returns the job's error.
+func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (executionResult, error) {
+	var data []byte
+	err := protect(func() (err error) {
+		for i := len(t.Middleware) - 1; i >= 0; i-- {
+			handler = t.Middleware[i](handler)
+		}
+		data, err = handler(job.ctx, job)
+		return err
+	})
+	if err == nil && len(data) > limits.ResultBytes {
+		err = Failed(fmt.Sprintf("the result has %d bytes; at most %d are allowed", len(data), limits.ResultBytes))
+	}
+	err = job.steps.finish(job.ctx, err)
+	if cause := context.Cause(job.ctx); cause != nil && errors.Is(err, job.ctx.Err()) && !errors.Is(err, cause) {
+		err = fmt.Errorf("%w: %w", cause, err)
+	}
+	result := job.result(data, err, limits)
+	if err != nil {
+		job.logFailure(result.Action, err)
+	}
+	return result, err
+}
+
+func (e *Execution) result(data []byte, err error, limits limits) executionResult {
+	result := executionResult{Execution: e.ID, RunID: e.RunID, StartTime: formatTime(e.startTime), EndTime: formatTime(time.Now())}
+	if err == nil {
+		result.Action, result.Result = ActionSuccess, data
+		return result
+	}
+	result.Action, result.Error = ActionException, truncateMiddle(err.Error(), limits.ErrorBytes)
+	var outcome *Outcome
+	if errors.As(err, &outcome) && !errors.As(err, new(*PanicError)) {
+		result.Action = outcome.Action
+		if outcome.After > 0 {
+			result.RetryAfter = formatDuration(outcome.After)
+		}
+	}
+	return result
+}
+
+func (e *Execution) logFailure(action string, err error) {
+	attributes := []any{"action", action, "error", err}
+	if stack := stackOf(err); stack != "" {
+		attributes = append(attributes, "stack", stack)
+		e.Log("ERROR", err.Error()+"\n"+stack)
+	}
+	if action == ActionLater {
+		e.appLogger.Info("job postponed", attributes...)
+	} else {
+		e.appLogger.Error("job failed", attributes...)
+	}
+}
+
+// stackOf returns the stack of a panic, or the details that an error library prints for %+v. Ordinary errors have neither.
+func stackOf(err error) string {
+	var panicked *PanicError
+	if errors.As(err, &panicked) {
+		return panicked.Stack
+	}
+	var detailed fmt.Formatter
+	if errors.As(err, &detailed) {
+		return fmt.Sprintf("%+v", detailed)
+	}
+	return ""
+}

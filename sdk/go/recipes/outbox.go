@@ -1,0 +1,58 @@
+// Package recipes has code to copy into an application. It is a separate module, so that the SDK itself has no dependencies.
+package recipes
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+
+	raftsman "github.com/raftsman/raftsman/sdk/go"
+)
+
+// OutboxSchema creates the outbox in PostgreSQL. The id is a UUID, because idempotency keys must be unique in the whole cluster.
+const OutboxSchema = `CREATE TABLE outbox (
+	id uuid PRIMARY KEY DEFAULT gen_random_uuid(),
+	created timestamptz NOT NULL DEFAULT clock_timestamp(),
+	payload jsonb NOT NULL,
+	traceparent text NOT NULL,
+	error text
+)`
+
+// Enqueue records a job in the business transaction. The payload is JSON.
+func Enqueue(ctx context.Context, tx *sql.Tx, payload []byte) error {
+	_, err := tx.ExecContext(ctx, `INSERT INTO outbox (payload, traceparent) VALUES ($1, $2)`,
+		string(payload), raftsman.TraceFrom(ctx).Traceparent)
+	return err
+}
+
+// RelayOne submits and deletes the oldest row, and reports whether there was one. Several relays may run at once.
+func RelayOne(ctx context.Context, db *sql.DB, client *raftsman.Client, kind string, defaults raftsman.Options) (bool, error) {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return false, err
+	}
+	defer tx.Rollback()
+	var payload []byte
+	row := raftsman.Options{ContentType: "application/json"}
+	err = tx.QueryRowContext(ctx, `SELECT id, payload, traceparent FROM outbox WHERE error IS NULL
+		ORDER BY created LIMIT 1 FOR UPDATE SKIP LOCKED`).Scan(&row.IdempotencyKey, &payload, &row.Trace.Traceparent)
+	if errors.Is(err, sql.ErrNoRows) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	_, err = client.SubmitRequest(ctx, raftsman.NewRequest(kind, payload, defaults, row))
+	var failure *raftsman.Error
+	switch {
+	// A mismatch means that an earlier relay submitted this row with other defaults.
+	case err == nil, errors.As(err, &failure) && failure.Reason == "IDEMPOTENCY_MISMATCH":
+		_, err = tx.ExecContext(ctx, `DELETE FROM outbox WHERE id = $1`, row.IdempotencyKey)
+	// A row that the cluster will never accept must not block the later ones.
+	case errors.Is(err, raftsman.ErrInvalid):
+		_, err = tx.ExecContext(ctx, `UPDATE outbox SET error = $2 WHERE id = $1`, row.IdempotencyKey, err.Error())
+	}
+	if err != nil {
+		return false, err
+	}
+	return true, tx.Commit()
+}

@@ -1,0 +1,106 @@
+// Stores each result in a file until the cluster acknowledges it, so that it survives a crash of the process.
+
+package raftsman
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// Results and log lines may hold secrets, so only their owner can read them.
+const privateFile, privateDirectory = 0o600, 0o700
+
+type resultStore struct {
+	directory string
+	lock      *os.File
+}
+
+type storedResult struct {
+	Result executionResult `json:"result"`
+	Lines  []logLine       `json:"lines"`
+}
+
+func openResultStore(directory string) (*resultStore, error) {
+	if err := os.MkdirAll(directory, privateDirectory); err != nil {
+		return nil, invalidFile("results_dir", err)
+	}
+	lock, err := os.OpenFile(filepath.Join(directory, "lock"), os.O_CREATE|os.O_RDWR, privateFile)
+	if err != nil {
+		return nil, invalidFile("results_dir", err)
+	}
+	if err := lockFile(lock); err != nil {
+		lock.Close()
+		return nil, invalid("results_dir", "cannot lock %s (%v); give each TaskTracker its own ResultsDir", directory, err)
+	}
+	return &resultStore{directory, lock}, nil
+}
+
+func (r *resultStore) close() { r.lock.Close() }
+
+// identity returns the stored identity, and generates one at the first start. Only the same identity can report the stored results.
+func (r *resultStore) identity() (string, error) {
+	text, err := os.ReadFile(filepath.Join(r.directory, "identity"))
+	if identity := strings.TrimSpace(string(text)); identity != "" || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return identity, err
+	}
+	identity := generateIdentity()
+	return identity, r.write("identity", []byte(identity))
+}
+
+func (r *resultStore) load(logger *slog.Logger) ([]storedResult, error) {
+	entries, err := os.ReadDir(r.directory)
+	if err != nil {
+		return nil, err
+	}
+	var results []storedResult
+	for _, entry := range entries {
+		execution, isJSON := strings.CutSuffix(entry.Name(), ".json")
+		if _, err := strconv.ParseUint(execution, 10, 64); err != nil || !isJSON {
+			continue
+		}
+		data, err := os.ReadFile(filepath.Join(r.directory, entry.Name()))
+		if err != nil {
+			return nil, err
+		}
+		var stored storedResult
+		if json.Unmarshal(data, &stored) == nil && stored.Result.Execution == execution {
+			results = append(results, stored)
+			continue
+		}
+		logger.Warn("discarding an incomplete result file; its job will run again", "file", entry.Name())
+		if err := r.remove(execution); err != nil {
+			return nil, err
+		}
+	}
+	return results, nil
+}
+
+func (r *resultStore) save(stored storedResult) error {
+	data, err := json.Marshal(stored)
+	if err != nil {
+		return err
+	}
+	return r.write(stored.Result.Execution+".json", data)
+}
+
+func (r *resultStore) remove(execution string) error {
+	if err := os.Remove(filepath.Join(r.directory, execution+".json")); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// write replaces a file atomically.
+func (r *resultStore) write(name string, data []byte) error {
+	path := filepath.Join(r.directory, name)
+	if err := os.WriteFile(path+".new", data, privateFile); err != nil {
+		return err
+	}
+	return os.Rename(path+".new", path)
+}

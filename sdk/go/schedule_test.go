@@ -1,0 +1,93 @@
+package raftsman_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	raftsman "github.com/raftsman/raftsman/sdk/go"
+	"github.com/raftsman/raftsman/sdk/go/raftsmantest"
+)
+
+var hourly = raftsman.Options{Repeat: &raftsman.Repeat{Interval: time.Hour}}
+
+func TestRegisteringAgainChangesNothing(t *testing.T) {
+	f := setUp(t)
+	schedule := echo.Schedule("report", "text", hourly)
+	registerReplicas := func() {
+		results := make(chan error)
+		for i := 0; i < 3; i++ {
+			go func() { results <- f.client.RegisterSchedules(f.ctx, schedule) }()
+		}
+		equal(t, errors.Join(<-results, <-results, <-results), nil)
+	}
+	registerReplicas()
+	equal(t, len(must(f.client.Jobs(raftsman.JobFilter{NodeGroup: f.group}).All(f.ctx))), 1)
+	job := must(f.client.Task(f.ctx, f.group, "report"))
+	eventually(t, "the first run is due", func() bool { return must(job.Get(f.ctx)).State == "READY" })
+	before := must(job.Get(f.ctx))
+
+	registerReplicas()
+	after := must(job.Get(f.ctx))
+	equal(t, []any{after.Revision, after.State, after.Run.ID, after.Spec.Raw}, []any{1, "READY", before.Run.ID, before.Spec.Raw})
+
+	equal(t, must(job.Suspend(f.ctx, "holiday")), "SUSPENDED")
+	check(f.client.RegisterSchedules(f.ctx, schedule))
+	check(f.client.RegisterSchedules(f.ctx, echo.Schedule("report", "other text", hourly)))
+	after = must(job.Get(f.ctx))
+	equal(t, []any{after.State, string(after.Spec.Payload)}, []any{"SUSPENDED", "other text"})
+}
+
+func TestInvalidSchedulesStopTheTaskTracker(t *testing.T) {
+	f := setUp(t)
+	raftsman.AddWorker(f.tracker, echo, echoWork)
+	for want, schedules := range map[string][]raftsman.Schedule{
+		`two schedules have the name "a"`:  {echo.Schedule("a", "", hourly), echo.Schedule("a", "", hourly)},
+		"is not periodic":                  {echo.Schedule("a", "")},
+		`cannot register the schedule "b"`: {echo.Schedule("b", "", raftsman.Options{Cron: &raftsman.Cron{Expression: "never"}})},
+	} {
+		f.tracker.Schedules = schedules
+		err := f.tracker.Run(f.ctx)
+		equal(t, errors.Is(err, raftsman.ErrInvalid), true)
+		contains(t, err, want)
+	}
+}
+
+func TestRegistrationCanBeSwitchedOff(t *testing.T) {
+	f := setUp(t)
+	raftsman.AddWorker(f.tracker, echo, echoWork)
+	f.tracker.Schedules, f.tracker.SkipSchedules = []raftsman.Schedule{echo.Schedule("report", "", hourly)}, true
+	stop := raftsmantest.Start(t, f.tracker)
+	must(echo.Run(f.ctx, f.client, ""))
+	stop()
+	_, err := f.client.Task(f.ctx, f.group, "report")
+	equal(t, errors.Is(err, raftsman.ErrNotFound), true)
+}
+
+func TestOutageDelaysTheRegistration(t *testing.T) {
+	f := setUp(t)
+	var submits atomic.Int32
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: cluster.Addresses})
+	address := serve(t, func(response http.ResponseWriter, request *http.Request) {
+		if request.URL.Path == "/v1/jobs" && submits.Add(1) <= 6 {
+			response.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		proxy.ServeHTTP(response, request)
+	})
+	// The outage lasts longer than one request may take.
+	f.tracker.Client = must(raftsman.NewClient(raftsman.Config{Addresses: address, RequestTimeout: 500 * time.Millisecond}))
+	ran := make(chan string, 1)
+	raftsman.AddWorker(f.tracker, echo, func(_ context.Context, job *raftsman.Execution, _ string) (string, error) {
+		ran <- job.TaskID
+		return "", nil
+	})
+	f.tracker.Schedules = []raftsman.Schedule{echo.Schedule("report", "", hourly)}
+	raftsmantest.Start(t, f.tracker)
+	equal(t, receive(t, ran), "report")
+}

@@ -1,0 +1,309 @@
+// A TaskTracker's long-poll session, by the rules of docs/guides/tasktracker-over-http.md. Every poll lists an execution from the time
+// it is accepted until the cluster has acknowledged its result or its return.
+
+package raftsman
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+)
+
+// The reasons for returning an execution to the cluster.
+const (
+	returnNoSlot      = "NO_SLOT"
+	returnUnknownKind = "UNKNOWN_KIND"
+	returnDraining    = "DRAINING"
+	returnInterrupted = "INTERRUPTED"
+)
+
+type session struct {
+	tracker  *TaskTracker
+	logger   *slog.Logger
+	warnings throttledLog
+	who      Who
+	store    *resultStore
+	// ctx outlives the context of Run, because the drain needs the cluster. It is the parent of the jobs' contexts.
+	ctx   context.Context
+	abort context.CancelCauseFunc
+	// background counts the SDK's goroutines, but not those of jobs, which may never end.
+	background sync.WaitGroup
+
+	mutex     sync.Mutex
+	running   map[string]*runningJob
+	owed      map[string]bool
+	returning map[string]bool
+	// ended has the return reason of recent executions, or "" if they were completed.
+	ended recent[string]
+	// blocked counts the abandoned job functions that have not returned.
+	blocked                           int
+	limits                            limits
+	isDraining                        bool
+	leaseUntil, drainUntil, idleSince time.Time
+	failure                           error
+}
+
+type runningJob struct {
+	*Execution
+	// verdict receives the job's end exactly once, from whoever removes the job from session.running.
+	verdict chan verdict
+}
+
+// verdict is a result to report, or a reason to return the execution.
+type verdict struct {
+	result       executionResult
+	returnReason string
+}
+
+type pollRequest struct {
+	Who
+	Number   int               `json:"poll_number"`
+	Capacity int               `json:"capacity"`
+	Kinds    []string          `json:"kinds"`
+	Labels   map[string]string `json:"labels,omitempty"`
+	Running  []string          `json:"running"`
+	Owed     []string          `json:"owed"`
+	Draining bool              `json:"draining"`
+	Leave    bool              `json:"leave"`
+}
+
+type pollResponse struct {
+	Lease  duration `json:"stop_working_after"`
+	Limits limits
+	Slots  int
+	Jobs   []*push
+	Stop   []struct{ Execution, Reason string }
+	Drain  struct{ Leave bool }
+}
+
+type push struct {
+	Execution
+	RunTimeout duration `json:"run_timeout"`
+}
+
+func newSession(ctx context.Context, tracker *TaskTracker) *session {
+	s := &session{
+		tracker: tracker, logger: tracker.logger(), limits: defaultLimits,
+		running: map[string]*runningJob{}, owed: map[string]bool{}, returning: map[string]bool{},
+	}
+	s.ctx, s.abort = context.WithCancelCause(context.WithoutCancel(ctx))
+	return s
+}
+
+// close stops the remaining jobs, because other TaskTrackers will run them.
+func (s *session) close() { s.abort(ErrDisconnected) }
+
+func (s *session) run(ctx context.Context) error {
+	s.who = newWho(s.tracker.NodeGroup, s.tracker.Identity)
+	if err := s.resendStoredResults(); err != nil {
+		return err
+	}
+	if ctx.Err() != nil {
+		s.drain(s.tracker.DrainTimeout, nil)
+	}
+	defer context.AfterFunc(ctx, func() { s.drain(s.tracker.DrainTimeout, nil) })()
+	s.spawn(s.watch)
+	if !s.tracker.SkipSchedules {
+		s.spawn(s.registerSchedules)
+	}
+	err := s.pollUntilLeft()
+	if s.ctx.Err() != nil {
+		s.logger.Warn("stopped without notifying the cluster, because no JobTracker responded in time")
+		err = nil
+	}
+	s.close()
+	s.background.Wait()
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if err == nil && len(s.owed) > 0 && s.store == nil {
+		err = errors.New("the drain ended before all results were reported, so their jobs will run again; set ResultsDir to retain them")
+	}
+	if s.failure == nil {
+		return err
+	}
+	return errors.Join(s.failure, err)
+}
+
+func (s *session) spawn(function func()) {
+	s.background.Add(1)
+	go func() {
+		defer s.background.Done()
+		function()
+	}()
+}
+
+func (s *session) registerSchedules() {
+	if err := s.tracker.registerSchedules(s.ctx); err != nil && s.ctx.Err() == nil {
+		s.drain(s.tracker.DrainTimeout, err)
+	}
+}
+
+// drain stops accepting executions. A timeout of 0 sets no deadline. A failure becomes the error of Run.
+func (s *session) drain(timeout time.Duration, failure error) {
+	if failure != nil {
+		s.logger.Error("the TaskTracker is shutting down", "error", failure)
+	}
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	s.isDraining, s.failure = true, errors.Join(s.failure, failure)
+	if timeout > 0 && s.drainUntil.IsZero() {
+		s.drainUntil = time.Now().Add(timeout)
+	}
+}
+
+func (s *session) isHealthy() bool {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	return time.Now().Before(s.leaseUntil) && !s.isDraining && s.ctx.Err() == nil
+}
+
+func (s *session) pollUntilLeft() error {
+	for number := 1; ; number++ {
+		body, response := s.describe(number), pollResponse{Limits: defaultLimits}
+		request := post(apiPath("poll"), body)
+		request.attemptTimeout = longPollTimeout
+		sent, err := s.tracker.Client.persist(s.ctx, request, &response, func(err error) bool {
+			// A killed predecessor stays online for some seconds. A token that once worked may be in the middle of a rotation.
+			return s.retryIf(hasReason(err, "IDENTITY_IN_USE") || number > 1 && isAccessError(err), err)
+		})
+		if err != nil || body.Leave {
+			return err
+		}
+		if response.Drain.Leave {
+			s.drain(0, nil)
+		}
+		s.apply(response, sent)
+		if number == 1 && s.tracker.Ready != nil {
+			s.tracker.Ready()
+		}
+		s.acceptAll(response)
+	}
+}
+
+func (s *session) retryIf(isTemporary bool, err error) bool {
+	if isTemporary {
+		s.warnings.warn(s.logger, "the cluster rejected the TaskTracker; retrying", err)
+	}
+	return isTemporary
+}
+
+func (s *session) describe(number int) pollRequest {
+	t := s.tracker
+	request := pollRequest{Who: s.who, Number: number, Capacity: max(t.Slots, 1), Kinds: []string{}, Labels: t.Labels}
+	if t.Fallback == nil {
+		request.Kinds = sortedKeys(t.Handlers)
+	}
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	request.Running, request.Owed = append(sortedKeys(s.running), sortedKeys(s.returning)...), sortedKeys(s.owed)
+	request.Draining, request.Leave = s.isDraining, s.isDraining && s.isIdle()
+	return request
+}
+
+func sortedKeys[V any](source map[string]V) []string {
+	keys := make([]string, 0, len(source))
+	for key := range source {
+		keys = append(keys, key)
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// isIdle requires the mutex.
+func (s *session) isIdle() bool { return len(s.running)+len(s.owed)+len(s.returning) == 0 }
+
+func (s *session) apply(response pollResponse, sent time.Time) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	s.leaseUntil, s.limits = sent.Add(time.Duration(response.Lease)), response.Limits
+}
+
+func (s *session) acceptAll(response pollResponse) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if time.Now().Before(s.leaseUntil) {
+		for _, job := range response.Jobs {
+			s.accept(job, firstOf(response.Slots, max(s.tracker.Slots, 1)))
+		}
+	}
+	for _, stop := range response.Stop {
+		if job := s.running[stop.Execution]; job != nil {
+			job.cancel(&terminationError{stop.Reason})
+		}
+	}
+}
+
+// accept starts an execution or returns it. A redelivered execution is not started again. It requires the mutex.
+func (s *session) accept(job *push, slots int) {
+	if s.running[job.ID] != nil || s.owed[job.ID] || s.returning[job.ID] {
+		return
+	}
+	handler := s.tracker.handlerFor(job.Kind)
+	reason, hasEnded := s.ended.values[job.ID]
+	switch {
+	case hasEnded && reason == "":
+		return
+	case hasEnded:
+	case handler == nil:
+		reason = returnUnknownKind
+	case s.isDraining:
+		reason = returnDraining
+	case len(s.running) >= slots && s.occupiedSlots() >= slots:
+		reason = returnNoSlot
+	default:
+		s.start(job, handler)
+		return
+	}
+	s.returning[job.ID] = true
+	s.spawn(func() { s.deliver(job.ID, &job.log, verdict{returnReason: reason}) })
+}
+
+// start requires the mutex.
+func (s *session) start(pushed *push, handler Handler) {
+	job, limits := &runningJob{Execution: &pushed.Execution, verdict: make(chan verdict, 1)}, s.limits
+	job.steps.backend = clusterSteps{s.tracker.Client, s.who, job.ID}
+	release := job.begin(s.ctx, s.logger, time.Duration(pushed.RunTimeout), limits)
+	s.running[job.ID] = job
+	s.spawn(func() { s.report(job) })
+	go func() {
+		defer release()
+		result, _ := s.tracker.execute(job.Execution, handler, limits)
+		end := verdict{result: result}
+		cause := context.Cause(job.ctx)
+		if result.Action == ActionException && (cause == ErrDisconnected || cause == ErrShutdown) {
+			end.returnReason = returnInterrupted
+		}
+		if !s.settle(job, end) {
+			s.mutex.Lock()
+			defer s.mutex.Unlock()
+			s.blocked--
+		}
+	}()
+}
+
+// settle ends a running job, and reports false if it had already ended.
+func (s *session) settle(job *runningJob, end verdict) bool {
+	s.mutex.Lock()
+	if s.running[job.ID] != job {
+		s.mutex.Unlock()
+		return false
+	}
+	delete(s.running, job.ID)
+	if end.returnReason == "" {
+		s.owed[job.ID] = true
+	} else {
+		s.returning[job.ID] = true
+	}
+	s.mutex.Unlock()
+	job.log.close()
+	if s.store != nil && end.returnReason == "" && s.ctx.Err() == nil {
+		if err := s.store.save(storedResult{end.result, job.log.pendingLines()}); err != nil {
+			job.appLogger.Error("cannot save the result to disk", "error", err)
+		}
+	}
+	job.verdict <- end
+	return true
+}

@@ -1,0 +1,87 @@
+// Running a job without a cluster.
+
+package raftsman
+
+import (
+	"context"
+	"maps"
+	"time"
+)
+
+// Simulation describes an execution for [TaskTracker.Simulate].
+type Simulation struct {
+	Request Request // The job. Its payload, params, timeout and trace context apply.
+	Attempt int     // Default: 1.
+	Inputs  []Input // The outcomes that [Execution.Inputs] returns.
+}
+
+// SimulationResult is everything that an execution would have reported to the cluster.
+type SimulationResult struct {
+	Action       string        // The outcome, such as [ActionSuccess].
+	Result       []byte        // The encoded result.
+	Err          error         // The job's error. A panic is a [*PanicError].
+	RetryAfter   time.Duration // The delay that the job requested with [Later].
+	Logs         []LogEntry    // The lines of the job log.
+	Progress     Progress      // The last reported progress.
+	Items        []Item        // The emitted items.
+	Continuation *Workflow     // The argument of [Execution.Continue].
+}
+
+// Simulate runs one execution without a cluster, with the same decoding, middleware, limits and error mapping as [TaskTracker.Run]. It
+// fails only if the job cannot start. The package raftsmantest has a typed wrapper.
+func (t *TaskTracker) Simulate(ctx context.Context, simulation Simulation) (SimulationResult, error) {
+	request := simulation.Request
+	if request.err != nil {
+		return SimulationResult{}, request.err
+	}
+	handler := t.handlerFor(request.Kind)
+	if handler == nil {
+		return SimulationResult{}, invalid("kind", "the kind %q has no function; register one with AddWorker", request.Kind)
+	}
+	attempt := max(simulation.Attempt, 1)
+	job := &Execution{
+		ID: "1", RunID: "1.0/0", JobID: "1.0", TaskID: firstOf(request.TaskID, "test"), Kind: request.Kind,
+		NodeGroup: firstOf(request.NodeGroup, t.NodeGroup), Params: ownCopy(request.Params), Exact: request.Payload,
+		ContentType: request.ContentType, Attempt: attempt, Retries: attempt - 1, PlannedTime: time.Now(),
+		Trace: firstOf(request.Trace, TraceFrom(ctx)),
+	}
+	maps.Copy(job.Params, request.SecretParams)
+	backend := &localSteps{inputs: simulation.Inputs}
+	job.steps.backend = backend
+	defer job.begin(ctx, t.logger(), request.Timeout, defaultLimits)()
+	result, err := t.execute(job, handler, defaultLimits)
+	job.log.close()
+
+	simulated := SimulationResult{Action: result.Action, Result: result.Result, Err: err}
+	simulated.RetryAfter, _ = time.ParseDuration(result.RetryAfter)
+	if err == nil {
+		simulated.Items, simulated.Continuation = backend.items, job.steps.continuation
+	}
+	if progress := job.log.takeProgress(); progress != nil {
+		simulated.Progress = *progress
+	}
+	for _, line := range job.log.pendingLines() {
+		simulated.Logs = append(simulated.Logs, LogEntry{Time: line.Time, Level: line.Level, Type: "BIZ", Text: line.Text, RunID: job.RunID})
+	}
+	return simulated, nil
+}
+
+type localSteps struct {
+	inputs []Input
+	items  []Item
+}
+
+func (l *localSteps) emit(_ context.Context, fields object) error {
+	items, _ := fields["items"].([]Item)
+	l.items = append(l.items, items...)
+	return nil
+}
+
+func (l *localSteps) readInputs(_ context.Context, step, _ string) (inputs []Input, token string, err error) {
+	for _, input := range l.inputs {
+		if step == "" || input.Step == step {
+			inputs = append(inputs, input)
+		}
+	}
+	return inputs, "", nil
+}

@@ -1,0 +1,208 @@
+// The HTTP transport. It retries a request on the next JobTracker, always with the same idempotency key and body.
+
+package raftsman
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand"
+	"net/http"
+	"net/http/httptrace"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// A JobTracker has this long to respond before the next one is tried.
+	attemptTimeout = 5 * time.Second
+	// Long polls return within a second. The short timeout detects a frozen leader before the lease expires.
+	longPollTimeout = 2500 * time.Millisecond
+	// The exponential backoff applies after every JobTracker has been tried.
+	backoffMin, backoffMax = 50 * time.Millisecond, time.Second
+	retryAfterMax          = 5 * time.Second
+	// A leader that gave no response is not preferred for this long, because only its peers may be able to reach it.
+	unreachableFor = 5 * time.Minute
+	// The largest responses hold 4 MiB of protobuf, which JSON escapes and base64 make several times as long.
+	responseBytesMax = 64 << 20
+)
+
+type transport struct {
+	access           *access
+	http             *http.Client
+	current          atomic.Int32
+	unreachableUntil []atomic.Int64
+	warnings         throttledLog
+	logger           *slog.Logger
+}
+
+// call describes one API request.
+type call struct {
+	method, path   string
+	body           any
+	key            string        // The idempotency key. Default: a random one.
+	attemptTimeout time.Duration // Default: attemptTimeout.
+}
+
+func get(path string) call { return call{method: http.MethodGet, path: path} }
+
+func post(path string, body any) call { return call{method: http.MethodPost, path: path, body: body} }
+
+// send retries until a JobTracker responds or ctx ends. It returns the time at which the last attempt was sent.
+func (t *transport) send(ctx context.Context, request call, response any) (time.Time, error) {
+	var body []byte
+	if request.body != nil {
+		var err error
+		if body, err = json.Marshal(request.body); err != nil {
+			return time.Time{}, err
+		}
+	}
+	request.key = firstOf(request.key, randomID())
+	count := len(t.access.addresses)
+	maybeDone, backoff, setupFailures := false, backoffMin, 0
+	for attempts := 1; ; attempts++ {
+		index, sent := t.current.Load(), time.Now()
+		failure := t.attempt(ctx, int(index), request, body, response)
+		if failure == nil {
+			return sent, nil
+		}
+		maybeDone = request.method != http.MethodGet && (maybeDone || failure.MaybeDone)
+		failure.MaybeDone = maybeDone
+		if errors.As(failure, new(setupError)) {
+			setupFailures++
+			failure.Retryable = setupFailures < count
+		}
+		if !failure.Retryable || ctx.Err() != nil {
+			return sent, failure
+		}
+		t.current.CompareAndSwap(index, (index+1)%int32(count))
+		wait := failure.retryAfter
+		if attempts%count == 0 {
+			if backoff == backoffMax {
+				t.warnings.warn(t.logger, "no JobTracker completed the request; retrying", failure)
+			}
+			wait = max(wait, backoff/2+time.Duration(rand.Int63n(int64(backoff/2))))
+			backoff, setupFailures = min(2*backoff, backoffMax), 0
+		}
+		// An attempt that the deadline cuts short would turn a certain outcome into an unknown one.
+		if deadline, ok := ctx.Deadline(); ok && wait > 0 && time.Until(deadline) < wait+backoffMin {
+			failure.cause = errors.Join(failure.cause, context.DeadlineExceeded)
+			return sent, failure
+		}
+		if !sleep(ctx, wait) {
+			failure.cause = errors.Join(failure.cause, ctx.Err())
+			return sent, failure
+		}
+	}
+}
+
+func (t *transport) attempt(parent context.Context, index int, request call, body []byte, result any) *Error {
+	ctx, cancel := context.WithTimeout(parent, firstOf(request.attemptTimeout, attemptTimeout))
+	defer cancel()
+	// net/http itself resends a request whose pooled connection breaks, and the first copy may have arrived.
+	var connections atomic.Int32
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connections.Add(1) }})
+	address := t.access.addresses[index]
+	message, err := http.NewRequestWithContext(ctx, request.method, address.String()+request.path, bytes.NewReader(body))
+	if err != nil {
+		return invalid("addresses", "%v", err)
+	}
+	if body != nil {
+		message.Header.Set("Content-Type", "application/json")
+	}
+	if request.method != http.MethodGet {
+		message.Header.Set("Idempotency-Key", request.key)
+	}
+	if token := t.access.currentToken(); token != "" {
+		message.Header.Set("Authorization", "Bearer "+token)
+	}
+	var text []byte
+	response, err := t.http.Do(message)
+	if err == nil {
+		defer response.Body.Close()
+		text, err = io.ReadAll(io.LimitReader(response.Body, responseBytesMax))
+	}
+	if err != nil {
+		failure := &Error{Reason: "NO_JOBTRACKER", Retryable: true, MaybeDone: connections.Load() > 0, cause: err}
+		failure.Message = redact(fmt.Sprintf("no response from %s (%v); check RAFTSMAN_ADDR and the JobTrackers", address.Host, err))
+		if parent.Err() == nil {
+			t.unreachableUntil[index].Store(time.Now().Add(unreachableFor).Unix())
+		}
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			failure.Reason, failure.Message, failure.cause = "DEADLINE_EXCEEDED", "no response in time from "+address.Host, parent.Err()
+		} else if ctx.Err() != nil {
+			failure.Reason, failure.Message, failure.cause = "CANCELLED", "the context was cancelled", parent.Err()
+		}
+		return failure
+	}
+	if response.StatusCode != http.StatusOK {
+		failure := rejection(response, text)
+		failure.MaybeDone = failure.MaybeDone || connections.Load() > 1
+		return failure
+	}
+	if err := json.Unmarshal(text, result); err != nil {
+		return &Error{Reason: "INTERNAL", Message: fmt.Sprintf("invalid response from %s: %v", address.Host, err), MaybeDone: true}
+	}
+	t.preferLeader(response.Header.Get("x-raftsman-leader"))
+	return nil
+}
+
+// preferLeader saves the forwarding of later requests, if the leader has one of the configured addresses.
+func (t *transport) preferLeader(leader string) {
+	for index, address := range t.access.addresses {
+		if address.Host == leader && time.Now().Unix() >= t.unreachableUntil[index].Load() {
+			t.current.Store(int32(index))
+		}
+	}
+}
+
+func rejection(response *http.Response, text []byte) *Error {
+	var body struct {
+		Error struct {
+			Message string
+			Details []struct {
+				Reason          string
+				FieldViolations []struct{ Field string } `json:"field_violations"`
+			}
+		}
+	}
+	_ = json.Unmarshal(text, &body) // A proxy's response is not JSON, and gets the defaults below.
+	failure := &Error{
+		Reason:    "INTERNAL",
+		Message:   redact(firstOf(body.Error.Message, response.Status+": "+truncateMiddle(strings.TrimSpace(string(text)), 200))),
+		MaybeDone: response.Header.Get("x-raftsman-outcome") != "not-applied",
+		status:    response.StatusCode,
+	}
+	for _, detail := range body.Error.Details {
+		failure.Reason = firstOf(detail.Reason, failure.Reason)
+		for _, violation := range detail.FieldViolations {
+			failure.Fields = append(failure.Fields, violation.Field)
+		}
+	}
+	switch response.StatusCode {
+	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable,
+		http.StatusGatewayTimeout:
+		failure.Retryable = true
+	default:
+		failure.Retryable = failure.Reason == "STREAM_REPLACED"
+	}
+	seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
+	failure.retryAfter = min(time.Duration(seconds)*time.Second, retryAfterMax)
+	return failure
+}
+
+// isAccessError reports whether new token or certificate files could solve the problem.
+func isAccessError(err error) bool {
+	return errors.Is(err, ErrNotAllowed) || errors.As(err, new(setupError))
+}
+
+func hasReason(err error, reason string) bool {
+	var failure *Error
+	return errors.As(err, &failure) && failure.Reason == reason
+}

@@ -1,0 +1,130 @@
+package raftsman
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	mathrand "math/rand"
+	"os"
+	"runtime/debug"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// retryDelay separates attempts that an operator must help, for example with a new token.
+	retryDelay = time.Second
+	// warningInterval limits repeated warnings during an outage.
+	warningInterval = 30 * time.Second
+	// recentMax is the number of finished executions or feedback items that are remembered to recognize a redelivery.
+	recentMax = 16384
+)
+
+// Ptr returns a pointer to value, for the options in which zero differs from unset.
+func Ptr[T any](value T) *T { return &value }
+
+func firstOf[T comparable](values ...T) T {
+	var zero T
+	for _, value := range values {
+		if value != zero {
+			return value
+		}
+	}
+	return zero
+}
+
+func randomID() string {
+	var id [16]byte
+	if _, err := rand.Read(id[:]); err != nil {
+		panic(fmt.Sprintf("raftsman: the system has no source of randomness: %v", err))
+	}
+	return hex.EncodeToString(id[:])
+}
+
+func newWho(nodeGroup, identity string) Who {
+	return Who{NodeGroup: nodeGroup, Identity: identity, Start: uint64(mathrand.Int63n(1<<53) | 1)}
+}
+
+func generateIdentity() string {
+	host, _ := os.Hostname()
+	return fmt.Sprintf("%.40s-%d-%.4s", host, os.Getpid(), randomID())
+}
+
+// sleep reports whether the delay passed before ctx ended.
+func sleep(ctx context.Context, delay time.Duration) bool {
+	timer := time.NewTimer(delay)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// protect runs application code, and converts a panic or runtime.Goexit to a PanicError.
+func protect(function func() error) error {
+	done := make(chan error, 1)
+	go func() {
+		hasReturned := false
+		defer func() {
+			if value := recover(); !hasReturned {
+				if value == nil {
+					value = "runtime.Goexit was called"
+				}
+				done <- &PanicError{Value: value, Stack: string(debug.Stack())}
+			}
+		}()
+		err := function()
+		if err != nil {
+			_ = err.Error() // A nil pointer in an error interface panics here instead of in the caller.
+		}
+		hasReturned = true
+		done <- err
+	}()
+	return <-done
+}
+
+// truncateMiddle returns valid UTF-8 of at most bytesMax bytes. It keeps both ends, because the cause is often at the end.
+func truncateMiddle(text string, bytesMax int) string {
+	const markerBytes = 40
+	text = strings.ToValidUTF8(text, "\uFFFD")
+	if len(text) <= bytesMax {
+		return text
+	}
+	half := max(bytesMax-markerBytes, 0) / 2
+	first, last := strings.ToValidUTF8(text[:half], ""), strings.ToValidUTF8(text[len(text)-half:], "")
+	return fmt.Sprintf("%s[... %d bytes cut ...]%s", first, len(text)-len(first)-len(last), last)
+}
+
+type throttledLog struct{ next atomic.Int64 }
+
+func (t *throttledLog) warn(logger *slog.Logger, message string, err error) {
+	now, next := time.Now(), t.next.Load()
+	if now.Unix() >= next && t.next.CompareAndSwap(next, now.Add(warningInterval).Unix()) {
+		firstOf(logger, slog.Default()).Warn(message, "error", err)
+	}
+}
+
+// recent is a map that evicts its oldest key beyond recentMax entries.
+type recent[V any] struct {
+	values map[string]V
+	order  []string
+}
+
+func (r *recent[V]) put(key string, value V) {
+	if r.values == nil {
+		r.values = map[string]V{}
+	}
+	if _, exists := r.values[key]; !exists {
+		r.order = append(r.order, key)
+	}
+	r.values[key] = value
+	if len(r.order) > recentMax {
+		delete(r.values, r.order[0])
+		r.order = r.order[1:]
+	}
+}

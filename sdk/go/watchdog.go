@@ -1,0 +1,113 @@
+// The deadlines of a session: its lease, its drain, and jobs that ignore their timeout. They have their own goroutine, because a poll
+// can hang.
+
+package raftsman
+
+import (
+	"fmt"
+	"time"
+)
+
+const (
+	watchInterval = 100 * time.Millisecond
+	// After the drain deadline, jobs have abandonDelay to stop, and the session has leaveTimeout to notify the cluster.
+	abandonDelay, leaveTimeout = 2 * time.Second, 4 * time.Second
+	// The cluster ends a run three grace periods after its timeout and sends other work, so the slot is freed before that.
+	gracesUntilFree = 2
+	// A new leader does not watch earlier timeouts, so the TaskTracker also fails the run. Normally it has ended by then.
+	gracesUntilFailed = 4
+)
+
+func (s *session) watch() {
+	for sleep(s.ctx, watchInterval) {
+		now := time.Now()
+		unstoppable, overdue, limits := s.stopExpiredJobs(now)
+		for _, job := range unstoppable {
+			s.abandon(job, verdict{returnReason: returnInterrupted}, "job did not stop at shutdown and is returned to the cluster")
+		}
+		for _, job := range overdue {
+			// A retry would run concurrently with the blocked goroutine.
+			result := job.result(nil, Failed("did not stop after its run timeout"), limits)
+			s.abandon(job, verdict{result: result}, "job did not stop after its run timeout and is abandoned")
+		}
+		if err := s.checkBlocked(); err != nil {
+			s.drain(s.tracker.DrainTimeout, err)
+		}
+		if s.mustLeave(now) {
+			s.close()
+		}
+	}
+}
+
+// stopExpiredJobs ends the contexts that the lease or the drain no longer covers. It returns the jobs that have ignored the drain or
+// their timeout for too long.
+func (s *session) stopExpiredJobs(now time.Time) (unstoppable, overdue []*runningJob, current limits) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	for _, job := range s.running {
+		if now.After(s.leaseUntil) {
+			job.cancel(ErrDisconnected)
+		} else if hasPassed(s.drainUntil, 0, now) {
+			job.cancel(ErrShutdown)
+		}
+		if hasPassed(s.drainUntil, abandonDelay, now) {
+			unstoppable = append(unstoppable, job)
+		} else if s.isOverdue(job, gracesUntilFailed, now) {
+			overdue = append(overdue, job)
+		}
+	}
+	return unstoppable, overdue, s.limits
+}
+
+func (s *session) abandon(job *runningJob, end verdict, message string) {
+	if s.settle(job, end) {
+		job.appLogger.Error(message)
+		s.mutex.Lock()
+		defer s.mutex.Unlock()
+		s.blocked++
+	}
+}
+
+func (s *session) checkBlocked() error {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if limit := s.tracker.BlockedMax; limit > 0 && s.blocked > limit && !s.isDraining {
+		return fmt.Errorf("%w: %d jobs ignore their timeout (BlockedMax is %d); restart the process, and pass the context to blocking calls",
+			ErrTooManyBlockedJobs, s.blocked, limit)
+	}
+	return nil
+}
+
+// mustLeave reports whether the session has to end although the cluster has not responded.
+func (s *session) mustLeave(now time.Time) bool {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if !s.isDraining || !s.isIdle() {
+		s.idleSince = time.Time{}
+	} else if s.idleSince.IsZero() {
+		s.idleSince = now
+	}
+	return hasPassed(s.idleSince, leaveTimeout, now) || hasPassed(s.drainUntil, leaveTimeout, now)
+}
+
+// occupiedSlots requires the mutex.
+func (s *session) occupiedSlots() int {
+	count, now := 0, time.Now()
+	for _, job := range s.running {
+		if !s.isOverdue(job, gracesUntilFree, now) {
+			count++
+		}
+	}
+	return count
+}
+
+// isOverdue requires the mutex.
+func (s *session) isOverdue(job *runningJob, graces time.Duration, now time.Time) bool {
+	deadline, _ := job.ctx.Deadline()
+	return hasPassed(deadline, graces*time.Duration(s.limits.Grace), now)
+}
+
+// hasPassed is false for the zero time, which means that there is no deadline.
+func hasPassed(start time.Time, delay time.Duration, now time.Time) bool {
+	return !start.IsZero() && now.Sub(start) >= delay
+}
