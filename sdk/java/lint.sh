@@ -13,6 +13,6 @@ maven -Plint -pl raftsman test-compile org.apache.maven.plugins:maven-dependency
     -DincludeScope=compile -Dmdep.outputFile="$out/libraries"
 
 javadoc -quiet -Werror -Xdoclint:all -encoding UTF-8 --release 8 -d "$CACHE/reference" -classpath "$(cat "$out/libraries")" \
-    -sourcepath raftsman/src/main/java -subpackages io.github.raftsman -exclude io.github.raftsman.internal
+    -sourcepath raftsman/src/main/java io.github.raftsman{,.jackson,.logback,.micrometer,.opentelemetry,.testing}
 remember linted
 echo "Java SDK lint: ok; its API reference is $CACHE/reference/index.html"

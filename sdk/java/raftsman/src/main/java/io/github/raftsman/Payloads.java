@@ -8,6 +8,7 @@ import java.lang.reflect.TypeVariable;
 import java.lang.reflect.WildcardType;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.Optional;
 
 /**
  * Encodes and decodes typed payloads and results. A {@code String} is UTF-8 text, a {@code byte[]} is unchanged,
@@ -28,19 +29,18 @@ final class Payloads {
 
     /** Loads Jackson on first use, and by name, so that the core compiles and runs without it. */
     private static final class Jackson {
-        static final JsonCodec CODEC = load();
+        static final JsonCodec CODEC =
+                load("Jackson3Codec").orElseGet(() -> load("Jackson2Codec").orElse(null));
 
-        private static JsonCodec load() {
-            for (String name : Arrays.asList("Jackson3Codec", "Jackson2Codec")) {
-                try {
-                    return (JsonCodec) Class.forName("io.github.raftsman.jackson." + name)
-                            .getConstructor()
-                            .newInstance();
-                } catch (ReflectiveOperationException | LinkageError absent) {
-                    continue;
-                }
+        private static Optional<JsonCodec> load(String name) {
+            try {
+                return Optional.of(Class.forName("io.github.raftsman.jackson." + name)
+                        .asSubclass(JsonCodec.class)
+                        .getConstructor()
+                        .newInstance());
+            } catch (ReflectiveOperationException | LinkageError absent) {
+                return Optional.empty();
             }
-            return null;
         }
     }
 

@@ -6,7 +6,6 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.function.BinaryOperator;
 import java.util.function.Supplier;
 
 /** The calls of one execution that concern workflows: it sends items and returned steps, and reads inputs. */
@@ -18,11 +17,8 @@ final class StepChannel {
     private static final int PAGE_SIZE = 1_000;
     private static final Duration READ_TIMEOUT = Duration.ofSeconds(5);
 
-    /** Sends a request, given its path and its body, which is null for a GET request. */
-    private final BinaryOperator<String> transport;
-
+    private final Transport transport;
     private final Map<String, Object> executionFields;
-    /** Returns why the execution should stop, or null. Calls are retried until there is a reason. */
     private final List<Map<String, Object>> batch = new ArrayList<>();
 
     private long batchBytes;
@@ -30,11 +26,17 @@ final class StepChannel {
     /** Set once an item or step is lost. The execution must not succeed then, even if the runner catches the error. */
     private RuntimeException failure;
 
+    /** Sends a request and returns the response's body. The request's body is null for a GET request. */
+    interface Transport {
+        String send(String path, String body);
+    }
+
+    /** Calls are retried until {@code cancelReason} returns a reason why the execution should stop. */
     StepChannel(ApiClient api, Map<String, Object> executionFields, Supplier<String> cancelReason) {
         this((path, json) -> call(api, cancelReason, path, json), executionFields);
     }
 
-    StepChannel(BinaryOperator<String> transport, Map<String, Object> executionFields) {
+    StepChannel(Transport transport, Map<String, Object> executionFields) {
         this.transport = transport;
         this.executionFields = executionFields;
     }
@@ -91,7 +93,7 @@ final class StepChannel {
         body.put("step", step);
         body.put("page_size", PAGE_SIZE);
         body.put("page_token", token);
-        return Json.read(transport.apply("/v1/inputs", Json.write(body)));
+        return Json.read(transport.send("/v1/inputs", Json.write(body)));
     }
 
     private static Item toItem(Object value) {
@@ -124,7 +126,7 @@ final class StepChannel {
         Map<String, Object> body = new LinkedHashMap<>(executionFields);
         body.put("first", committedItems);
         body.putAll(fields);
-        transport.apply("/v1/emit", Json.write(body));
+        transport.send("/v1/emit", Json.write(body));
     }
 
     private void requireSupport(Map<String, Object> stepFields) {
@@ -133,7 +135,7 @@ final class StepChannel {
         }
         long level;
         try {
-            level = FeatureLevels.read(transport);
+            level = FeatureLevels.read(transport::send);
         } catch (AccessException taskTrackerToken) {
             // Such a token may not read the level. The JobTracker still rejects a gate that it does not support.
             return;
