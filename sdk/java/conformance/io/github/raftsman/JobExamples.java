@@ -85,8 +85,8 @@ final class JobExamples {
         Gate hosts = Gate.of("hosts").concurrency(2);
         return Job.workflow(
                         first,
-                        Step.of("next", "k").payloadFrom("first").delay(MINUTE).needsApproval().sticky(),
-                        Step.of("items", "k").itemsFrom("first").parallel(2).tolerate(1).gate(hosts).gateKeyFromItem(),
+                        Step.of("next", "k").payloadFrom("first").delay(MINUTE).needsApproval(),
+                        Step.of("items", "k").itemsFrom("first").parallel(2).tolerate(1).gate(hosts).gateKeyFromItem().sticky(),
                         Step.of("shards", "k").shards(2).nodeGroup("elsewhere"),
                         Step.of("auto", "k").autoShards(),
                         Step.of("all", "k").broadcast(),
