@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 PYTHON=${PYTHON:-python3}
-PACKAGES=(pytest==8.4.2 pydantic==2.12.5 django==4.2.30)
+PACKAGES=(pytest==8.4.2 pydantic==2.12.5 django==4.2.30 pytest-xdist==3.8.0 mypy==1.19.1 opentelemetry-sdk==1.41.1)
 RAFTSMAN_BINARY=$(command -v "${RAFTSMAN_BINARY:-raftsman}") || { echo "which raftsman? name it in RAFTSMAN_BINARY"; exit 1; }
 RAFTSMAN_BINARY=$(realpath "$RAFTSMAN_BINARY")
 version=$("$PYTHON" -c 'import sys; print("%d.%d" % sys.version_info[:2])')
@@ -22,12 +22,15 @@ fi
 work=$(mktemp -d)
 trap 'kill $(jobs -p) 2> /dev/null || true; rm -rf "$work"' EXIT
 
-# They wait more than they work, so the packages are made meanwhile.
-"$TOOLS/bin/pytest" -q --basetemp "$work/tests" > "$work/rules" 2>&1 &
+# The tests mostly wait, so they run in several processes while the package is built.
+"$TOOLS/bin/pytest" -q --numprocesses 4 --dist loadfile --basetemp "$work/tests" > "$work/rules" 2>&1 &
 rules=$!
 
 # As a stranger: nothing of this folder is there but what the package has.
 cat > "$work/test_shop.py" << 'PYTHON'
+import subprocess
+import sys
+
 from raftsman import JobClient, TaskTracker
 
 tracker = TaskTracker()
@@ -41,15 +44,21 @@ def greet(name: str) -> str:
 def test_greeting(raftsman_cluster):
     with tracker:
         assert JobClient().submit(greet, "ann").result(timeout=20) == "hello ann"
+
+
+def test_quick_start(raftsman_cluster):
+    assert subprocess.check_output([sys.executable, "quick_start.py"], text=True, timeout=50) == "hello ann\n"
 PYTHON
 repository=$(git rev-parse --show-toplevel)
 "$PYTHON" -m venv --without-pip "$work/fresh"
 install() { "$TOOLS/bin/pip" --python "$work/fresh/bin/python" install --quiet "$@"; }
 greet() { (cd "$work" && "$work/fresh/bin/python" -m pytest -q -p no:cacheprovider "$@" test_shop.py); }
 install "$PWD" "${PACKAGES[0]}"
+awk '/^```python/ { inside = 1; next } inside && /^```/ { exit } inside' README.md > "$work/quick_start.py"
 greet
+"$work/fresh/bin/raftsman-worker" --help > /dev/null
 install --force-reinstall --no-deps "git+file://$repository#subdirectory=sdk/python"
-greet
+greet -k greeting
 RAFTSMAN_BINARY=/nowhere/raftsman greet -rs | grep "SKIPPED.*name it in RAFTSMAN_BINARY"
 [ -f "$(echo "$work"/fresh/lib/python*/site-packages/raftsman/py.typed)" ]
 
@@ -58,4 +67,5 @@ grep -q "JobClient" "$work/reference/raftsman.html"
 
 wait "$rules" || { cat "$work/rules"; exit 1; }
 tail -n 1 "$work/rules"
+django_tests/check.sh
 echo "Python SDK: ok"

@@ -13,5 +13,6 @@ if [ "$(cat "$TOOLS/installed" 2> /dev/null)" != "${PACKAGES[*]}" ]; then
     "$TOOLS/bin/pip" install --quiet --disable-pip-version-check "${PACKAGES[@]}"
     echo "${PACKAGES[*]}" > "$TOOLS/installed"
 fi
-PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=src "$TOOLS/bin/pdoc" --docformat markdown --no-show-source --output-directory "$output" raftsman
+PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=src "$TOOLS/bin/pdoc" --docformat markdown --no-show-source --output-directory "$output" \
+    raftsman raftsman.testing raftsman.dev raftsman.worker
 echo "$output/raftsman.html"

@@ -18,8 +18,8 @@ TIMEOUT = 20
 class Request:
     """A recorded HTTP request."""
 
-    def __init__(self, path: str, body: Any, headers: Any) -> None:
-        self.path, self.body, self.headers = path, body, headers
+    def __init__(self, method: str, path: str, body: Any, headers: Any) -> None:
+        self.method, self.path, self.body, self.headers = method, path, body, headers
 
     def __repr__(self) -> str:
         return f"{self.path} {self.body}"
@@ -41,7 +41,7 @@ class JobTracker:
             def do_POST(self) -> None:
                 length = int(self.headers.get("content-length") or 0)
                 body = json.loads(self.rfile.read(length)) if length else None
-                request = Request(self.path, body, self.headers)
+                request = Request(self.command, self.path, body, self.headers)
                 tracker.requests.put(request)
                 response = respond(request)
                 if response is HANG_UP:
@@ -57,7 +57,7 @@ class JobTracker:
                 self.end_headers()
                 self.wfile.write(data)
 
-            do_GET = do_POST
+            do_GET = do_DELETE = do_POST
 
             def log_message(self, *_: Any) -> None:
                 pass

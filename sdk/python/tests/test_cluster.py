@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import queue
 import re
@@ -72,8 +73,8 @@ def test_quick_start_has_at_most_ten_lines_and_runs_in_an_empty_directory(raftsm
     assert (ran.stdout, ran.stderr, ran.returncode) == ("hello ann\n", "", 0)
 
 
-def test_readme_examples_work(raftsman_cluster: DevCluster, tmp_path: Path) -> None:
-    blocks = re.findall(r"```python\n(.*?)```", README.read_text(encoding="utf-8"), re.DOTALL)[1:3]
+def test_examples_of_the_jobs_guide_work(raftsman_cluster: DevCluster, tmp_path: Path) -> None:
+    blocks = re.findall(r"```python\n(.*?)```", (README.parent / "docs/jobs.md").read_text(encoding="utf-8"), re.DOTALL)
     replacements = {"/var/lib/shop/results": str(tmp_path), "tracker.run()": "tracker.start()", ").run()": ")"}
     for text, replacement in replacements.items():
         blocks = [block.replace(text, replacement) for block in blocks]
@@ -89,7 +90,15 @@ def test_readme_examples_work(raftsman_cluster: DevCluster, tmp_path: Path) -> N
     names: dict[str, Any] = {"printer": Printer(), "record": lambda *values: received.put(values)}
     exec("from dataclasses import dataclass\nfrom raftsman import *", names)
     for block in blocks:
+        declares = "@tracker.job" in block or "tracker.cron" in block
+        if declares and "tracker" in names:  # Jobs and schedules are declared before the start.
+            names["tracker"].stop()
+            head, _, block = block.partition("\n\n\n")
+            exec(head, names)
+            names["tracker"].start(TIMEOUT)
         exec(block, names)
+    assert [order.order_id for order in asyncio.run(names["copy_twice"]())] == [1, 2]
+    assert names["client"].task("invoices.sweep").cancel()
     assert names["label"] == "label 7 True"
     assert received.get(timeout=TIMEOUT) == ("order-7", True)
     assert names["client"].task("nightly").info().state == "SUSPENDED"

@@ -153,9 +153,9 @@ def test_backfill_runs_each_scheduled_time(client: JobClient) -> None:
     nightly.cancel()
 
 
-def test_readme_workflow(client: JobClient) -> None:
-    readme = (Path(__file__).parent.parent / "README.md").read_text(encoding="utf-8")
-    block = re.findall(r"```python\n(.*?)```", readme.partition("## Workflows")[2], re.DOTALL)[0]
+def test_guide_workflow(client: JobClient) -> None:
+    guide = (Path(__file__).parent.parent / "docs/workflows.md").read_text(encoding="utf-8")
+    block = re.findall(r"```python\n(.*?)```", guide, re.DOTALL)[0]
     names: dict[str, Any] = {**vars(raftsman), "tracker": TaskTracker("readme-flows"), "client": client}
     exec(block, names)
     with names["tracker"]:

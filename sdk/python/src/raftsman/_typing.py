@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Union
 
 from .steps import Steps
 
-__all__ = ["Generic", "Handle", "Payload", "Plain", "Result", "Returns", "Typed", "Value"]
+__all__ = ["AsyncReturns", "Generic", "Handle", "Payload", "Plain", "Result", "Returns", "Typed", "Value"]
 
 if TYPE_CHECKING:
     from typing import Generic
@@ -38,5 +38,7 @@ else:
 Payload = TypeVar("Payload")
 #: A result type that is the same whether or not the JSON is converted to it.
 Plain = TypeVar("Plain", bound=Union[str, int, float, bool, None])
-#: The return type of a synchronous or async job function with the result `Value`. Returned steps have no known result.
-Returns = Union[Coroutine[Any, Any, Union[Steps, Value]], Steps, Value]
+#: The return types of job functions with the result `Value`. Returned steps have no known result. mypy cannot infer `Value`
+#: from the union of the two, so each needs its own overloads.
+Returns = Union[Steps, Value]
+AsyncReturns = Coroutine[Any, Any, Union[Steps, Value]]

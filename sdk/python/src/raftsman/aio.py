@@ -13,7 +13,7 @@ from ._access import Access
 from ._async_transport import AsyncTransport
 from ._job_operations import NOT_GIVEN
 from ._operation import Operation, Pages, perform_async
-from ._typing import Generic, Payload, Plain, Result, Returns, Typed, Value
+from ._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .calendars import AsyncCalendars
 from .client import JobClient, JobHandle
 from .context import JobContext
@@ -83,6 +83,26 @@ class AsyncJobClient(Generic[Typed]):
         self._threads = concurrent.futures.ThreadPoolExecutor(_CALLS_MAX, "raftsman-call")
 
     # One overload for each shape of a job function lets type checkers compare the payload with its parameter.
+    @overload
+    async def submit(
+        self, kind: Callable[[JobContext, Payload], AsyncReturns[Value]], payload: Payload, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Value, Typed]: ...
+    @overload
+    async def submit(
+        self, kind: Callable[[Payload, JobContext], AsyncReturns[Value]], payload: Payload, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Value, Typed]: ...
+    @overload
+    async def submit(
+        self, kind: Callable[[JobContext], AsyncReturns[Value]], payload: Any = None, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Value, Typed]: ...
+    @overload
+    async def submit(
+        self, kind: Callable[[Payload], AsyncReturns[Value]], payload: Payload, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Value, Typed]: ...
+    @overload
+    async def submit(
+        self, kind: Callable[[], AsyncReturns[Value]], payload: None = None, **options: Unpack[SubmitOptions]
+    ) -> AsyncJobHandle[Value, Typed]: ...
     @overload
     async def submit(
         self, kind: Callable[[JobContext, Payload], Returns[Value]], payload: Payload, **options: Unpack[SubmitOptions]

@@ -14,7 +14,7 @@ from ._job_operations import NOT_GIVEN
 from ._levels import FeatureLevel
 from ._operation import Operation, Pages, perform
 from ._transport import Transport
-from ._typing import Generic, Payload, Plain, Result, Returns, Typed, Value
+from ._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .calendars import Calendars
 from .context import JobContext
 from .errors import Rejected
@@ -112,6 +112,26 @@ class JobClient(Generic[Typed]):
         self.request_timeout = seconds
 
     # One overload for each shape of a job function lets type checkers compare the payload with its parameter.
+    @overload
+    def submit(
+        self, kind: Callable[[JobContext, Payload], AsyncReturns[Value]], payload: Payload, **options: Unpack[SubmitOptions]
+    ) -> JobHandle[Value, Typed]: ...
+    @overload
+    def submit(
+        self, kind: Callable[[Payload, JobContext], AsyncReturns[Value]], payload: Payload, **options: Unpack[SubmitOptions]
+    ) -> JobHandle[Value, Typed]: ...
+    @overload
+    def submit(
+        self, kind: Callable[[JobContext], AsyncReturns[Value]], payload: Any = None, **options: Unpack[SubmitOptions]
+    ) -> JobHandle[Value, Typed]: ...
+    @overload
+    def submit(
+        self, kind: Callable[[Payload], AsyncReturns[Value]], payload: Payload, **options: Unpack[SubmitOptions]
+    ) -> JobHandle[Value, Typed]: ...
+    @overload
+    def submit(
+        self, kind: Callable[[], AsyncReturns[Value]], payload: None = None, **options: Unpack[SubmitOptions]
+    ) -> JobHandle[Value, Typed]: ...
     @overload
     def submit(
         self, kind: Callable[[JobContext, Payload], Returns[Value]], payload: Payload, **options: Unpack[SubmitOptions]

@@ -1,0 +1,98 @@
+"""Jobs for the tests of child processes, which import this module."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import ctypes
+import fcntl
+import logging
+import os
+import resource
+import signal
+import subprocess
+from collections.abc import Iterator
+
+from raftsman import JobContext, Middleware, Steps, TaskTracker
+
+
+class Announce(Middleware):
+    @contextlib.contextmanager
+    def around_execute(self, ctx: JobContext) -> Iterator[None]:
+        ctx.log("INFO", str(os.getpid()))
+        yield
+
+
+tracker = TaskTracker("processes", pool="processes", concurrency=1, middleware=[Announce()])
+retained: list[bytes] = []
+
+
+@tracker.job("pid")
+def pid() -> int:
+    return os.getpid()
+
+
+@tracker.job("hold the GIL")
+def hold_the_gil(ctx: JobContext, lock_file: str) -> None:
+    """Waits for a file lock without releasing the GIL, like a long regex match."""
+    helper = subprocess.Popen(["sleep", "600"])
+    ctx.log("INFO", str(helper.pid))
+    ctypes.PyDLL(None).flock(os.open(lock_file, os.O_RDONLY), fcntl.LOCK_EX)
+    helper.kill()
+
+
+@tracker.job("sleep")
+def sleep(ctx: JobContext) -> None:
+    ctx.sleep(600)
+
+
+@tracker.job("await")
+async def wait() -> None:
+    await asyncio.sleep(600)
+
+
+@tracker.job("crash")
+def crash(ctx: JobContext, how: str) -> None:
+    ctx.logger.info("last words")
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    if how == "segfault":
+        ctypes.string_at(0)
+    if how == "kill":
+        os.kill(os.getpid(), signal.SIGKILL)
+    if how == "exit with a fork" and os.fork() == 0:
+        signal.pause()
+    os._exit(3)
+
+
+@tracker.job("raise")
+def broken() -> None:
+    raise ValueError("no paper")
+
+
+@tracker.job("leak")
+def leak(size: int) -> int:
+    retained.append(b"x" * size)
+    return os.getpid()
+
+
+@tracker.job("square")
+async def square(number: int) -> int:
+    return number * number
+
+
+@tracker.job("total")
+def total(ctx: JobContext) -> int:
+    return sum(child.result(int) for child in ctx.inputs(square))
+
+
+@tracker.job("plan", may_spawn=[square, total])
+def plan(ctx: JobContext, count: int) -> Steps:
+    logging.getLogger("shop").warning("planning %d", count)
+    ctx.emit(range(count))
+    return Steps().each(square).then(total)
+
+
+@tracker.job("progress")
+def progress(ctx: JobContext) -> None:
+    ctx.progress(2, 5)
+    logging.getLogger("shop").info("two of %s", "five")

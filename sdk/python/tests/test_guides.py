@@ -1,0 +1,95 @@
+"""Runs the code of the guides. The tests of the cluster and of workflows run that of their own guides."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import re
+import sqlite3
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import raftsman
+from raftsman import JobClient, Rejected, TaskTracker
+from raftsman.dev import DevCluster
+from workers import TIMEOUT
+
+DOCS = Path(__file__).parent.parent / "docs"
+
+
+def blocks(page: str) -> list[str]:
+    return re.findall(r"```python\n(.*?)```", (DOCS / page).read_text(encoding="utf-8"), re.DOTALL)
+
+
+def execute(code: list[str], **given: Any) -> dict[str, Any]:
+    names = {**vars(raftsman), "contextlib": contextlib, "contextvars": contextvars, **given}
+    exec("\n".join(code), names)
+    return names
+
+
+def test_testing_guide(raftsman_cluster: DevCluster) -> None:
+    guide = execute(blocks("testing.md"))
+    guide["test_halve"]()
+    guide["test_halve_on_a_cluster"](raftsman_cluster)
+
+
+def test_middleware_guide(raftsman_cluster: DevCluster) -> None:
+    tenancy, tracing = blocks("middleware.md")
+    execute([tracing])
+    guide = execute([tenancy])
+    whose = guide["tracker"].job("whose")(lambda: guide["tenant"].get())
+    with pytest.raises(Rejected, match="no tenant"):
+        guide["client"].submit(whose)
+    guide["tenant"].set("acme")
+    with guide["tracker"]:
+        assert guide["client"].submit(whose).result(TIMEOUT) == "acme"
+
+
+def test_gates_guide(raftsman_cluster: DevCluster) -> None:
+    client = JobClient(node_group="gates-guide")
+    imports = "from datetime import date, datetime"
+    execute([imports, *blocks("gates.md")], tracker=TaskTracker("gates-guide"), client=client)
+    assert client.gates().get("exports").gate.concurrency == 4
+    for task in ("payroll", "sync"):
+        assert client.task(task).cancel()
+    client.calendars().delete("office")
+
+
+@pytest.fixture
+def outbox(tmp_path: Path) -> Iterator[tuple[dict[str, Any], sqlite3.Connection]]:
+    guide = execute(blocks("outbox.md"))
+    with contextlib.closing(sqlite3.connect(tmp_path / "shop.db")) as database:
+        database.executescript(guide["SCHEMA"])
+        yield guide, database
+
+
+def test_a_rolled_back_transaction_submits_no_job(raftsman_cluster: DevCluster, outbox: Any) -> None:
+    (guide, database), client = outbox, JobClient(node_group="outbox-rollback")
+    with database:
+        database.execute("INSERT INTO outbox VALUES ('invalid', '', 'null', NULL)")
+    guide["place_order"](database, 7)
+    with pytest.raises(sqlite3.IntegrityError):
+        guide["place_order"](database, 7)
+    guide["relay"](database, client)
+    assert len(list(client.jobs(node_group="outbox-rollback"))) == 1
+    assert database.execute("SELECT id FROM outbox WHERE error IS NOT NULL").fetchall() == [("invalid",)]
+
+
+def test_a_relay_that_dies_before_the_delete_submits_one_job(raftsman_cluster: DevCluster, outbox: Any) -> None:
+    (guide, database), shipped = outbox, list[Any]()
+    tracker, client = TaskTracker("outbox"), JobClient(node_group="outbox")
+    tracker.job("order.ship")(lambda order: shipped.append(order))
+    guide["place_order"](database, 7)
+    database.execute("CREATE TRIGGER crash BEFORE DELETE ON outbox BEGIN SELECT RAISE(ABORT, 'the relay died'); END")
+    with pytest.raises(sqlite3.IntegrityError, match="the relay died"):
+        guide["relay"](database, client)
+    with tracker:
+        (first,) = client.jobs(node_group="outbox")
+        client.job(first.job_id).result(TIMEOUT)
+    database.execute("DROP TRIGGER crash")
+    guide["relay"](database, JobClient(node_group="outbox"))
+    assert [job.job_id for job in client.jobs(node_group="outbox")] == [first.job_id]
+    assert (shipped, database.execute("SELECT * FROM outbox").fetchall()) == ([{"order_id": 7}], [])

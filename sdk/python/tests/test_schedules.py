@@ -1,0 +1,115 @@
+"""Tests of default options and of schedules that are declared in code."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import threading
+from datetime import datetime, timezone
+from typing import Any
+
+import pytest
+
+from jobtracker import HANG_UP, Leader, Request, error_body, jobtracker
+from raftsman import Access, Gate, JobClient, NotAllowed, NotFound, Rejected, Steps, TaskTracker
+from raftsman.dev import DevCluster
+from workers import TIMEOUT, until
+
+ACCEPTED = {"job_id": "42.0", "outcome": "ACCEPTED", "revision": 1, "feature_level": 99}
+
+
+def test_an_option_overrides_its_default_field_by_field() -> None:
+    tracker = TaskTracker("trade")
+
+    @tracker.job("ship", max_retries=3, retry_delay=5, run_timeout=60, gate=Gate("g"), gate_key="k", delay=9, owner="ann")
+    def ship() -> None: ...
+
+    with jobtracker(lambda _: ACCEPTED) as server, JobClient(server.address) as client:
+        client.submit(ship, max_retries=7, cron="@daily", gate=None)
+        job = server.next("/v1/jobs").body
+        client.submit(Steps().then(ship, run_timeout=1))
+        step = server.next("/v1/jobs").body["steps"][0]
+    assert (job["node_group"], job["retry"], job["run_timeout"]) == ("trade", {"retries_max": 7, "fixed": "5000ms"}, "60000ms")
+    assert job["owner"] == "ann" and not {"gate", "trigger_delay"} & job.keys()
+    assert (step["retry"]["retries_max"], step["run_timeout"], step["gate"]["key"]) == (3, "1000ms", "k")
+    assert not {"owner", "trigger_delay"} & step.keys()
+
+
+def test_mistakes_are_reported_where_they_are_declared() -> None:
+    tracker = TaskTracker()
+    with pytest.raises(TypeError, match="did you mean 'max_retries'"):
+        tracker.job("k", max_retrys=3)  # type: ignore[call-arg]
+    tracker.cron("k", "@daily")
+    with pytest.raises(ValueError, match="two schedules have the name 'k'"):
+        tracker.every("k", 60)
+    with pytest.raises(Rejected, match="only one schedule"):
+        tracker.every("k", 60, name="other", cron="@daily")
+
+
+def replica(group: str, **settings: Any) -> TaskTracker:
+    """The kind `unserved` has no function, so its due runs keep waiting."""
+    tracker = TaskTracker(group, **settings)
+    tracker.job("report", max_retries=4)(lambda: None)
+    tracker.cron("report", "@yearly", {"regions": {"eu", "us", "cn"}}, name="yearly")
+    tracker.every("unserved", "1h", name="hourly")
+    tracker.cron("report", "@daily", name="ended", end_time=datetime(2001, 1, 1, tzinfo=timezone.utc))
+    return tracker
+
+
+def start_and_stop(tracker: TaskTracker) -> None:
+    tracker.start(TIMEOUT)
+    tracker.stop()
+
+
+def test_restarts_and_replicas_change_nothing(raftsman_cluster: DevCluster) -> None:
+    client = JobClient(node_group="schedules")
+    with concurrent.futures.ThreadPoolExecutor(3) as threads:
+        list(threads.map(start_and_stop, [replica("schedules") for _ in range(3)]))
+    client.task("yearly").suspend()
+    until(lambda: client.task("hourly").info().state == "READY")
+
+    def snapshot() -> dict[str, Any]:
+        jobs = [client.job(job.job_id).info() for job in client.jobs(node_group="schedules")]
+        return {job.task_id: (job.job_id, job.state, job.revision, job.next_time, job.all.get("run")) for job in jobs}
+
+    before = snapshot()
+    start_and_stop(replica("schedules"))
+    assert snapshot() == before
+    assert {name: values[1:3] for name, values in before.items()} == {"yearly": ("SUSPENDED", 1), "hourly": ("READY", 1)}
+    assert client.task("yearly").info().all["spec"]["retry"]["retries_max"] == 4
+
+
+def test_registration_can_be_switched_off(raftsman_cluster: DevCluster) -> None:
+    start_and_stop(replica("no-schedules", register_schedules=False))
+    with pytest.raises(NotFound):
+        JobClient(node_group="no-schedules").task("yearly")
+
+
+def test_an_invalid_schedule_fails_the_start(raftsman_cluster: DevCluster) -> None:
+    tracker = replica("bad-schedule")
+    tracker.cron("report", "61 * * * *", name="typo")
+    with pytest.raises(Rejected, match="cannot register schedule 'typo'"):
+        tracker.start(TIMEOUT)
+    assert not tracker.healthy
+
+
+def test_registration_outlasts_an_outage_and_reports_a_denial(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftsman._schedules.REQUEST_TIMEOUT", 0.3)
+    monkeypatch.setattr("raftsman._schedules._RETRY_DELAY", 0.01)
+    leader, keys, recovered = Leader(), set(), threading.Event()
+
+    def respond(request: Request) -> Any:
+        if request.path != "/v1/jobs":
+            return leader.respond(request)
+        keys.add(request.headers["Idempotency-Key"])
+        return (403, error_body("PERMISSION_DENIED")) if recovered.is_set() else HANG_UP
+
+    with jobtracker(respond) as server, concurrent.futures.ThreadPoolExecutor(1) as threads:
+        tracker = replica("outage", access=Access(server.address))
+        running = threads.submit(tracker.run)
+        try:
+            until(lambda: len(keys) >= 3 and tracker.healthy)
+            recovered.set()
+            with pytest.raises(NotAllowed, match="cannot register schedule 'yearly'.*register_schedules=False"):
+                running.result(TIMEOUT)
+        finally:
+            tracker.stop(0)
