@@ -24,9 +24,11 @@ func TestManagingAPeriodicJob(t *testing.T) {
 	equal(t, must(job.Explain(f.ctx)).Causes[0].Code, "suspended")
 	equal(t, must(job.Resume(f.ctx, "")), "RESUMED")
 
-	update := raftsman.UpdateParams{ExpectedRevision: must(job.Get(f.ctx)).Revision, Payload: "updated", Reset: []string{"owner"}, Options: raftsman.Options{
-		Priority: raftsman.Ptr(0), Timeout: raftsman.NoDuration, MaxRetries: raftsman.Ptr(2), Cron: &raftsman.Cron{Expression: "0 0 0 2 1 ? 2099"},
-	}}
+	update := raftsman.UpdateParams{ExpectedRevision: must(job.Get(f.ctx)).Revision, Payload: "updated", Reset: []string{"owner"}}
+	update.Options = raftsman.Options{
+		Priority: raftsman.Ptr(0), Timeout: raftsman.NoDuration, MaxRetries: raftsman.Ptr(2),
+		Cron: &raftsman.Cron{Expression: "0 0 0 2 1 ? 2099"},
+	}
 	equal(t, must(job.Update(f.ctx, update)), "UPDATED")
 	equal(t, must(job.Update(f.ctx, update)), "REVISION_CONFLICT")
 	spec := must(job.Get(f.ctx)).Spec
@@ -87,7 +89,9 @@ func TestGates(t *testing.T) {
 	check(gates.Set(f.ctx, "ledger", limits))
 	check(gates.Override(f.ctx, "ledger", "ann", &raftsman.KeyLimits{Weight: 2}))
 	check(gates.Override(f.ctx, "ledger", "ann", nil))
-	raftsman.AddWorker(f.tracker, echo, func(context.Context, *raftsman.Execution, string) (string, error) { return "", raftsman.Failed("no") })
+	raftsman.AddWorker(f.tracker, echo, func(context.Context, *raftsman.Execution, string) (string, error) {
+		return "", raftsman.Failed("no")
+	})
 	raftsmantest.Start(t, f.tracker)
 	must(must(echo.Submit(f.ctx, f.client, "", raftsman.Options{Gate: &raftsman.Gate{Name: "ledger"}, GateKey: "ann"})).Wait(f.ctx))
 	equal(t, must(gates.List(f.ctx))[0].HaltedKeys, 1)

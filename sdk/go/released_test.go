@@ -83,7 +83,8 @@ func TestReleasedValues(t *testing.T) {
 	equal(t, *outcome, raftsman.Outcome{Action: "EXECUTE_LATER", After: time.Second, Why: "busy"})
 	equal(t, string(must(json.Marshal(raftsman.Who{NodeGroup: "g", Identity: "i", Start: 1}))),
 		`{"node_group":"g","identity":"i","start_number":1}`)
-	equal(t, string(must(json.Marshal(raftsman.Job{TaskID: "t", Delay: "1s"}))), `{"task_id":"t","node_group":"","kind":"","trigger_delay":"1s"}`)
+	equal(t, string(must(json.Marshal(raftsman.Job{TaskID: "t", Delay: "1s"}))),
+		`{"task_id":"t","node_group":"","kind":"","trigger_delay":"1s"}`)
 
 	// Applications build executions in their own unit tests.
 	job := &raftsman.Execution{Shown: json.RawMessage(`"text"`)}

@@ -159,7 +159,8 @@ func (c *Client) sendOne(ctx context.Context, batch *Batch) ([]SubmitResult, err
 		return nil, err
 	}
 	var result SubmitResult
-	if err := c.request(ctx, call{method: http.MethodPost, path: apiPath("jobs"), body: jobs[0], key: batch.IdempotencyKey}, &result); err != nil {
+	request := call{method: http.MethodPost, path: apiPath("jobs"), body: jobs[0], key: batch.IdempotencyKey}
+	if err := c.request(ctx, request, &result); err != nil {
 		return nil, err
 	}
 	return []SubmitResult{result}, nil

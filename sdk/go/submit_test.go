@@ -18,7 +18,8 @@ func specOf(ctx context.Context, job *raftsman.JobHandle) (spec map[string]any) 
 func TestOptionsOverrideDefaultsFieldByField(t *testing.T) {
 	f := setUp(t)
 	definition := raftsman.Define[int, int]("k", raftsman.Options{
-		MaxRetries: raftsman.Ptr(3), Backoff: raftsman.Backoff{Fixed: time.Minute}, Timeout: time.Hour, Cron: &raftsman.Cron{Expression: "@daily"},
+		MaxRetries: raftsman.Ptr(3), Backoff: raftsman.Backoff{Fixed: time.Minute}, Timeout: time.Hour,
+		Cron: &raftsman.Cron{Expression: "@daily"},
 		Gate: &raftsman.Gate{Name: "api", Limits: &raftsman.GateLimits{Concurrency: 1}},
 	})
 	spec := specOf(f.ctx, must(definition.Submit(f.ctx, f.client, 1, raftsman.Options{MaxRetries: raftsman.Ptr(1), GateKey: "ann"})).JobHandle)

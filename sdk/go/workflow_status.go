@@ -117,7 +117,9 @@ func (j *JobHandle) readSteps(ctx context.Context) (runID string, steps []StepSt
 	return response.Run.ID, steps, err
 }
 
-func (j *JobHandle) decide(ctx context.Context, step, reason string, action func(*JobHandle, context.Context, string) (string, error)) error {
+type jobAction func(job *JobHandle, ctx context.Context, reason string) (string, error)
+
+func (j *JobHandle) decide(ctx context.Context, step, reason string, action jobAction) error {
 	runID, steps, err := j.readSteps(ctx)
 	if err != nil {
 		return err

@@ -16,7 +16,9 @@ func TestJobContinuesWithItsItems(t *testing.T) {
 	// The items exceed the size of one request.
 	const items, itemBytes = 30, 50_000
 	start := raftsman.Define[raftsman.None, raftsman.None]("start", raftsman.Options{MaySpawn: []raftsman.SpawnTarget{{Kind: "each"}}})
-	each := raftsman.Define[[]byte, int]("each", raftsman.Options{Gate: &raftsman.Gate{Name: "api", Limits: &raftsman.GateLimits{Concurrency: 4}}})
+	each := raftsman.Define[[]byte, int]("each", raftsman.Options{
+		Gate: &raftsman.Gate{Name: "api", Limits: &raftsman.GateLimits{Concurrency: 4}},
+	})
 	raftsman.AddWorker(f.tracker, start, func(ctx context.Context, job *raftsman.Execution, none raftsman.None) (raftsman.None, error) {
 		buffer := make([]byte, itemBytes)
 		for i := 0; i < items; i++ {
@@ -59,7 +61,8 @@ func TestApprovalAndPayloadFrom(t *testing.T) {
 	workflow := raftsman.Workflow{Steps: []raftsman.Step{
 		echo.Step(raftsman.Step{Name: "first"}), echo.Step(raftsman.Step{Name: "second", PayloadFrom: "first", Approval: true}),
 	}}
-	approved, rejected := must(f.client.SubmitRequest(f.ctx, workflow.Request("go"))), must(f.client.SubmitRequest(f.ctx, workflow.Request("")))
+	approved := must(f.client.SubmitRequest(f.ctx, workflow.Request("go")))
+	rejected := must(f.client.SubmitRequest(f.ctx, workflow.Request("")))
 	eventually(t, "the step is approved", func() bool { return approved.Approve(f.ctx, "second", "") == nil })
 	eventually(t, "the step is rejected", func() bool { return rejected.Reject(f.ctx, "second", "") == nil })
 	equal(t, must(approved.Wait(f.ctx)).State, "SUCCEEDED")
