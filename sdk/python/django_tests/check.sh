@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# Tests the Django integration from the built package, with Django 4.2, 5.2 and 6, against one cluster and one PostgreSQL server.
+# RAFTSMAN_BINARY names the raftsman to test with. DJANGO_VERSIONS selects versions, and arguments are passed to pytest.
+# Writes nothing into the checkout.
+set -euo pipefail
+RAFTSMAN_BINARY=$(command -v "${RAFTSMAN_BINARY:-raftsman}") || { echo "raftsman was not found; name it in RAFTSMAN_BINARY"; exit 1; }
+RAFTSMAN_BINARY=$(realpath "$RAFTSMAN_BINARY")
+export RAFTSMAN_BINARY
+cd "$(dirname "$0")"
+# shellcheck source=sdk/python/django_tests/venv.sh
+. ./venv.sh
+
+python=$(find_python 10) || { echo "SKIPPED the Django integration: django-tasks needs Python 3.10 or later"; exit 0; }
+builder=$(django_5_venv "$python")
+environments=()
+for version in ${DJANGO_VERSIONS:-4.2 5.2 6}; do
+    case $version in
+        4.2) environments+=("$(make_venv django-4.2 "$python" "$PYTEST" django==4.2.30 "$DJANGO_TASKS")") ;;
+        5.2) environments+=("$builder") ;;
+        6)
+            if newer_python=$(find_python 12); then
+                environments+=("$(make_venv django-6 "$newer_python" "$PYTEST" django==6.1.4)")
+            else
+                echo "SKIPPED django.tasks of Django 6: it needs Python 3.12 or later"
+            fi
+            ;;
+        *) echo "invalid version $version in DJANGO_VERSIONS; use 4.2, 5.2 or 6"; exit 1 ;;
+    esac
+done
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+install_sdk "$builder" .. "$work/site"
+cp -R . "$work/tests"
+cp ../docs/django.md "$work/tests"
+with_postgres=$(realpath ../../../scripts/test/with-postgres.sh)
+cd "$work/tests"
+# Importing Django without cached bytecode takes seconds, and the tests start many processes.
+unset PYTHONDONTWRITEBYTECODE
+PYTHONPATH=$work/site:$work/tests/project "$with_postgres" "$builder/bin/python" run_suites.py "${environments[@]}" -- "$@"
+echo "Django integration: ok"

@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# Checks the Django integration, the Django example and the examples' fault test with ruff and mypy. Writes nothing into the checkout.
+set -euo pipefail
+cd "$(dirname "$0")"
+# shellcheck source=sdk/python/django_tests/venv.sh
+. ./venv.sh
+
+python=$(find_python 11) || { echo "SKIPPED the Django integration's lint: django-stubs needs Python 3.11 or later"; exit 0; }
+venv=$(make_venv django-lint "$python" ruff==0.17.8 mypy==2.5.0 django==5.2.20 django-stubs==6.1.4 dj-database-url==3.0.1)
+root=$(realpath ../../..)
+package=$root/sdk/python/src/raftsman/django example=$root/examples/django-shop harness=$root/tests/examples
+
+export RUFF_CACHE_DIR=$venv/ruff-cache
+# For files without a configuration of their own, ruff's rules depend on the current directory.
+sources=("$PWD" "$package" "$example" "$harness")
+(cd "$root" && "$venv/bin/ruff" check --quiet "${sources[@]}")
+(cd "$root" && "$venv/bin/ruff" format --quiet --check --line-length 130 "${sources[@]}")
+
+# The plugin of django-stubs imports the example's settings, which also install the package's models.
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$root/sdk/python/src:$example MYPYPATH=$root/sdk/python/src:$root/sdk/conformance
+DATABASE_URL=sqlite://:memory: "$venv/bin/mypy" --config-file mypy.ini --cache-dir "$venv/mypy-cache" --no-error-summary \
+    "$package" "$example" "$harness" run_suites.py support.py
+echo "Django integration lint: ok"

@@ -1,0 +1,25 @@
+"""The settings of the test project. Each Django version has its own databases and node groups on the shared servers."""
+
+import django
+
+NAME = f"django{django.VERSION[0]}"
+
+SECRET_KEY = "test"
+USE_TZ = True
+INSTALLED_APPS = ["raftsman.django", "library", *([] if django.VERSION >= (6, 0) else ["django_tasks"])]
+DATABASES = {
+    "default": {"ENGINE": "django.db.backends.postgresql", "NAME": NAME},
+    "archive": {"ENGINE": "django.db.backends.postgresql", "NAME": f"{NAME}_archive"},
+}
+RAFTSMAN = {
+    "NODE_GROUP": NAME,
+    "MIDDLEWARE": ["library.middleware.Tenant"],
+    "JOB_MODULES": ["library.reports"],
+    "OUTBOX_DATABASES": ["default", "archive"],
+    "OUTBOX_POLL_INTERVAL": 0.05,
+}
+_BACKEND = "raftsman.django.tasks.RaftsmanBackend"
+TASKS = {
+    "default": {"BACKEND": _BACKEND, "QUEUES": []},
+    "outbox": {"BACKEND": _BACKEND, "OPTIONS": {"OUTBOX_DATABASE": "default", "JOB_OPTIONS": {"owner": "library"}}},
+}

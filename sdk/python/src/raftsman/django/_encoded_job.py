@@ -1,0 +1,39 @@
+"""Splits a submit into two steps: encoding the job now, and sending it later.
+
+Defaults, middleware and the trace context therefore apply in the caller's context, a mistake is raised inside the caller's
+transaction, and every attempt to send the job has the same body, as an idempotency key requires.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from .. import _submit
+from .._levels import FeatureLevel
+from .._operation import Operation, perform, post
+from ..options import Job
+from ._project import get_client
+
+
+def encode_job(job: Job) -> dict[str, Any]:
+    """Returns the request body that the project's client would send for the job, without contacting the cluster."""
+    submitter = get_client()._submitter._replace(level=_UncheckedLevel())
+    return perform(_submit.submit(submitter, job, None), lambda request: request.body or {})
+
+
+def send_job(body: dict[str, Any], request_id: str) -> None:
+    """Submits an encoded job, unless the cluster has already applied this request id."""
+    client = get_client()
+
+    def operation() -> Operation[None]:
+        yield from client._level.require_for(body)
+        yield post("jobs", body=body, request_id=request_id)
+
+    client._perform(operation())
+
+
+class _UncheckedLevel(FeatureLevel):
+    """Leaves the check of the cluster's feature level to `send_job`."""
+
+    def require_for(self, job: dict[str, Any]) -> Operation[None]:  # noqa: ARG002
+        yield from ()

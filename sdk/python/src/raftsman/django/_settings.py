@@ -1,0 +1,138 @@
+"""Reads and checks the RAFTSMAN setting. Messages never contain a setting's value, because it may be a secret."""
+
+from __future__ import annotations
+
+import difflib
+import os
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Callable, NamedTuple
+
+from django.conf import settings
+from django.core import checks
+from django.core.exceptions import ImproperlyConfigured
+from django.db import DEFAULT_DB_ALIAS
+from django.utils.module_loading import import_string
+
+from .._access import Access
+from .._process_pool import parse_memory_limit
+from ..middleware import Middleware
+
+
+class _Rule(NamedTuple):
+    expected: str
+    accepts: Callable[[Any], bool]
+
+
+def _is_strings(value: Any) -> bool:
+    return isinstance(value, (list, tuple)) and all(isinstance(item, str) for item in value)
+
+
+def _is_size(value: Any) -> bool:
+    try:
+        return type(value) in (int, str) and parse_memory_limit(value) > 0
+    except ValueError:
+        return False
+
+
+def _one_of(*choices: str) -> _Rule:
+    return _Rule(" or ".join(map(repr, choices)), lambda value: value in choices)
+
+
+_STRING = _Rule("a string", lambda value: isinstance(value, str))
+_STRINGS = _Rule("a list of strings", _is_strings)
+_PATH = _Rule("a path", lambda value: isinstance(value, (str, os.PathLike)))
+_BOOLEAN = _Rule("True or False", lambda value: isinstance(value, bool))
+_COUNT = _Rule("an integer of at least 1", lambda value: type(value) is int and value >= 1)
+_SECONDS = _Rule("a positive number of seconds", lambda value: type(value) in (int, float) and value > 0)
+
+#: The keys that are passed, in lower case, to `Access` and to `TaskTracker`. Their defaults are those of the SDK.
+_ACCESS_KEYS = {
+    "ADDRESSES": _Rule("a string of comma-separated addresses", _STRING.accepts),
+    "TLS": _one_of("off", "prefer", "require"),
+    "CA_FILE": _PATH,
+    "CERT_FILE": _PATH,
+    "KEY_FILE": _PATH,
+    "TOKEN": _STRING,
+    "TOKEN_FILE": _PATH,
+}
+_TRACKER_KEYS = {
+    "CONCURRENCY": _COUNT,
+    "POOL": _one_of("threads", "processes"),
+    "MAX_JOBS_PER_CHILD": _COUNT,
+    "MAX_MEMORY_PER_CHILD": _Rule("a number of bytes, or a size such as '512MiB'", _is_size),
+    "DRAIN_TIMEOUT": _Rule("a number of seconds", lambda value: type(value) in (int, float) and value >= 0),
+    "LABELS": _Rule("a dict of strings", lambda value: isinstance(value, Mapping) and _is_strings([*value, *value.values()])),
+    "REGISTER_SCHEDULES": _BOOLEAN,
+}
+KEYS = {
+    **_ACCESS_KEYS,
+    **_TRACKER_KEYS,
+    "NODE_GROUP": _STRING,
+    "REQUEST_TIMEOUT": _SECONDS,
+    "MIDDLEWARE": _STRINGS,
+    "JOB_MODULES": _STRINGS,
+    "OUTBOX_DATABASES": _STRINGS,
+    "OUTBOX_POLL_INTERVAL": _SECONDS,
+}
+
+
+class Settings:
+    """The current RAFTSMAN setting, with its defaults. A key whose value is `None` has its default."""
+
+    def __init__(self) -> None:
+        # Application servers do not run system checks, so a mistake is also reported on first use.
+        if errors := check_settings():
+            raise ImproperlyConfigured(" ".join(f"{error.msg} {error.hint}" for error in errors))
+        values = {key: value for key, value in getattr(settings, "RAFTSMAN", {}).items() if value is not None}
+        self.access = Access(**{key.lower(): os.fspath(values[key]) for key in _ACCESS_KEYS if key in values})
+        self.tracker_options = {key.lower(): values[key] for key in _TRACKER_KEYS if key in values}
+        self.node_group: str = values.get("NODE_GROUP", "default")
+        self.client_options = {"request_timeout": values["REQUEST_TIMEOUT"]} if "REQUEST_TIMEOUT" in values else {}
+        self.middleware_paths: list[str] = list(values.get("MIDDLEWARE", ()))
+        self.job_modules: list[str] = list(values.get("JOB_MODULES", ()))
+        self.outbox_databases: list[str] = list(values.get("OUTBOX_DATABASES", [DEFAULT_DB_ALIAS]))
+        self.outbox_poll_interval: float = values.get("OUTBOX_POLL_INTERVAL", 0.25)
+
+    def create_middleware(self) -> list[Middleware]:
+        """Imports and instantiates the middleware classes."""
+        return [import_string(path)() for path in self.middleware_paths]
+
+
+def check_settings(**_: Any) -> list[checks.CheckMessage]:
+    """The system check of the keys and values. It imports no application code and contacts nothing."""
+    values = getattr(settings, "RAFTSMAN", {})
+    if not isinstance(values, Mapping):
+        return [checks.Error(f"RAFTSMAN has the type {type(values).__name__}.", "Use a dict.", id="raftsman.E002")]
+    errors = list(unknown_keys("RAFTSMAN", values, KEYS))
+    for key, rule in KEYS.items():
+        if values.get(key) is not None and not rule.accepts(values[key]):
+            text = f"RAFTSMAN[{key!r}] has an invalid value of type {type(values[key]).__name__}."
+            errors.append(checks.Error(text, f"Use {rule.expected}.", id="raftsman.E002"))
+    for alias in () if errors else values.get("OUTBOX_DATABASES") or ():
+        if alias not in settings.DATABASES:
+            text = f"RAFTSMAN['OUTBOX_DATABASES'] has the unknown database {alias!r}."
+            errors.append(checks.Error(text, f"Use one of {list(settings.DATABASES)}.", id="raftsman.E003"))
+    return errors
+
+
+def check_middleware(**_: Any) -> Iterator[checks.CheckMessage]:
+    """The system check of the middleware's import paths."""
+    for path in () if check_settings() else Settings().middleware_paths:
+        try:
+            found = import_string(path)
+            problem = "" if isinstance(found, type) and issubclass(found, Middleware) else "it is not middleware"
+        except ImportError as error:
+            problem = str(error)
+        if problem:
+            hint = "Use the import path of a subclass of raftsman.Middleware."
+            yield checks.Error(f"RAFTSMAN['MIDDLEWARE'] cannot use {path!r}: {problem}.", hint, id="raftsman.E004")
+
+
+def unknown_keys(subject: str, keys: Iterable[Any], known: Iterable[str]) -> Iterator[checks.CheckMessage]:
+    """Reports each key that is not known, with the known key that it most resembles."""
+    by_upper_case = {key.upper(): key for key in known}
+    for key in keys:
+        if key not in by_upper_case.values():
+            similar = difflib.get_close_matches(str(key).upper(), by_upper_case, 1)
+            hint = f"Did you mean {by_upper_case[similar[0]]!r}?" if similar else f"Use one of {sorted(by_upper_case.values())}."
+            yield checks.Error(f"{subject} has the unknown key {key!r}.", hint, id="raftsman.E001")

@@ -1,0 +1,79 @@
+"""Runs declared tasks as jobs, and sends the signals of the Tasks API."""
+
+from __future__ import annotations
+
+import inspect
+import traceback
+import weakref
+from typing import Any, Callable
+
+from asgiref.sync import sync_to_async
+from django.utils import timezone
+
+from ..context import JobContext
+from ..tasktracker import TaskTracker
+from ._task_jobs import TaskCall, declared_tasks, update_result
+from ._tasks_api import base, normalize_json, signals
+
+_NO_ARGUMENTS = TaskCall()
+_registered_kinds: weakref.WeakKeyDictionary[TaskTracker, set[str]] = weakref.WeakKeyDictionary()
+
+
+def register_tasks(tracker: TaskTracker) -> None:
+    """Registers every declared task, whatever its queue, because `using(queue_name=...)` can send it to any node group."""
+    registered = _registered_kinds.setdefault(tracker, set())
+    for kind, task in list(declared_tasks.items()):
+        if kind not in registered:
+            tracker.job(kind)(_job_function(task, tracker))
+            registered.add(kind)
+
+
+def _job_function(task: base.Task[..., Any], tracker: TaskTracker) -> Callable[..., Any]:
+    def run(ctx: JobContext, call: TaskCall = _NO_ARGUMENTS) -> Any:
+        result = _start(task, call, ctx, tracker.identity or "")
+        try:
+            value = normalize_json(task.func(*_arguments(result), **result.kwargs))
+        except BaseException as error:
+            _fail(result, error)
+            raise
+        _finish(result, status=base.TaskResultStatus.SUCCESSFUL, _return_value=value)
+        return value
+
+    # Signal receivers are synchronous and may use the ORM, so they run outside the event loop.
+    async def run_async(ctx: JobContext, call: TaskCall = _NO_ARGUMENTS) -> Any:
+        result = await sync_to_async(_start)(task, call, ctx, tracker.identity or "")
+        try:
+            value = normalize_json(await task.func(*_arguments(result), **result.kwargs))
+        except BaseException as error:
+            await sync_to_async(_fail)(result, error)
+            raise
+        await sync_to_async(_finish)(result, status=base.TaskResultStatus.SUCCESSFUL, _return_value=value)
+        return value
+
+    return run_async if inspect.iscoroutinefunction(task.func) else run
+
+
+def _arguments(result: base.TaskResult[..., Any]) -> list[Any]:
+    return [base.TaskContext(task_result=result), *result.args] if result.task.takes_context else result.args
+
+
+def _start(task: base.Task[..., Any], call: TaskCall, ctx: JobContext, worker_id: str) -> base.TaskResult[..., Any]:
+    result, now = call.ready_result(task, ctx.task_id), timezone.now()
+    # The API counts attempts by worker ids, and a worker does not know the workers of earlier attempts.
+    worker_ids = [""] * (ctx.attempt - 1) + [worker_id]
+    update_result(result, status=base.TaskResultStatus.RUNNING, started_at=now, last_attempted_at=now, worker_ids=worker_ids)
+    signals.task_started.send_robust(type(task.get_backend()), task_result=result)
+    return result
+
+
+def _fail(result: base.TaskResult[..., Any], error: BaseException) -> None:
+    kind = type(error)
+    text = "".join(traceback.format_exception(kind, error, error.__traceback__))
+    errors = [base.TaskError(exception_class_path=f"{kind.__module__}.{kind.__qualname__}", traceback=text)]
+    _finish(result, status=base.TaskResultStatus.FAILED, errors=errors)
+
+
+def _finish(result: base.TaskResult[..., Any], **fields: Any) -> None:
+    """A receiver that raises is logged and does not change the outcome."""
+    update_result(result, finished_at=timezone.now(), **fields)
+    signals.task_finished.send_robust(type(result.task.get_backend()), task_result=result)

@@ -1,0 +1,35 @@
+"""The `raftsman_worker` command."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+from typing import Any
+
+from django.core.management.base import BaseCommand, CommandError, CommandParser
+
+from .... import worker
+from ..._worker import NODE_GROUP_VARIABLE, load_tracker
+from ...outbox import relay_in_background
+
+
+class Command(BaseCommand):
+    help = "Runs the jobs and tasks of the installed apps, registers their schedules and relays the outbox."
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("--node-group", metavar="NAME", help="the node group or task queue to serve (default: NODE_GROUP)")
+        parser.add_argument("--no-relay", action="store_true", help="do not relay the outbox")
+        worker.add_arguments(parser)
+
+    def handle(self, *_: Any, **options: Any) -> None:
+        if options["node_group"]:
+            os.environ[NODE_GROUP_VARIABLE] = options["node_group"]
+        # With --reload, a mistake in a job module must not end the command, so only the reloaded process imports them.
+        if not options["reload"] and not (tracker := load_tracker())._functions:
+            fix = "declare one in jobs.py or tasks.py of an installed app, or add its module to RAFTSMAN['JOB_MODULES']"
+            raise CommandError(f"node group {tracker.node_group!r} has no jobs; {fix}")
+        with contextlib.nullcontext() if options["no_relay"] else relay_in_background():
+            status = worker.run("raftsman.django:load_tracker", argparse.Namespace(**options))
+        if status:
+            raise SystemExit(status)

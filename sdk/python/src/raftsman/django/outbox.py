@@ -1,0 +1,136 @@
+"""The relay, which moves jobs from the outbox table to the cluster.
+
+A row is deleted only after the cluster has accepted its job. If the relay dies in between, the next one sends the same request
+with the same idempotency key, and the cluster does not create a second job.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import logging
+import threading
+import time
+from collections.abc import Iterator
+from datetime import timedelta
+
+from django import db
+from django.db import transaction
+from django.utils import timezone
+
+from .._throttled_log import ThrottledLog
+from ..errors import NotApplied, OutcomeUnknown, RaftsmanError, Rejected
+from ._encoded_job import send_job
+from ._project import get_settings
+from .models import OutboxJob
+
+logger = logging.getLogger("raftsman")
+
+#: Bounds the rows that a relay locks and holds in memory. A row can have more than 1 MiB.
+_BATCH_ROWS_MAX = 50
+#: A rejected row is retried after 2, 4, 8, ... seconds, up to 2 ** 8 seconds, so that a fix takes effect within five minutes.
+_BACKOFF_EXPONENT_MAX = 8
+#: The pause after a failure of the database or the cluster, in seconds.
+_FAILURE_DELAY = 1.0
+#: How long a shutdown waits for the current batch, in seconds. Abandoning a batch is safe.
+_STOP_TIMEOUT = 2.0
+#: Rejections which mean that the job exists: the row was submitted before it was edited, or `on_conflict="REJECT"` applies.
+_DUPLICATE_REASONS = ("IDEMPOTENCY_MISMATCH", "JOB_EXISTS")
+#: Rejections that the cluster stores under the key, which proves that the key has created no job. Any other rejection, such as
+#: one for an expired token, may follow an accepted submit, so the key must not change.
+_STORED_REASONS = ("GATE_NOT_FOUND", "GATE_CONFLICT", "CALENDAR_NOT_FOUND")
+
+
+def relay_pending() -> int:
+    """Submits the rows that are due, in the calling thread, and returns how many were submitted or rejected.
+
+    Raises `NotApplied` or `OutcomeUnknown` if the cluster is unreachable. The remaining rows stay in the outbox.
+    """
+    total = 0
+    for database in get_settings().outbox_databases:
+        while count := _relay_batch(database):
+            total += count
+    return total
+
+
+@contextlib.contextmanager
+def relay_in_background() -> Iterator[None]:
+    """Runs a relay during the block, with one thread for each database. It outlasts outages of the database and the cluster."""
+    stop = threading.Event()
+    threads = [
+        threading.Thread(target=_relay_until, args=(stop, database), name=f"raftsman-relay-{database}", daemon=True)
+        for database in get_settings().outbox_databases
+    ]
+    for thread in threads:
+        thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        deadline = time.monotonic() + _STOP_TIMEOUT
+        for thread in threads:
+            thread.join(max(deadline - time.monotonic(), 0))
+
+
+def _relay_until(stop: threading.Event, database: str) -> None:
+    throttled_log = ThrottledLog()
+    while not stop.is_set():
+        try:
+            if _relay_batch(database) < _BATCH_ROWS_MAX:
+                stop.wait(get_settings().outbox_poll_interval)
+        except Exception as error:
+            cause = RaftsmanError(f"database {database!r}: {type(error).__name__}: {error}")
+            throttled_log.warn("cannot relay the outbox, retrying: %s", cause)
+            _close_connection(database)
+            stop.wait(_FAILURE_DELAY)
+        db.reset_queries()
+    _close_connection(database)
+
+
+def _close_connection(database: str) -> None:
+    with contextlib.suppress(db.Error):
+        db.connections[database].close()
+
+
+def _relay_batch(database: str) -> int:
+    table = OutboxJob.objects.using(database)
+    due = table.filter(due_at__lte=timezone.now()).order_by("due_at")
+    # Locks only keep relays from repeating each other's work. Without SKIP LOCKED, as on SQLite, they would block writers.
+    can_lock = db.connections[database].features.has_select_for_update_skip_locked
+    outage = None
+    with transaction.atomic(using=database) if can_lock else contextlib.nullcontext():
+        rows = list((due.select_for_update(skip_locked=True) if can_lock else due)[:_BATCH_ROWS_MAX])
+        submitted = []
+        for row in rows:
+            try:
+                if _submit_row(row, database):
+                    submitted.append(row.id)
+            except (NotApplied, OutcomeUnknown) as error:
+                outage = error  # It is raised after the commit, which keeps the progress of this batch.
+                break
+        if submitted:
+            table.filter(id__in=submitted).delete()
+    if outage:
+        raise outage
+    return len(rows)
+
+
+def _submit_row(row: OutboxJob, database: str) -> bool:
+    """Returns whether the cluster has the job. A rejected row is postponed, so that it does not block the others."""
+    try:
+        send_job(json.loads(row.body), row.idempotency_key)
+    except (Rejected, json.JSONDecodeError) as error:
+        reason = error.reason if isinstance(error, Rejected) else ""
+        if reason in _DUPLICATE_REASONS:
+            logger.warning("deleting outbox row %s because its job already exists (%s)", row, reason)
+            return True
+        delay = 2 ** min(row.rejections + 1, _BACKOFF_EXPONENT_MAX)
+        logger.error("outbox row %s was rejected, retrying in %d s; fix the cause or delete the row: %s", row, delay, error)
+        OutboxJob.objects.using(database).filter(id=row.id).update(
+            rejections=row.rejections + 1,
+            rejected_keys=row.rejected_keys + (reason in _STORED_REASONS),
+            last_error=str(error),
+            due_at=timezone.now() + timedelta(seconds=delay),
+        )
+        return False
+    return True
