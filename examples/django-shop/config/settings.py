@@ -1,0 +1,15 @@
+"""The shop's settings. DATABASE_URL names the database, and the RAFTSMAN_* variables name the cluster."""
+
+import os
+
+import dj_database_url
+
+ALLOWED_HOSTS = os.environ.get("ALLOWED_HOSTS", "localhost,127.0.0.1").split(",")
+ROOT_URLCONF = "config.urls"
+INSTALLED_APPS = ["raftsman.django", "shop"]
+DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
+
+# The health check replaces a connection that a database restart has broken.
+DATABASES = {"default": dj_database_url.config(conn_max_age=600, conn_health_checks=True)}
+
+RAFTSMAN = {"NODE_GROUP": "django-shop", "CONCURRENCY": 4}

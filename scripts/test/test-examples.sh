@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# Usage: test-examples.sh RAFTSMAN [django|spring]
+#
+# Builds the example applications against the SDKs' packages, and takes them through a database crash, a worker kill, a redeploy and a
+# leader kill. tests/examples/faults.py has the scenario. Writes nothing into the checkout.
+set -euo pipefail
+
+usage="usage: test-examples.sh RAFTSMAN [django|spring]"
+raftsman=$(command -v "${1:?$usage}") || { echo "test-examples: $1 is not an executable; $usage" >&2; exit 2; }
+raftsman=$(realpath "$raftsman")
+case ${2:-both} in
+    both) applications=(django spring) ;;
+    django | spring) applications=("$2") ;;
+    *) echo "test-examples: unknown application $2; $usage" >&2; exit 2 ;;
+esac
+cd "$(dirname "$0")/../.."
+# shellcheck source=sdk/python/django_tests/venv.sh
+. sdk/python/django_tests/venv.sh
+
+build_django() {
+    cp -R examples/django-shop "$work"
+    install_sdk "$venv" sdk/python "$work/site"
+}
+
+# The subshell ends the lock that cache.sh takes.
+build_spring() (
+    cp -R examples/spring-shop "$work"
+    cd sdk/java
+    # shellcheck source=sdk/java/cache.sh
+    . ./cache.sh
+    if ! grep -qsx "$(state)" "$CACHE/checked" "$CACHE/installed"; then
+        maven -Dmaven.test.skip -pl raftsman-spring-boot-starter -am install
+        remember installed
+    fi
+    maven -f "$work/spring-shop/pom.xml" package
+)
+
+python=$(find_python 11) || { echo "test-examples: Python 3.11 or later was not found; name one in PYTHON" >&2; exit 1; }
+venv=$(django_5_venv "$python")
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+for application in "${applications[@]}"; do
+    "build_$application"
+done
+
+PYTHONPATH=sdk/conformance scripts/test/with-postgres.sh "$venv/bin/python" -B tests/examples/faults.py "$raftsman" "$work" "${applications[@]}"
+echo "example applications: ok"
