@@ -64,6 +64,9 @@ pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
     if let Some(group) = job["feedback_group"].as_str() {
         submit = submit.feedback_to(group);
     }
+    if let Some(traceparent) = job["traceparent"].as_str() {
+        submit = submit.trace(traceparent, "");
+    }
     match text(job, "on_conflict") {
         "REPLACE" => submit.on_conflict(OnConflict::Replace),
         "REJECT" => submit.on_conflict(OnConflict::Reject),

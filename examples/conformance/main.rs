@@ -1,6 +1,7 @@
 //! The Rust SDK's driver for the conformance suite: does what lines on stdin say, and tells on stdout what the SDK did.
 //! `sdk/conformance/README.md` has the words.
 
+mod job_examples;
 mod line;
 mod user_code;
 
@@ -140,6 +141,11 @@ async fn answer(client: &JobClient, line: &Value) -> Result<Value, ClientError> 
             let answers = client.submit_all(jobs).await.into_iter();
             let jobs = answers.map(|answer| answer.as_ref().map_or_else(failure, submitted));
             json!({ "jobs": jobs.collect::<Vec<_>>() })
+        }
+        "submit_examples" => {
+            let results = client.submit_all(job_examples::all(client, text(line, "node_group"))).await;
+            results.into_iter().try_for_each(|result| result.map(drop))?;
+            json!({})
         }
         "result" => {
             let ended = client.wait(job_id, span(line, "timeout")).await?;

@@ -55,7 +55,7 @@ impl RawRunner for Function {
             say(&json!({
                 "event": "began", "execution": execution, "fencing_token": execution, "run_id": context.run_id(),
                 "task_id": context.task_id(), "kind": context.kind(), "params": context.params(), "attempt": context.attempt(),
-                "payload_base64": base64(&payload),
+                "payload_base64": base64(&payload), "traceparent": context.trace().map(|trace| trace.traceparent),
             }));
             let ended = until_told(&context, lines).await;
             say(&json!({ "event": "returned", "execution": execution }));

@@ -53,6 +53,27 @@ impl BatchSender {
         items
     }
 
+    /// Submits one job under the caller's own idempotency key. It bypasses the FailStore, because the caller keeps the job.
+    pub(super) async fn submit_named(
+        &self,
+        job: Box<pb::Job>,
+        request_id: String,
+    ) -> Result<BatchItem, ClientError> {
+        let idempotency = Some(pb::Idempotency { request_id, ..Default::default() });
+        let request = pb::SubmitRequest { jobs: vec![*job], idempotency };
+        let submit = |via| {
+            let request = request.clone();
+            async move { JobServiceClient::new(via).submit(request).await }
+        };
+        let response = self.caller.call(self.caller.deadline(), submit).await;
+        let results = response.and_then(|response| split_response(response, 1));
+        let items = results.map(|results| {
+            results.into_iter().map(|(result, at)| BatchItem::Committed(result, at)).collect()
+        });
+        self.count(&items, 1);
+        per_job(items, 1).remove(0)
+    }
+
     /// Submits jobs of any node groups and returns one result per job, in order.
     ///
     /// They are sent as one request. If that is rejected with BUSY, each group is retried on its own, so that only the jobs of a

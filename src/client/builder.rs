@@ -10,13 +10,14 @@ use super::batches::BatchSender;
 use super::counters::AtomicCounters;
 use super::fail_store::{FailStoreHandle, replay};
 use super::limiter::Limiter;
+use super::middleware::SubmitChain;
 use super::retry::RetryingCaller;
 use super::session::Sequences;
 use super::submitter::Submitter;
-use super::{ClientError, FailStoreOptions, Inner, JobClient};
+use super::{ClientError, FailStoreOptions, Inner, JobClient, JobHandle, NextSubmit};
 use crate::connection::{self, Access, ClusterConnection, load_identity};
 use crate::domain::{FieldError, Identity};
-use crate::protocol::Reason;
+use crate::protocol::{Reason, pb};
 
 /// The default time limit of a call, including retries. It is longer than any election.
 const REQUEST_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
@@ -35,6 +36,7 @@ pub struct JobClientBuilder {
     request_timeout: Option<Duration>,
     fail_store: Option<FailStoreOptions>,
     submit_limit: Option<(u32, Duration)>,
+    middleware: SubmitChain,
 }
 
 impl JobClientBuilder {
@@ -86,6 +88,19 @@ impl JobClientBuilder {
     /// Default: no limit. LTS used 500 batches per second and 100 ms.
     pub fn submit_limit(mut self, jobs_per_second: u32, wait_at_most: Duration) -> JobClientBuilder {
         self.submit_limit = Some((jobs_per_second, wait_at_most));
+        self
+    }
+
+    /// Adds an async function around each submit. It can change the job, reject it, or observe the result of
+    /// [`NextSubmit::submit`]. The first one that is added is outermost.
+    pub fn middleware<F>(
+        mut self,
+        middleware: impl Fn(pb::Job, NextSubmit) -> F + Send + Sync + 'static,
+    ) -> JobClientBuilder
+    where
+        F: Future<Output = Result<JobHandle, ClientError>> + Send + 'static,
+    {
+        self.middleware.0.push(Box::new(move |job, next| Box::pin(middleware(job, next))));
         self
     }
 
@@ -163,6 +178,7 @@ impl JobClientBuilder {
             batches,
             submitter,
             limiter,
+            middleware: self.middleware,
             _replaying: replaying,
             node_group: self.node_group,
             start_number,

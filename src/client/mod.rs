@@ -19,6 +19,7 @@ mod batches;
 mod builder;
 mod calendars;
 mod counters;
+mod definition;
 mod error;
 mod fail_store;
 mod feature_level;
@@ -27,6 +28,7 @@ mod handle;
 mod limiter;
 mod listen;
 mod log_tail;
+mod middleware;
 mod retry;
 mod session;
 mod step;
@@ -42,6 +44,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::stream::{self, StreamExt as _};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Response, Status};
@@ -49,12 +52,14 @@ use tonic::{Response, Status};
 pub use actions::JobAction;
 pub use builder::JobClientBuilder;
 pub use counters::ClientCounters;
+pub use definition::{Enqueue, Job, TypedHandle};
 pub use error::ClientError;
 pub use fail_store::{DeadLetter, FailStoreContents, FailStoreOptions, FailStoreStats, SavedJob};
 pub use gates::{GateLimits, KeyLimits};
 pub use handle::{CancelResult, JobHandle, JobRef, SubmitOutcome};
 pub use listen::{Feedback, Listen};
 pub use log_tail::LogTail;
+pub use middleware::NextSubmit;
 pub use step::Step;
 pub use submit::{Retry, Submit};
 pub use update::{JobUpdate, UpdateResult};
@@ -69,11 +74,12 @@ pub use self::{
 
 use crate::connection::{ClusterView, MESSAGE_BYTES_MAX};
 use crate::protocol::{Payload, Reason, RpcError, duration, pb};
-use batches::{BatchSender, split_into_batches};
+use batches::{BATCH_JOBS_MAX, BatchSender, split_into_batches};
 use counters::AtomicCounters;
 use fail_store::FailStoreHandle;
 use feature_level::KnownLevel;
 use limiter::Limiter;
+use middleware::SubmitChain;
 use pb::job_service_client::JobServiceClient;
 pub use retry::{CallChannel, DeadlineInterceptor};
 use retry::{RetryingCaller, Route};
@@ -94,6 +100,7 @@ struct Inner {
     batches: Arc<BatchSender>,
     submitter: Submitter,
     limiter: Option<Limiter>,
+    middleware: SubmitChain,
     /// The task that sends saved jobs. It is aborted when the client is dropped.
     _replaying: Option<AbortOnDropHandle<()>>,
     node_group: String,
@@ -145,11 +152,17 @@ impl JobClient {
         Submit::from_job(self.clone(), job)
     }
 
-    /// Submits jobs in batches of up to 1,000, and returns one result per job in the same order.
+    /// Submits jobs in batches of up to 1,000, and returns one result per job in the same order. With middleware, or if a
+    /// job has a request id, the jobs are submitted concurrently instead, and the cluster may receive them in any order.
     pub async fn submit_all(
         &self,
         submits: impl IntoIterator<Item = Submit>,
     ) -> Vec<Result<JobHandle, ClientError>> {
+        let submits: Vec<Submit> = submits.into_iter().collect();
+        if !self.0.middleware.0.is_empty() || submits.iter().any(Submit::has_request_id) {
+            let pending: Vec<_> = submits.into_iter().map(IntoFuture::into_future).collect();
+            return stream::iter(pending).buffered(BATCH_JOBS_MAX).collect().await;
+        }
         let mut valid = Vec::new();
         let invalid: Vec<Option<ClientError>> =
             submits.into_iter().map(|submit| submit.into_job().map(|job| valid.push(*job)).err()).collect();
@@ -174,9 +187,17 @@ impl JobClient {
         results.into_iter().map(|result| JobHandle::from_item(self, result?)).collect()
     }
 
-    async fn submit_one(&self, job: Box<pb::Job>) -> Result<JobHandle, ClientError> {
+    async fn submit_one(
+        &self,
+        job: Box<pb::Job>,
+        request_id: Option<String>,
+    ) -> Result<JobHandle, ClientError> {
         self.admit(std::slice::from_ref(&*job)).await?;
-        JobHandle::from_item(self, self.0.submitter.submit(job).await?)
+        let item = match request_id {
+            Some(request_id) => Box::pin(self.0.batches.submit_named(job, request_id)).await?,
+            None => self.0.submitter.submit(job).await?,
+        };
+        JobHandle::from_item(self, item)
     }
 
     /// Checks that the cluster supports the jobs, and waits for the submit limiter.

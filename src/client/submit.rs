@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::step::wire_count;
-use super::{ClientError, GateLimits, JobClient, JobHandle, Step};
+use super::{ClientError, GateLimits, JobClient, JobHandle, NextSubmit, Step};
+use crate::connection::current_trace;
 use crate::domain::{
     Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
     RepeatSchedule, RetryPolicy, Schedule, Timestamp,
@@ -41,13 +42,14 @@ impl Retry {
 }
 
 /// A job that has not been submitted yet. Set its options, then await it to submit it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 #[must_use = "the job is not submitted until this is awaited"]
 pub struct Submit {
     client: JobClient,
     /// Boxed, because every builder method moves `self`.
     job: Box<pb::Job>,
     invalid: Option<FieldError>,
+    request_id: Option<String>,
 }
 
 impl Submit {
@@ -62,8 +64,7 @@ impl Submit {
     }
 
     pub(super) fn raw(client: JobClient, kind: String, payload: Bytes) -> Submit {
-        let job = pb::Job { kind, payload, node_group: client.default_node_group(), ..Default::default() };
-        Submit { client, job: Box::new(job), invalid: None }
+        Submit::from_job(client, pb::Job { kind, payload, ..Default::default() })
     }
 
     pub(super) fn from_job(client: JobClient, job: pb::Job) -> Submit {
@@ -71,7 +72,18 @@ impl Submit {
         if job.node_group.is_empty() {
             job.node_group = client.default_node_group();
         }
-        Submit { client, job, invalid: None }
+        if job.trace.is_none() {
+            job.trace = current_trace();
+        }
+        Submit { client, job, invalid: None, request_id: None }
+    }
+
+    pub(super) fn job(&self) -> &pb::Job {
+        &self.job
+    }
+
+    pub(super) fn has_request_id(&self) -> bool {
+        self.request_id.is_some()
     }
 
     /// Returns the job to send, with a generated task id if none was set.
@@ -84,7 +96,7 @@ impl Submit {
                 let problem = "is required with debounce, because only submits with the same task id merge";
                 return Err(FieldError::new("task_id", problem).into());
             }
-            self.job.task_id = self.client.generate_task_id();
+            self.job.task_id = self.request_id.unwrap_or_else(|| self.client.generate_task_id());
         }
         Ok(self.job)
     }
@@ -93,6 +105,14 @@ impl Submit {
     /// generated id.
     pub fn task_id(mut self, task_id: impl Into<String>) -> Submit {
         self.job.task_id = task_id.into();
+        self
+    }
+
+    /// Sets the idempotency key of the submit, which is also the default task id. For 24 hours (`request_window`), the same
+    /// job with the same key returns the first response, from any process and even after the job has finished. Such a
+    /// job is never saved in the FailStore.
+    pub fn request_id(mut self, request_id: impl Into<String>) -> Submit {
+        self.request_id = Some(request_id.into());
         self
     }
 
@@ -361,7 +381,7 @@ impl Submit {
         self
     }
 
-    /// Sets the W3C trace context that is passed to the runner.
+    /// Sets the W3C trace context that is passed to the runner. Default: that of the job that submits this one, if any.
     pub fn trace(mut self, traceparent: impl Into<String>, tracestate: impl Into<String>) -> Submit {
         self.job.trace =
             Some(pb::TraceContext { traceparent: traceparent.into(), tracestate: tracestate.into() });
@@ -394,8 +414,12 @@ impl IntoFuture for Submit {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let client = self.client.clone();
-            client.submit_one(self.into_job()?).await
+            let (client, request_id) = (self.client.clone(), self.request_id.clone());
+            let job = self.into_job()?;
+            if client.0.middleware.0.is_empty() {
+                return client.submit_one(job, request_id).await;
+            }
+            Box::pin(NextSubmit::first(client, request_id).submit(*job)).await
         })
     }
 }

@@ -8,6 +8,7 @@
 mod backoff;
 mod channel;
 mod cluster_check;
+mod current_trace;
 mod fail_store;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
@@ -27,6 +28,7 @@ use tonic::{Code, Status, Streaming};
 
 pub use backoff::Backoff;
 pub use channel::{GrpcChannel, MESSAGE_BYTES_MAX};
+pub(crate) use current_trace::{current_trace, with_trace};
 pub use fail_store::{FailStore, FailStoreError, load_identity};
 pub use leader_selection::{Address, Leader};
 pub(crate) use security::Token;

@@ -105,6 +105,12 @@ impl TaskTrackerHandle {
         response.await.map_err(|_| HandleError::Gone)
     }
 
+    /// Returns whether the TaskTracker has a session with a leader and is not draining, for a readiness probe. Before
+    /// `run_until` is called, it waits.
+    pub async fn is_healthy(&self) -> bool {
+        self.state().await.is_ok_and(|state| state.attached && !state.cut_off && !state.draining)
+    }
+
     /// Returns the TaskTracker's current state.
     ///
     /// # Errors

@@ -33,6 +33,7 @@ mod http;
 mod journal;
 #[cfg(feature = "cli")]
 mod metadata;
+mod middleware;
 mod pool;
 mod resource_gate;
 mod run;
@@ -43,6 +44,7 @@ mod shell;
 mod stored_results;
 mod stream;
 mod sync_timer;
+mod test_cluster;
 pub mod testing;
 #[cfg(test)]
 mod tests;
@@ -53,6 +55,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -64,6 +67,7 @@ pub use handle::{HandleError, RunningJob, TaskTrackerHandle, TaskTrackerState};
 #[cfg(feature = "cli")]
 pub use http::HttpRunner;
 pub use journal::BizLogger;
+pub use middleware::NextRun;
 pub use resource_gate::Thresholds;
 pub use runner::{JobError, JobResult, JobRunner, RawRun, RawRunner};
 #[cfg(all(feature = "cli", target_os = "linux"))]
@@ -276,6 +280,21 @@ impl TaskTrackerBuilder {
     /// Registers the fallback runner for all kinds that have no runner of their own.
     pub fn register_any(mut self, runner: impl RawRunner) -> TaskTrackerBuilder {
         self.runners.any = Some(Arc::new(runner));
+        self
+    }
+
+    /// Adds an async function around each execution, whichever runner it has. It gets the encoded payload, and continues
+    /// with [`NextRun::run`]. The first one that is added is outermost.
+    pub fn middleware<F>(
+        mut self,
+        middleware: impl Fn(JobContext, Bytes, NextRun) -> F + Send + Sync + 'static,
+    ) -> TaskTrackerBuilder
+    where
+        F: Future<Output = JobResult<Bytes>> + Send + 'static,
+    {
+        self.runners
+            .middleware
+            .push(Arc::new(move |context, payload, next| Box::pin(middleware(context, payload, next))));
         self
     }
 

@@ -18,9 +18,11 @@ use tokio::time::Instant;
 use tracing::Instrument;
 
 use super::context::StopSignal;
+use super::middleware::{self, Middleware};
 use super::runner::{error_outcome, outcome};
 use super::workflow::WorkflowLink;
 use super::{JobContext, JobError, JobResult, Journal, RawRunner, StopCause};
+use crate::connection::with_trace;
 use crate::domain::{Action, Clock, ExecutionId, Outcome, Timestamp};
 use crate::protocol::{pb, read_duration, read_timestamp};
 
@@ -41,6 +43,7 @@ pub(super) struct EndedExecution {
 pub(super) struct Runners {
     pub(super) by_kind: BTreeMap<String, Arc<dyn RawRunner>>,
     pub(super) any: Option<Arc<dyn RawRunner>>,
+    pub(super) middleware: Vec<Middleware>,
 }
 
 impl fmt::Debug for Runners {
@@ -56,7 +59,8 @@ impl Runners {
     }
 
     fn for_kind(&self, kind: &str) -> Option<Arc<dyn RawRunner>> {
-        self.by_kind.get(kind).or(self.any.as_ref()).cloned()
+        let runner = self.by_kind.get(kind).or(self.any.as_ref())?;
+        Some(middleware::wrap(Arc::clone(runner), &self.middleware))
     }
 }
 
@@ -125,7 +129,7 @@ impl RunnerPool {
         let start_at = push.start_at.and_then(|at| read_timestamp(at).ok()).unwrap_or(now);
         let begin = Instant::now() + start_at.since(now).into();
         let deadline = timeout.map(|span| begin + span.into());
-        let link = Arc::clone(&self.link);
+        let (link, trace) = (Arc::clone(&self.link), push.trace.clone());
         let context = JobContext::new(push, stop, Arc::clone(&self.journal), deadline, link);
         let running = async move {
             let runner =
@@ -139,7 +143,7 @@ impl RunnerPool {
             let result = runner.run_raw(context.clone(), payload).await?;
             context.finish_output().await.map(|()| result)
         };
-        running.instrument(span)
+        with_trace(trace, running).instrument(span)
     }
 
     /// Asks an execution to stop.
@@ -244,7 +248,7 @@ mod tests {
     fn pool() -> (RunnerPool, mpsc::Receiver<EndedExecution>) {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let runner: Arc<dyn RawRunner> = Arc::new(TypedRunner::<Order, _>::new(handle));
-        let runners = Runners { by_kind: [("order".to_owned(), runner)].into(), any: None };
+        let runners = Runners { by_kind: [("order".to_owned(), runner)].into(), ..Runners::default() };
         let (ends, ended) = mpsc::channel(8);
         (
             RunnerPool::new(

@@ -7,6 +7,7 @@
 use std::future::Future;
 use std::marker::PhantomData;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -102,18 +103,34 @@ impl<P: Payload, R: JobRunner<P>> TypedRunner<P, R> {
     pub(super) fn new(runner: R) -> TypedRunner<P, R> {
         TypedRunner { runner, payload: PhantomData }
     }
+
+    async fn run_typed(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
+        // A retry cannot fix a payload that fails to decode, so the run fails permanently.
+        let payload: P = serde_json::from_slice(&payload)
+            .map_err(|error| JobError::fail(format!("the payload is not a {}: {error}", P::KIND)))?;
+        let output = self.runner.run(context, payload).await?;
+        let result = serde_json::to_vec(&output)
+            .map_err(|error| JobError::fail(format!("the result cannot be written as JSON: {error}")))?;
+        Ok(result.into())
+    }
 }
 
 impl<P: Payload, R: JobRunner<P>> RawRunner for TypedRunner<P, R> {
     fn run_raw(&self, context: JobContext, payload: Bytes) -> RawRun<'_> {
         Box::pin(async move {
-            // A retry cannot fix a payload that fails to decode, so the run fails permanently.
-            let payload: P = serde_json::from_slice(&payload)
-                .map_err(|error| JobError::fail(format!("the payload is not a {}: {error}", P::KIND)))?;
-            let output = self.runner.run(context, payload).await?;
-            let result = serde_json::to_vec(&output)
-                .map_err(|error| JobError::fail(format!("the result cannot be written as JSON: {error}")))?;
-            Ok(result.into())
+            let push = Arc::clone(&context.push);
+            self.run_typed(context, payload).await.inspect_err(|error| {
+                if !matches!(marker(error), Some(JobError::Later { .. } | JobError::Cancelled)) {
+                    // The debug format has the causes and, with RUST_BACKTRACE=1, the stack.
+                    tracing::error!(
+                        kind = P::KIND,
+                        run = push.run_id,
+                        attempt = push.attempt,
+                        ?error,
+                        "job failed"
+                    );
+                }
+            })
         })
     }
 }
@@ -136,11 +153,13 @@ pub(super) fn outcome(returned: JobResult<Bytes>) -> Outcome {
     }
 }
 
+fn marker(error: &anyhow::Error) -> Option<&JobError> {
+    error.downcast_ref().or_else(|| error.chain().find_map(|cause| cause.downcast_ref()))
+}
+
 fn failed(error: &anyhow::Error) -> Outcome {
     let text = format!("{error:#}");
-    let marker =
-        error.downcast_ref::<JobError>().or_else(|| error.chain().find_map(|cause| cause.downcast_ref()));
-    match marker {
+    match marker(error) {
         Some(JobError::Fail(_)) => error_outcome(Action::ExecuteFailed, text),
         Some(JobError::Later { after, .. }) => {
             Outcome { retry_after: after.map(Millis::from), ..error_outcome(Action::ExecuteLater, text) }

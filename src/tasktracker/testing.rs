@@ -18,7 +18,7 @@
 //! ```
 //!
 //! Payload decoding, panic handling and the mapping of errors to outcomes use the same code as a real
-//! TaskTracker. Retries, schedules and leases are not simulated; use `raftsman dev` to test those.
+//! TaskTracker. Retries, schedules and leases are not simulated; use a [`TestCluster`] to test those.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +26,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
+
+pub use super::test_cluster::TestCluster;
 
 use super::pool::{EndedExecution, RunnerPool, Runners};
 use super::runner::TypedRunner;

@@ -52,6 +52,7 @@ mod reverse_proxies;
 mod revisions;
 mod schedules;
 mod sdk;
+mod sdk_applications;
 mod secret_params;
 mod sessions;
 mod snapshots;

@@ -1,0 +1,142 @@
+//! Jobs and schedules that are declared in code: a job's result type and default options, and the registration of schedules.
+
+use std::collections::BTreeSet;
+use std::marker::PhantomData;
+use std::ops::Deref;
+use std::pin::Pin;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{ClientError, JobClient, JobHandle, Submit};
+use crate::connection::Backoff;
+use crate::domain::{FieldError, OnConflict};
+use crate::protocol::{Payload, pb};
+
+/// A payload type that also declares its result type and its default options. Submit it with [`JobClient::enqueue`].
+pub trait Job: Payload {
+    /// The type that the job's runner returns.
+    type Output: Serialize + DeserializeOwned;
+
+    /// Sets the options that every submit of this job starts with. They can depend on the payload, as a gate key does.
+    fn defaults(&self, job: Submit) -> Submit {
+        job
+    }
+}
+
+/// A [`Job`] that has not been submitted yet. Await it to submit it, or convert it to a [`Submit`].
+#[derive(Debug)]
+#[must_use = "the job is not submitted until this is awaited"]
+pub struct Enqueue<T> {
+    submit: Submit,
+    output: PhantomData<fn() -> T>,
+}
+
+/// The handle of a [`Job`] whose result is a `T`. It has all methods of [`JobHandle`].
+#[derive(Clone, Debug)]
+pub struct TypedHandle<T> {
+    handle: JobHandle,
+    output: PhantomData<fn() -> T>,
+}
+
+impl JobClient {
+    /// Prepares a job with its default options. Await the returned value to submit the job.
+    pub fn enqueue<J: Job>(&self, job: J) -> Enqueue<J::Output> {
+        Enqueue { submit: job.defaults(Submit::typed(self.clone(), &job)), output: PhantomData }
+    }
+
+    /// Creates or replaces cron and repeat jobs, each named by its task id. An identical schedule is left alone and a
+    /// suspended one stays suspended, so every replica of an application can call this at every start. It keeps trying
+    /// while the cluster is unavailable.
+    ///
+    /// # Errors
+    /// If a job has no task id or is not periodic, if two have the same name, or if the cluster rejects one. Only a
+    /// rejection can leave earlier jobs of the list registered.
+    pub async fn register_schedules(
+        &self,
+        schedules: impl IntoIterator<Item = impl Into<Submit>>,
+    ) -> Result<Vec<JobHandle>, ClientError> {
+        let schedules: Vec<Submit> = schedules.into_iter().map(Into::into).collect();
+        check_schedules(&schedules)?;
+        let mut registered = Vec::with_capacity(schedules.len());
+        for schedule in schedules {
+            registered.push(register(schedule.on_conflict(OnConflict::Replace)).await?);
+        }
+        Ok(registered)
+    }
+}
+
+fn check_schedules(schedules: &[Submit]) -> Result<(), FieldError> {
+    let mut names = BTreeSet::new();
+    for pb::Job { kind, node_group, task_id, schedule, .. } in schedules.iter().map(Submit::job) {
+        if task_id.is_empty() {
+            return Err(FieldError::new(
+                "task_id",
+                format!("is missing in a schedule of kind {kind}; set it to a stable name"),
+            ));
+        }
+        if !matches!(schedule, Some(pb::job::Schedule::Cron(_) | pb::job::Schedule::Repeat(_))) {
+            return Err(FieldError::new(
+                "schedule",
+                format!("is missing in {task_id}; call `cron` or `repeat`"),
+            ));
+        }
+        if !names.insert((node_group, task_id)) {
+            return Err(FieldError::new("task_id", format!("{task_id} names two schedules; rename one")));
+        }
+    }
+    Ok(())
+}
+
+async fn register(schedule: Submit) -> Result<JobHandle, ClientError> {
+    let mut backoff = Backoff::seeded(fastrand::u64(..));
+    loop {
+        match schedule.clone().await {
+            Err(error) if error.reason().is_some_and(|reason| reason.is_retryable()) => {
+                tracing::warn!(%error, task_id = schedule.job().task_id, "failed to register a schedule; retrying");
+                tokio::time::sleep(backoff.next_delay()).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+impl<T> Enqueue<T> {
+    /// Sets further options, which override the job's defaults.
+    pub fn with(self, options: impl FnOnce(Submit) -> Submit) -> Enqueue<T> {
+        Enqueue { submit: options(self.submit), ..self }
+    }
+}
+
+impl<T> From<Enqueue<T>> for Submit {
+    fn from(enqueue: Enqueue<T>) -> Submit {
+        enqueue.submit
+    }
+}
+
+impl<T: 'static> IntoFuture for Enqueue<T> {
+    type Output = Result<TypedHandle<T>, ClientError>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move { Ok(TypedHandle { handle: self.submit.await?, output: PhantomData }) })
+    }
+}
+
+impl<T: DeserializeOwned> TypedHandle<T> {
+    /// Waits until the job has finished, and returns its result.
+    ///
+    /// # Errors
+    /// See [`JobHandle::result`].
+    pub async fn result(&self) -> Result<T, ClientError> {
+        self.handle.result().await
+    }
+}
+
+impl<T> Deref for TypedHandle<T> {
+    type Target = JobHandle;
+
+    fn deref(&self) -> &JobHandle {
+        &self.handle
+    }
+}

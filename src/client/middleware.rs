@@ -1,0 +1,48 @@
+//! The chain of user functions around each submit.
+
+use std::fmt;
+
+use futures_util::future::BoxFuture;
+
+use super::{ClientError, JobClient, JobHandle};
+use crate::protocol::pb;
+
+type Middleware =
+    dyn Fn(pb::Job, NextSubmit) -> BoxFuture<'static, Result<JobHandle, ClientError>> + Send + Sync;
+
+/// The middleware of a client, outermost first.
+#[derive(Default)]
+pub(super) struct SubmitChain(pub(super) Vec<Box<Middleware>>);
+
+impl fmt::Debug for SubmitChain {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SubmitChain({})", self.0.len())
+    }
+}
+
+/// The rest of a submit: the inner middleware and the request. See
+/// [`JobClientBuilder::middleware`](super::JobClientBuilder::middleware).
+#[derive(Debug)]
+pub struct NextSubmit {
+    client: JobClient,
+    position: usize,
+    request_id: Option<String>,
+}
+
+impl NextSubmit {
+    pub(super) fn first(client: JobClient, request_id: Option<String>) -> NextSubmit {
+        NextSubmit { client, position: 0, request_id }
+    }
+
+    /// Continues the submit with this job.
+    ///
+    /// # Errors
+    /// If inner middleware or the cluster rejects the job, or the request times out.
+    pub async fn submit(self, job: pb::Job) -> Result<JobHandle, ClientError> {
+        let client = self.client.clone();
+        match client.0.middleware.0.get(self.position) {
+            Some(middleware) => middleware(job, NextSubmit { position: self.position + 1, ..self }).await,
+            None => client.submit_one(Box::new(job), self.request_id).await,
+        }
+    }
+}
