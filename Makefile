@@ -37,10 +37,10 @@ unexport MAKEFLAGS
 .PHONY: help
 .PHONY: dev demo build test lint fix install setup
 .PHONY: proto package
-.PHONY: test-console test-sdk test-upgrade test-package test-containers test-monitoring test-git long
+.PHONY: test-console test-sdk test-examples test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long simulation test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long
-.PHONY: claim fault-binaries simulation-binary hurt
+.PHONY: claim fault-binaries simulation-binary planted-tests hurt
 .DEFAULT_GOAL := help
 
 # Prints each "##@" heading and each target with a "##" description, in the order of this file.
@@ -116,6 +116,9 @@ test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 8 m
 test-sdk: $(if $(BINARY),,build) ## run the conformance tests on every packaged SDK; 5 min (BINARY=, SDK="go rust")
 	$(ROCKS) scripts/test/test-sdk.sh $(or $(BINARY),$(RAFTSMAN)) $(SDK)
 
+test-examples: $(if $(BINARY),,build) ## take the Django and Spring Boot examples through faults on PostgreSQL; 2 min (BINARY=, EXAMPLE=django)
+	scripts/test/test-examples.sh $(or $(BINARY),$(RAFTSMAN)) $(EXAMPLE)
+
 # It selects the packages of `make test` and one test, so that cargo resolves the same features and compiles nothing twice.
 test-upgrade: build ## check data, SDKs, protocol and rolling upgrades against the releases; 4 min, needs root (PARTS="fixtures rust")
 	scripts/test/setup-faults.sh
@@ -146,9 +149,10 @@ long: setup ## run the randomized and crash tests for much longer than `make tes
 # seeds. SEED selects the real cluster runs, failpoints and planted bugs.
 SIMULATION_SECONDS := 90
 CLUSTER_SECONDS := 270
+PLANTED_TESTS := cargo test --no-default-features --features machine,planted-bugs --lib
 jepsen: fault-binaries simulation-binary ## run the simulation, real clusters under faults, failpoints and planted bugs; 8 min, needs root (SEED=)
 	scripts/test/setup-faults.sh
-	cargo test --no-default-features --features machine,planted-bugs --lib simulation::planted
+	$(PLANTED_TESTS) simulation::planted
 	@echo "seed $(SEED)"
 	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds $(SIMULATION_SECONDS) --at-least 40 --from 0 --minimise
 	$(FAULT_BINARIES)/jst ci --seconds $(CLUSTER_SECONDS) --seed $(SEED) --binary $(RAFTSMAN) --hurt-binary $(FAULT_BINARIES)/raftsman
@@ -227,6 +231,10 @@ fault-binaries: build
 		--features raftsman/server,raftsman/planted-bugs,raftsman/failpoints,jepsen-style-tests/planted-bugs,jepsen-style-tests/failpoints
 	mkdir -p $(FAULT_BINARIES)
 	cp $(TESTED)/raftsman $(TESTED)/jst $(FAULT_BINARIES)
+
+# Only builds them, so that CI can do that while it waits for other tests.
+planted-tests: claim
+	$(PLANTED_TESTS) --no-run
 
 # It has its own target directory, because its RUSTFLAGS would invalidate everything in the shared one.
 SIMULATION_FEATURES := simulation

@@ -11,7 +11,7 @@ cd "$(dirname "$0")/../.."
 shift
 
 # Several times what it takes on two free cores: a first run downloads what Maven and npm want.
-MINUTES_MAX=15
+MINUTES_MAX=25
 CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$HOME/.cache/raftsman/target}
 export CARGO_TARGET_DIR
 
