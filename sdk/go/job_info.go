@@ -35,7 +35,7 @@ type JobSpec struct {
 	ContentType string            `json:"content_type"`   // The payload's media type.
 	Params      map[string]string // The string parameters.
 	Priority    int               // Smaller numbers run first.
-	Cron        *Cron             // Set for a cron job.
+	Cron        *CronSchedule     // Set for a cron job.
 	Description string            // What the job is for.
 	Owner       string            // Who is responsible for the job.
 	Tags        []string          // The labels for searching.

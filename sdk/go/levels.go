@@ -27,7 +27,7 @@ var (
 
 // requiredFeature returns the newest feature that an encoded job or step uses.
 func requiredFeature(job object) feature {
-	if cron, ok := job["cron"].(*Cron); ok && (cron.Calendar != "" || cron.Shift != 0) {
+	if cron, ok := job["cron"].(*CronSchedule); ok && (cron.Calendar != "" || cron.Shift != 0) {
 		return gatesFeature
 	}
 	steps, _ := job["steps"].([]object)

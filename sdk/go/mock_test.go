@@ -80,7 +80,7 @@ func TestNewerFieldsWaitForTheFeatureLevel(t *testing.T) {
 		8: {func() error { _, err := client.Job("1.0").Trigger(ctx, raftsman.TriggerParams{Payload: 1}); return err }},
 		9: {submit(raftsman.Options{StickyKey: "a"}), submit(raftsman.Options{FanOut: raftsman.FanOut{Shards: 2}})},
 		10: {
-			submit(raftsman.Options{Cron: &raftsman.Cron{Expression: "@daily", Calendar: "office"}}),
+			submit(raftsman.Options{Cron: &raftsman.Cron{Expression: "@daily"}, Calendar: "office"}),
 			submit(raftsman.Options{Workflow: &raftsman.Workflow{Steps: []raftsman.Step{{Name: "n", Workflow: nested}}}}),
 		},
 	} {

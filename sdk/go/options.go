@@ -36,6 +36,12 @@ type Options struct {
 	RunAt time.Time
 	// Cron runs the job at each occurrence of a cron expression.
 	Cron *Cron
+	// DST handles the local times of a cron job that daylight saving time skips or repeats. Default: [DSTAuto].
+	DST DSTRule
+	// Calendar names the business calendar of a cron job. Occurrences on its non-working days are omitted, unless Shift is set.
+	Calendar string
+	// Shift moves each occurrence to the Nth working day on or after its date, or on or before it if N is negative.
+	Shift int
 	// Repeat runs the job at a fixed interval.
 	Repeat *Repeat
 	// StartTime and EndTime limit the occurrences of a periodic job. EndTime is exclusive.
@@ -106,12 +112,15 @@ type Cron struct {
 	Expression string `json:"expression,omitempty"`
 	// TimeZone is an IANA time zone. Default: UTC.
 	TimeZone string `json:"time_zone,omitempty"`
-	// DST handles local times that daylight saving time skips or repeats. Default: [DSTAuto].
-	DST DSTRule `json:"dst,omitempty"`
-	// Calendar names a business calendar. Occurrences on its non-working days are omitted, unless Shift is set.
-	Calendar string `json:"calendar,omitempty"`
-	// Shift moves each occurrence to the Nth working day on or after its date, or on or before it if N is negative.
-	Shift int `json:"shift,omitempty"`
+}
+
+// CronSchedule is a [Cron] with the options that only cron jobs have. Cron itself cannot grow, because released programs write it as
+// an unkeyed literal.
+type CronSchedule struct {
+	Cron
+	DST      DSTRule `json:"dst,omitempty"`      // See [Options.DST].
+	Calendar string  `json:"calendar,omitempty"` // See [Options.Calendar].
+	Shift    int     `json:"shift,omitempty"`    // See [Options.Shift].
 }
 
 // DSTRule handles local times that daylight saving time skips (a gap) or repeats (an overlap).
@@ -178,6 +187,9 @@ func (o Options) merged(overrides ...Options) Options {
 	for _, override := range overrides {
 		if override.Delay != 0 || !override.RunAt.IsZero() || override.Cron != nil || override.Repeat != nil {
 			o.Delay, o.RunAt, o.Cron, o.Repeat = 0, time.Time{}, nil, nil
+			if override.Cron == nil {
+				o.DST, o.Calendar, o.Shift = "", "", 0
+			}
 		}
 		if override.Gate != nil && override.Gate.Name == "" {
 			o.GateKey = ""
@@ -196,12 +208,19 @@ func (o Options) merged(overrides ...Options) Options {
 func (o Options) encode() (object, error) {
 	job := object{}.set("task_id", o.TaskID).set("node_group", o.NodeGroup).set("on_conflict", o.OnConflict).
 		set("content_type", o.ContentType).set("params", o.Params).set("secret_params", map[string]string(o.SecretParams)).
-		set("priority", o.Priority).set("trace", o.Trace).set("trigger_time", o.RunAt).set("cron", o.Cron).
+		set("priority", o.Priority).set("trace", o.Trace).set("trigger_time", o.RunAt).
 		set("trigger_delay", max(o.Delay, 0)).set("start_time", o.StartTime).set("end_time", o.EndTime).set("spread", o.Spread).
 		set("misfire_after", o.MisfireAfter).set("retry", encodeRetry(o.MaxRetries, o.Backoff)).set("run_timeout", o.Timeout).
 		set("start_deadline", o.StartDeadline).set("labels", o.Labels).set("sticky_key", o.StickyKey).set("may_spawn", o.MaySpawn).
 		set("need_feedback", o.FeedbackGroup != "").set("submit_node_group", firstOf(o.FeedbackGroup, o.SubmitterGroup)).
 		set("description", o.Description).set("owner", o.Owner).set("tags", o.Tags)
+	cron := CronSchedule{DST: o.DST, Calendar: o.Calendar, Shift: o.Shift}
+	if o.Cron != nil {
+		cron.Cron = *o.Cron
+	}
+	if o.Cron != nil || cron != (CronSchedule{}) {
+		job["cron"] = &cron
+	}
 	if r := o.Repeat; r != nil {
 		job["repeat"] = object{}.set("interval", r.Interval).set("count", r.Count).set("first_time", r.First)
 	}

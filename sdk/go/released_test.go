@@ -92,3 +92,14 @@ func TestReleasedValues(t *testing.T) {
 	job.Progress(1, 2)
 	equal(t, string(job.Payload())+job.WhyStopped(), "text")
 }
+
+// The conversion compiles only while Cron has exactly these fields, on which unkeyed literals depend.
+var _ = raftsman.Cron(struct{ Expression, TimeZone string }{})
+
+func TestReleasedTaskTrackerRunsWithoutHandlers(t *testing.T) {
+	f := setUp(t)
+	ctx, stop := context.WithCancel(f.ctx)
+	defer stop()
+	tracker := raftsman.TaskTracker{Client: raftsman.New(""), NodeGroup: f.group, Ready: stop}
+	equal(t, tracker.Run(ctx), nil)
+}

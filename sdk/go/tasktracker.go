@@ -62,7 +62,9 @@ type TaskTracker struct {
 	// Logger receives failed executions and connection problems. Default: [Config.Logger].
 	Logger *slog.Logger
 
-	session atomic.Pointer[session]
+	// needsHandlers is false in a struct literal, which the first release let run without handlers.
+	needsHandlers bool
+	session       atomic.Pointer[session]
 }
 
 // Who identifies a TaskTracker or Listener in each of its requests.
@@ -76,6 +78,7 @@ type Who struct {
 func NewTaskTracker(client *Client, nodeGroup string) *TaskTracker {
 	return &TaskTracker{
 		Client: client, NodeGroup: nodeGroup, Slots: DefaultSlots, DrainTimeout: DefaultDrainTimeout, BlockedMax: DefaultBlockedMax,
+		needsHandlers: true,
 	}
 }
 
@@ -87,7 +90,7 @@ func (t *TaskTracker) Run(ctx context.Context) error {
 	if err := t.Client.check(); err != nil {
 		return err
 	}
-	if len(t.Handlers) == 0 && t.Fallback == nil {
+	if t.needsHandlers && len(t.Handlers) == 0 && t.Fallback == nil {
 		return invalid("handlers", "the TaskTracker has no job functions; register one with AddWorker")
 	}
 	if err := validateSchedules(t.Schedules); err != nil {

@@ -42,7 +42,8 @@ func exampleOptions(nodeGroup string) map[string]r.Options {
 		"timed":     {RunAt: tomorrow},
 		"debounced": {Debounce: &r.Debounce{Delay: time.Minute, MaxWait: time.Hour}},
 		"cron": {
-			Cron:      &r.Cron{Expression: "0 2 * * *", TimeZone: "Europe/Berlin", DST: r.DSTSkipFirst, Calendar: "office", Shift: 1},
+			Cron: &r.Cron{Expression: "0 2 * * *", TimeZone: "Europe/Berlin"},
+			DST:  r.DSTSkipFirst, Calendar: "office", Shift: 1,
 			StartTime: tomorrow, EndTime: tomorrow.AddDate(0, 1, 0), Spread: time.Minute, AllowOverlap: r.Ptr(true),
 			Misfire: r.MisfireSkip, MisfireAfter: 5 * time.Minute,
 			Notify: &r.Notify{
