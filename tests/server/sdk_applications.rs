@@ -42,18 +42,18 @@ async fn export(_context: JobContext, job: Export) -> JobResult<String> {
 }
 
 async fn start() -> (TestCluster, JobClient) {
-    let cluster = TestCluster::start_binary(env!("CARGO_BIN_EXE_raftsman")).unwrap();
-    let client = JobClient::connect(cluster.address()).await.unwrap();
+    let cluster = TestCluster::start_binary(env!("CARGO_BIN_EXE_raftsman")).expect("the cluster starts");
+    let client = JobClient::connect(cluster.address()).await.expect("the cluster is ready");
     (cluster, client)
 }
 
 fn run(cluster: &TestCluster, tracker: TaskTrackerBuilder) -> AbortOnDropHandle<()> {
     let running = tracker.addresses(cluster.address()).run_until(std::future::pending());
-    AbortOnDropHandle::new(tokio::spawn(async { running.await.unwrap() }))
+    AbortOnDropHandle::new(tokio::spawn(async { running.await.expect("it runs until it is aborted") }))
 }
 
 async fn spec(client: &JobClient, job: impl Into<JobRef>) -> pb::Job {
-    client.get(job).await.unwrap().spec.unwrap()
+    client.get(job).await.expect("the job exists").spec.expect("a job has a spec")
 }
 
 #[tokio::test]
