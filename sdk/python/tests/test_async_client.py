@@ -200,7 +200,7 @@ def test_a_rotated_token_is_read_again_and_never_sent_in_plain_text(tmp_path: Pa
             await client.submit("k")
             token.write_text("new")
             await client.submit("k")
-        monkeypatch.setattr("raftsman._access._is_loopback", lambda _: False)
+        monkeypatch.setattr("raftsman._api._access._is_loopback", lambda _: False)
         with pytest.raises(NotApplied, match="cannot send a token .* in plain text"):
             await client.submit("k")
 

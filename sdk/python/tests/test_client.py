@@ -28,7 +28,7 @@ from raftsman import (
     Rejected,
     TaskTracker,
 )
-from raftsman import _access as access
+from raftsman._api import _access as access
 
 ACCEPTED = {"job_id": "42.0", "outcome": "ACCEPTED", "revision": 1}
 

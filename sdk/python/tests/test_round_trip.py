@@ -16,7 +16,7 @@ import pytest
 from pydantic.alias_generators import to_camel
 
 from raftsman import JobClient, TaskTracker
-from raftsman._serialization import decode_field, encode_field, read, write_payload, write_result
+from raftsman._encoding._serialization import decode_field, encode_field, read, write_payload, write_result
 from raftsman.dev import DevCluster
 
 CASES = 600

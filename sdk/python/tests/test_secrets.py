@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from raftsman import Access, JobClient, Rejected
-from raftsman._fail_store import FailStore
+from raftsman._runtime._fail_store import FailStore
 
 SECRET = "0123456789abcdef" * 4
 

@@ -13,7 +13,7 @@ import pydantic
 import pytest
 
 from raftsman import UnreadableValue
-from raftsman._serialization import decode_field, encode_field, read, write_payload, write_result
+from raftsman._encoding._serialization import decode_field, encode_field, read, write_payload, write_result
 
 
 class Carrier(enum.Enum):

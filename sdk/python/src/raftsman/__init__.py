@@ -4,7 +4,7 @@ Connection settings default to these environment variables: RAFTSMAN_ADDR, RAFTS
 RAFTSMAN_CERT_FILE, RAFTSMAN_KEY_FILE, and RAFTSMAN_TOKEN_FILE or RAFTSMAN_TOKEN.
 """
 
-from ._access import Access
+from ._api._access import Access
 from .aio import AsyncJobClient, AsyncJobHandle
 from .calendars import AsyncCalendars, Calendar, Calendars
 from .client import JobClient, JobHandle, JobInfo, JobResult, LogLine

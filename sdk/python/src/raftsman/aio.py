@@ -8,12 +8,12 @@ from collections.abc import AsyncIterator, Iterable, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
-from . import _job_operations, _submit
-from ._access import Access
-from ._async_transport import AsyncTransport
-from ._job_operations import NOT_GIVEN
-from ._operation import Operation, Pages, perform_async
-from ._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
+from ._api import _job_operations, _submit
+from ._api._access import Access
+from ._api._async_transport import AsyncTransport
+from ._api._job_operations import NOT_GIVEN
+from ._api._operation import Operation, Pages, perform_async
+from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .calendars import AsyncCalendars
 from .client import JobClient, JobHandle
 from .context import JobContext

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import TYPE_CHECKING, Any
 
-from ._levels import FeatureLevel
-from ._operation import Operation, delete, get, post
+from ._api._levels import FeatureLevel
+from ._api._operation import Operation, delete, get, post
 
 if TYPE_CHECKING:
     from .aio import AsyncJobClient

@@ -8,13 +8,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
-from . import _aliases, _job_operations, _redirect, _submit
-from ._access import Access
-from ._job_operations import NOT_GIVEN
-from ._levels import FeatureLevel
-from ._operation import Operation, Pages, perform
-from ._transport import Transport
-from ._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
+from ._api import _job_operations, _redirect, _submit
+from ._api._access import Access
+from ._api._job_operations import NOT_GIVEN
+from ._api._levels import FeatureLevel
+from ._api._operation import Operation, Pages, perform
+from ._api._transport import Transport
+from ._support import _aliases
+from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .calendars import Calendars
 from .context import JobContext
 from .errors import Rejected

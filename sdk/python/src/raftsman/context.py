@@ -10,11 +10,11 @@ from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator, Ma
 from datetime import datetime
 from typing import Any
 
-from . import _serialization
-from ._job_log import JobLogBuffer, current
-from ._step_channel import StepChannel
-from ._time_format import Duration, parse_timestamp
-from ._transport import RequestAborted
+from ._api._transport import RequestAborted
+from ._encoding import _serialization
+from ._encoding._time_format import Duration, parse_timestamp
+from ._runtime._job_log import JobLogBuffer, current
+from ._runtime._step_channel import StepChannel
 from .items import Input
 from .steps import StepRef, step_name
 

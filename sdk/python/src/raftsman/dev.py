@@ -9,9 +9,9 @@ import subprocess
 import threading
 from typing import Any
 
-from . import _redirect
-from ._access import Access
-from ._transport import Transport
+from ._api import _redirect
+from ._api._access import Access
+from ._api._transport import Transport
 from .client import JobClient
 
 _START_TIMEOUT = 30.0

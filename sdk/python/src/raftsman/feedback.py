@@ -14,12 +14,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Callable
 
-from . import _aliases, _django, _serialization
-from ._signals import on_shutdown_signal
-from ._throttled_log import ThrottledLog
-from ._time_format import parse_timestamp
-from ._transport import LONG_POLL_TIMEOUT, RequestAborted, Transport, path
-from ._worker_pool import WorkerPool
+from ._api._transport import LONG_POLL_TIMEOUT, RequestAborted, Transport, path
+from ._encoding import _serialization
+from ._encoding._time_format import parse_timestamp
+from ._runtime import _django
+from ._runtime._worker_pool import WorkerPool
+from ._support import _aliases
+from ._support._signals import on_shutdown_signal
+from ._support._throttled_log import ThrottledLog
 from .errors import NotAllowed, RaftsmanError
 
 logger = logging.getLogger("raftsman")

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal
 
-from ._levels import FeatureLevel
-from ._operation import Operation, delete, get, post
-from ._time_format import parse_timestamp
+from ._api._levels import FeatureLevel
+from ._api._operation import Operation, delete, get, post
+from ._encoding._time_format import parse_timestamp
 
 if TYPE_CHECKING:
     from .aio import AsyncJobClient

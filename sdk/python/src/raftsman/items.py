@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, TypeVar, overload
 
-from . import _serialization
+from ._encoding import _serialization
 from .errors import UnreadableValue
 
 T = TypeVar("T")

@@ -6,8 +6,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from . import _aliases, _serialization
-from ._time_format import parse_duration, parse_timestamp
+from ._encoding import _serialization
+from ._encoding._time_format import parse_duration, parse_timestamp
+from ._support import _aliases
 from .gates import Gate, GateWait
 
 

@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
 
-from . import _serialization
-from ._time_format import Duration, format_duration, format_timestamp
+from ._encoding import _serialization
+from ._encoding._time_format import Duration, format_duration, format_timestamp
 from .errors import Rejected
 from .gates import Gate
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from . import _serialization
-from ._typing import Generic, Handle
+from ._encoding import _serialization
+from ._support._typing import Generic, Handle
 
 
 @dataclass(frozen=True)

@@ -6,8 +6,8 @@ import copy
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
 
-from . import _serialization
-from ._time_format import Duration, format_duration
+from ._encoding import _serialization
+from ._encoding._time_format import Duration, format_duration
 from .errors import Rejected
 from .gates import Gate
 from .options import Kind, SpawnTarget, check_option_names, encode_options, merge_options, resolve_kind, write_payload

@@ -15,17 +15,18 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
-from . import _aliases, _schedules
-from ._access import Access
-from ._fail_store import FailStore
-from ._job_function import JobFunction
-from ._job_log import JobLogHandler
-from ._process_pool import ChildSetup, ProcessPool, parse_memory_limit
-from ._session import Session, generate_identity
-from ._signals import is_handled_by_application, on_shutdown_signal
-from ._target import Target, find_target, stop_if_loading_program
-from ._time_format import Duration
-from ._transport import Transport
+from ._api._access import Access
+from ._api._transport import Transport
+from ._encoding._time_format import Duration
+from ._runtime import _schedules
+from ._runtime._fail_store import FailStore
+from ._runtime._job_function import JobFunction
+from ._runtime._job_log import JobLogHandler
+from ._runtime._process_pool import ChildSetup, ProcessPool, parse_memory_limit
+from ._runtime._session import Session, generate_identity
+from ._runtime._target import Target, find_target, stop_if_loading_program
+from ._support import _aliases
+from ._support._signals import is_handled_by_application, on_shutdown_signal
 from .client import JobClient
 from .errors import NotApplied
 from .middleware import Middleware, check_middleware

@@ -11,13 +11,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
-from . import _serialization, _submit
-from ._execution import Execution, StopCause
-from ._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, result_type
-from ._job_log import JobLogBuffer, JobLogHandler
-from ._step_channel import StepChannel
-from ._time_format import now, parse_timestamp
-from ._transport import Request, Transport
+from ._api import _submit
+from ._api._transport import Request, Transport
+from ._encoding import _serialization
+from ._encoding._time_format import now, parse_timestamp
+from ._runtime._execution import Execution, StopCause
+from ._runtime._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, result_type
+from ._runtime._job_log import JobLogBuffer, JobLogHandler
+from ._runtime._step_channel import StepChannel
 from .errors import JobFailed
 from .items import Input, Item
 from .job_info import LogLine

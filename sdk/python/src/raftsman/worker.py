@@ -12,11 +12,11 @@ import logging
 import sys
 from pathlib import Path
 
-from ._health import serve_health
-from ._lifeline import die_with_parent
-from ._process_pool import parse_memory_limit
-from ._reload import run_with_reload
-from ._target import load_tracker, parse_target
+from ._runtime._health import serve_health
+from ._runtime._lifeline import die_with_parent
+from ._runtime._process_pool import parse_memory_limit
+from ._runtime._reload import run_with_reload
+from ._runtime._target import load_tracker, parse_target
 from .errors import RaftsmanError
 from .tasktracker import LOG_FORMAT, TaskTracker
 

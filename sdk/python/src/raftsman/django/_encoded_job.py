@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from .. import _submit
-from .._levels import FeatureLevel
-from .._operation import Operation, perform, post
+from .._api import _submit
+from .._api._levels import FeatureLevel
+from .._api._operation import Operation, perform, post
 from ..options import Job
 from ._project import get_client
 

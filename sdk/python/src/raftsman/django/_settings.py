@@ -13,8 +13,8 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import DEFAULT_DB_ALIAS
 from django.utils.module_loading import import_string
 
-from .._access import Access
-from .._process_pool import parse_memory_limit
+from .._api._access import Access
+from .._runtime._process_pool import parse_memory_limit
 from ..middleware import Middleware
 
 

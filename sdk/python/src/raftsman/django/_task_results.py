@@ -9,8 +9,8 @@ from typing import Any
 from django.conf import settings
 from django.utils import timezone
 
-from .. import _serialization
-from .._time_format import parse_timestamp
+from .._encoding import _serialization
+from .._encoding._time_format import parse_timestamp
 from ._task_jobs import TaskCall, declared_tasks, update_result
 from ._tasks_api import base, exceptions
 from ._worker import import_job_modules

@@ -18,7 +18,7 @@ from django import db
 from django.db import transaction
 from django.utils import timezone
 
-from .._throttled_log import ThrottledLog
+from .._support._throttled_log import ThrottledLog
 from ..errors import NotApplied, OutcomeUnknown, RaftsmanError, Rejected
 from ._encoded_job import send_job
 from ._project import get_settings

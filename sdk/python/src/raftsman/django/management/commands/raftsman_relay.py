@@ -7,7 +7,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from ...._signals import on_shutdown_signal
+from ...._support._signals import on_shutdown_signal
 from ....errors import RaftsmanError
 from ..._project import get_client, get_settings
 from ...outbox import relay_in_background, relay_pending

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from ..errors import Conflict, NotAllowed
 from ._operation import Operation, get
 from ._transport import Request, path
-from .errors import Conflict, NotAllowed
 
 #: The feature level that introduced run overrides.
 _OVERRIDES_LEVEL = 8

@@ -14,7 +14,7 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from .errors import Rejected, redact
+from ..errors import Rejected, redact
 
 _ADDRESS_DEFAULT = "127.0.0.1:5870"
 CONNECT_TIMEOUT = 1.0

@@ -13,10 +13,10 @@ import logging
 import threading
 from typing import TYPE_CHECKING, Any, Callable
 
-from ._time_format import now
+from .._encoding._time_format import now
 
 if TYPE_CHECKING:
-    from .context import JobContext
+    from ..context import JobContext
 
 #: The job that is running in the current thread or task.
 current: contextvars.ContextVar[JobContext | None] = contextvars.ContextVar("raftsman_job", default=None)

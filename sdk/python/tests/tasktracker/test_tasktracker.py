@@ -243,7 +243,7 @@ def test_rejected_result_does_not_affect_the_rest_of_its_batch(leader: Leader) -
 
 
 def test_result_in_results_dir_survives_a_restart(leader: Leader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._session._SHORT_GRACE", 0.1)
+    monkeypatch.setattr("raftsman._runtime._session._SHORT_GRACE", 0.1)
     first = make_tracker(leader, results_dir=tmp_path, drain_timeout=0.1)
     first.identity = None
 
@@ -280,21 +280,21 @@ def test_results_dir_cannot_be_shared(leader: Leader, tmp_path: Path) -> None:
 
 def test_identity_in_use_is_retried_and_then_raised(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
     in_use = (409, error_body("IDENTITY_IN_USE", "another live TaskTracker has this identity"))
-    monkeypatch.setattr("raftsman._session._SHORT_GRACE", 0.01)
+    monkeypatch.setattr("raftsman._runtime._session._SHORT_GRACE", 0.01)
     tracker = make_tracker(leader)
     tracker.job("k")(print)
     leader.scripted["poll"] = [in_use] * 3
     with tracker:
         pass
-    monkeypatch.setattr("raftsman._session._IDENTITY_WAIT", 0.05)
+    monkeypatch.setattr("raftsman._runtime._session._IDENTITY_WAIT", 0.05)
     leader.scripted["poll"] = [in_use] * 1000
     with pytest.raises(Conflict, match="give each TaskTracker a unique identity"):
         tracker.run()
 
 
 def test_rejected_token_is_fatal_at_startup_and_retried_afterwards(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._session._SHORT_GRACE", 0.01)
-    monkeypatch.setattr("raftsman._reporter._AUTH_RETRY_DELAY", 0.01)
+    monkeypatch.setattr("raftsman._runtime._session._SHORT_GRACE", 0.01)
+    monkeypatch.setattr("raftsman._runtime._reporter._AUTH_RETRY_DELAY", 0.01)
     tracker, revoked = make_tracker(leader), (401, error_body("UNAUTHENTICATED"))
     tracker.job("k")(lambda: "done")
     with tracker:
@@ -330,7 +330,7 @@ def test_drain_waits_for_jobs_and_interrupts_them_after_the_timeout(leader: Lead
 
 
 def test_stop_returns_when_the_cluster_is_unreachable(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._session._SHORT_GRACE", 0.1)
+    monkeypatch.setattr("raftsman._runtime._session._SHORT_GRACE", 0.1)
     tracker = make_tracker(leader)
     tracker.job("k")(print)
     tracker.start()
@@ -352,7 +352,7 @@ def test_running_jobs_stop_when_another_process_takes_the_identity(leader: Leade
     tracker.start()
     leader.push(1)
     leader.wait(lambda: any("1" in poll["running"] for poll in leader.polls))
-    monkeypatch.setattr("raftsman._session._IDENTITY_WAIT", 0)
+    monkeypatch.setattr("raftsman._runtime._session._IDENTITY_WAIT", 0)
     leader.scripted["poll"] = [(409, error_body("IDENTITY_IN_USE"))] * 1000
     assert stopped.wait(20)
 

@@ -10,10 +10,10 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
-from .errors import WorkerSetupError
+from ..errors import WorkerSetupError
 
 if TYPE_CHECKING:
-    from .tasktracker import TaskTracker
+    from ..tasktracker import TaskTracker
 
 #: The name of the main program in a child process. It differs from `__main__`, so that guarded code does not run again.
 _MAIN_IN_CHILD = "__raftsman_main__"
@@ -45,7 +45,7 @@ def parse_target(text: str) -> Target:
 
 def load_tracker(target: Target) -> TaskTracker:
     """Imports the target. An exception in the application's own code propagates with its traceback."""
-    from .tasktracker import TaskTracker  # noqa: PLC0415 (that module imports this one)
+    from ..tasktracker import TaskTracker  # noqa: PLC0415 (that module imports this one)
 
     value: Any = _import_program(target.module, target.program) if target.program else _import_module(target.module)
     for name in target.attribute.split("."):

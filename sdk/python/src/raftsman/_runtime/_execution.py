@@ -14,15 +14,15 @@ import threading
 import time
 from typing import Any, Callable
 
+from .._api._transport import RequestAborted
+from .._encoding._time_format import now
+from ..context import Failed, JobContext, Killed, Stopped
+from ..errors import Rejected, UnreadableValue
+from ..steps import Steps
 from . import _django, _job_function
 from ._job_function import JobFunction
 from ._job_log import JobLogBuffer, current
 from ._step_channel import StepChannel
-from ._time_format import now
-from ._transport import RequestAborted
-from .context import Failed, JobContext, Killed, Stopped
-from .errors import Rejected, UnreadableValue
-from .steps import Steps
 
 logger = logging.getLogger("raftsman")
 

@@ -12,8 +12,8 @@ import time
 import urllib.parse
 from typing import Any, NamedTuple
 
+from ..errors import NotApplied, OutcomeUnknown, RaftsmanError, rejection
 from ._access import Access, ConnectionSetupError, Dialer
-from .errors import NotApplied, OutcomeUnknown, RaftsmanError, rejection
 
 #: The time, in seconds, that a JobTracker has to respond before the next one is tried.
 ATTEMPT_TIMEOUT = 5.0

@@ -20,8 +20,8 @@ import typing
 import uuid
 from typing import Any, Callable
 
+from ..errors import UnreadableValue
 from . import _pydantic_models
-from .errors import UnreadableValue
 
 JSON, TEXT, BYTES = "application/json", "text/plain", "application/octet-stream"
 #: Distinguishes `b""` from `None`, which is also sent as no bytes.

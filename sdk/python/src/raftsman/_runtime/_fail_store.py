@@ -9,7 +9,7 @@ import stat
 from pathlib import Path
 from typing import IO, Any
 
-from .errors import Rejected
+from ..errors import Rejected
 
 logger = logging.getLogger("raftsman")
 

@@ -7,12 +7,12 @@ import collections
 import threading
 from typing import Any
 
-from . import _serialization
-from ._levels import GATES_LEVEL, level_error, read_level, uses_gate_fields
-from ._operation import perform
-from ._transport import Request, RequestAborted, Transport, path
-from .errors import NotAllowed, NotApplied, RaftsmanError, UnreadableValue
-from .items import Input, Item
+from .._api._levels import GATES_LEVEL, level_error, read_level, uses_gate_fields
+from .._api._operation import perform
+from .._api._transport import Request, RequestAborted, Transport, path
+from .._encoding import _serialization
+from ..errors import NotAllowed, NotApplied, RaftsmanError, UnreadableValue
+from ..items import Input, Item
 
 #: The cluster's limits for one `Emit` call. The size counts payloads and keys.
 _BATCH_ITEMS_MAX, _BATCH_BYTES_MAX = 1_000, 1 << 20

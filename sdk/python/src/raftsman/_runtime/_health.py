@@ -11,7 +11,7 @@ import threading
 from collections.abc import Iterator
 from typing import Any, Callable
 
-from .errors import WorkerSetupError
+from ..errors import WorkerSetupError
 
 logger = logging.getLogger("raftsman")
 

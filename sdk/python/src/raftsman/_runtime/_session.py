@@ -17,17 +17,17 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
+from .._api._transport import LONG_POLL_TIMEOUT, RequestAborted, Transport, path
+from .._encoding._time_format import parse_duration
+from .._support._throttled_log import ThrottledLog
+from ..errors import Conflict, NotAllowed, TooManyBlockedJobs
 from ._execution import Execution, StopCause
 from ._fail_store import FailStore
 from ._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, JobFunction
 from ._process_pool import ProcessExecution, ProcessPool
 from ._reporter import Reporter
 from ._step_channel import StepChannel
-from ._throttled_log import ThrottledLog
-from ._time_format import parse_duration
-from ._transport import LONG_POLL_TIMEOUT, RequestAborted, Transport, path
 from ._worker_pool import WorkerPool
-from .errors import Conflict, NotAllowed, TooManyBlockedJobs
 
 logger = logging.getLogger("raftsman")
 

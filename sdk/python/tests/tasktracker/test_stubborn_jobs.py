@@ -71,7 +71,7 @@ def test_a_job_that_returns_late_from_c_still_receives_stopped_first(leader: Lea
 
 
 def test_blocked_jobs_are_replaced_up_to_the_limit(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._session._SHORT_GRACE", 0.2)
+    monkeypatch.setattr("raftsman._runtime._session._SHORT_GRACE", 0.2)
     leader.limits = {"terminate_grace": "10ms"}
     tracker, release = make_tracker(leader, concurrency=1), threading.Semaphore(0)
     tracker.job("hang")(lambda: release.acquire(timeout=3 * TIMEOUT))
@@ -100,7 +100,7 @@ def test_blocked_jobs_are_replaced_up_to_the_limit(leader: Leader, monkeypatch: 
 
 
 def test_a_blocked_slot_is_free_before_the_cluster_sends_other_work(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._session._GRACES_UNTIL_FAILED", 10**6)
+    monkeypatch.setattr("raftsman._runtime._session._GRACES_UNTIL_FAILED", 10**6)
     leader.limits = {"terminate_grace": "10ms"}
     tracker, release = make_tracker(leader, concurrency=1), threading.Semaphore(0)
     tracker.job("hang")(lambda: release.acquire(timeout=3 * TIMEOUT))

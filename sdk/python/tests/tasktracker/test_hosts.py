@@ -125,8 +125,8 @@ def test_django_recovers_from_a_dropped_connection(raftsman_cluster: DevCluster,
 
 
 def test_a_cancelled_await_frees_its_connection(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._async_transport._REQUESTS_MAX", 1)
-    monkeypatch.setattr("raftsman._job_operations._WAIT_POLL_TIMEOUT", 10 * TIMEOUT)
+    monkeypatch.setattr("raftsman._api._async_transport._REQUESTS_MAX", 1)
+    monkeypatch.setattr("raftsman._api._job_operations._WAIT_POLL_TIMEOUT", 10 * TIMEOUT)
     release = threading.Event()
 
     def hold(_: Request) -> Any:

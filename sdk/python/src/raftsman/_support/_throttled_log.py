@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import time
 
-from .errors import RaftsmanError
+from ..errors import RaftsmanError
 
 logger = logging.getLogger("raftsman")
 

@@ -24,6 +24,8 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any
 
+from .._api._transport import Transport
+from ..errors import WorkerSetupError
 from ._execution import Execution
 from ._job_function import JobFunction
 from ._job_log import LINE_BYTES_MAX, JobLogBuffer, JobLogHandler, truncate_middle
@@ -31,8 +33,6 @@ from ._lifeline import die_with_parent
 from ._process_pool import ChildSetup
 from ._step_channel import StepChannel
 from ._target import load_tracker
-from ._transport import Transport
-from .errors import WorkerSetupError
 
 
 def main(descriptor: int) -> None:

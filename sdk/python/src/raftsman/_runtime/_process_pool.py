@@ -18,12 +18,12 @@ import threading
 from multiprocessing import Pipe
 from typing import Any, Callable, NamedTuple
 
-from ._access import Access
+from .._api._access import Access
+from .._encoding._time_format import now
+from ..errors import WorkerSetupError
 from ._execution import Execution, StopCause
 from ._lifeline import ChildProcess
 from ._target import Target
-from ._time_format import now
-from .errors import WorkerSetupError
 
 logger = logging.getLogger("raftsman")
 
@@ -52,7 +52,7 @@ class _Child(ChildProcess):
     def __init__(self, setup: ChildSetup, environment: dict[str, str]) -> None:
         self.connection, theirs = Pipe()
         with theirs:
-            program = f"from raftsman._child import main; main({theirs.fileno()})"
+            program = f"from raftsman._runtime._child import main; main({theirs.fileno()})"
             super().__init__(["-c", program], environment, pass_fds=[theirs.fileno()], stdin=subprocess.DEVNULL)
         self.jobs = self.memory_bytes = 0
         self.is_ready = False

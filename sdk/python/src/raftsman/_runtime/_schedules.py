@@ -8,10 +8,10 @@ import time
 from collections.abc import Mapping
 from typing import Callable
 
-from ._throttled_log import ThrottledLog
-from .client import JobClient
-from .errors import Conflict, NotAllowed, NotApplied, NotFound, OutcomeUnknown, RaftsmanError, Rejected
-from .options import Job
+from .._support._throttled_log import ThrottledLog
+from ..client import JobClient
+from ..errors import Conflict, NotAllowed, NotApplied, NotFound, OutcomeUnknown, RaftsmanError, Rejected
+from ..options import Job
 
 logger = logging.getLogger("raftsman")
 

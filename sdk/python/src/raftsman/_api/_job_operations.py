@@ -7,17 +7,17 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, Callable, TypeVar
 
-from . import _serialization
-from ._job_function import result_type
+from .._encoding import _serialization
+from .._encoding._time_format import format_timestamp
+from .._runtime._job_function import result_type
+from ..errors import Conflict, JobFailed, NotApplied, NotFinished, Rejected, UnreadableValue
+from ..job_info import JobInfo, JobResult, LogLine
+from ..options import JobOptions, encode_options, write_payload
+from ..progress import Backfill, Child, Explanation, StepStatus
+from ..steps import StepRef, step_name, step_names
 from ._levels import FeatureLevel
 from ._operation import Operation, Pages, get, post
-from ._time_format import format_timestamp
 from ._transport import ATTEMPT_TIMEOUT
-from .errors import Conflict, JobFailed, NotApplied, NotFinished, Rejected, UnreadableValue
-from .job_info import JobInfo, JobResult, LogLine
-from .options import JobOptions, encode_options, write_payload
-from .progress import Backfill, Child, Explanation, StepStatus
-from .steps import StepRef, step_name, step_names
 
 T = TypeVar("T")
 

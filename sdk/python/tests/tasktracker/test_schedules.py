@@ -93,8 +93,8 @@ def test_an_invalid_schedule_fails_the_start(raftsman_cluster: DevCluster) -> No
 
 
 def test_registration_outlasts_an_outage_and_reports_a_denial(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._schedules.REQUEST_TIMEOUT", 0.3)
-    monkeypatch.setattr("raftsman._schedules._RETRY_DELAY", 0.01)
+    monkeypatch.setattr("raftsman._runtime._schedules.REQUEST_TIMEOUT", 0.3)
+    monkeypatch.setattr("raftsman._runtime._schedules._RETRY_DELAY", 0.01)
     leader, keys, recovered = Leader(), set(), threading.Event()
 
     def respond(request: Request) -> Any:

@@ -13,9 +13,9 @@ import ssl
 from collections.abc import Coroutine
 from typing import Any, TypeVar
 
+from ..errors import NotApplied
 from ._access import CONNECT_TIMEOUT, ConnectionSetupError, Dialer, split_address
 from ._transport import AttemptFailed, HttpResponse, Request, Retries, Router
-from .errors import NotApplied
 
 T = TypeVar("T")
 

@@ -10,9 +10,9 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from .._support._signals import on_shutdown_signal
+from ..errors import WorkerSetupError
 from ._lifeline import ChildProcess
-from ._signals import on_shutdown_signal
-from .errors import WorkerSetupError
 
 logger = logging.getLogger("raftsman")
 

@@ -8,16 +8,16 @@ import uuid
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ._job_log import current
+from .._runtime._job_log import current
+from ..errors import Rejected, batch_rejection
+from ..middleware import Middleware
+from ..options import Job, JobOptions, encode_options, merge_options, resolve_kind, write_payload
+from ..steps import Steps
 from ._levels import GATE_FIELDS, FeatureLevel
 from ._operation import Operation, post
-from .errors import Rejected, batch_rejection
-from .middleware import Middleware
-from .options import Job, JobOptions, encode_options, merge_options, resolve_kind, write_payload
-from .steps import Steps
 
 if TYPE_CHECKING:
-    from .options import Kind
+    from ..options import Kind
 
 #: The namespace of the task ids that are derived from request ids. Changing it would break retries across releases.
 _TASK_ID_NAMESPACE = uuid.UUID("7c1f0b0e-5a52-4c0b-9d0a-3f6a1d2e8b41")

@@ -6,7 +6,7 @@ import types
 from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any, Union
 
-from .steps import Steps
+from ..steps import Steps
 
 __all__ = ["AsyncReturns", "Generic", "Handle", "Payload", "Plain", "Result", "Returns", "Typed", "Value"]
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import TypeVar
 
-    from .client import JobHandle
+    from ..client import JobHandle
 
     #: The declared result type of a job.
     Result = TypeVar("Result", covariant=True, default=Any)

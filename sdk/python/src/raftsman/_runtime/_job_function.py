@@ -11,15 +11,15 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Callable
 
-from . import _serialization
+from .._encoding import _serialization
+from .._encoding._time_format import format_duration
+from ..context import Failed, JobContext, Later
+from ..errors import UnreadableValue
+from ..middleware import Middleware
+from ..steps import Steps
 from ._job_log import truncate_middle
-from ._time_format import format_duration
-from .context import Failed, JobContext, Later
-from .errors import UnreadableValue
-from .middleware import Middleware
-from .steps import Steps
 
-_PACKAGE_DIR = str(Path(__file__).parent)
+_PACKAGE_DIR = str(Path(__file__).parents[1])
 #: The limits of a cluster with default settings for a result and for an error.
 RESULT_BYTES_MAX, ERROR_BYTES_MAX = 64 << 10, 8 << 10
 _CONTEXT_NAMES = ("ctx", "context")

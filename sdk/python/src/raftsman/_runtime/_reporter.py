@@ -11,11 +11,11 @@ import threading
 from collections.abc import Iterator
 from typing import Any, TypeVar
 
+from .._api._transport import RequestAborted, Transport, path
+from .._support._throttled_log import ThrottledLog
+from ..errors import NotAllowed, RaftsmanError
 from ._fail_store import FailStore
 from ._job_log import JobLogBuffer, truncate_middle
-from ._throttled_log import ThrottledLog
-from ._transport import RequestAborted, Transport, path
-from .errors import NotAllowed, RaftsmanError
 
 logger = logging.getLogger("raftsman")
 

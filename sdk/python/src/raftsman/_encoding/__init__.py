@@ -1,0 +1,1 @@
+"""Conversions between Python values and the API's payloads, durations and timestamps."""

@@ -1,0 +1,1 @@
+"""Small utilities that the client, the TaskTracker and the Django integration share."""
