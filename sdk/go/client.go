@@ -3,6 +3,7 @@ package raftsman
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -78,12 +79,14 @@ func NewClient(config Config) (*Client, error) {
 }
 
 // New returns a client for a comma-separated list of JobTrackers, or for RAFTSMAN_ADDR if the list is empty. The other settings of
-// [Config] come from the environment, and an invalid one is the error of every call. Only the context limits a call's retries.
+// [Config] come from the environment, and an invalid one is the error of every call. Only the context limits a call's retries, even
+// after a TLS problem such as an untrusted certificate.
 func New(addresses string) *Client {
 	client, err := NewClient(Config{Addresses: addresses, RequestTimeout: NoDuration})
 	if err != nil {
 		return &Client{problem: err}
 	}
+	client.transport.retriesSetupErrors = true
 	return client
 }
 
@@ -123,4 +126,9 @@ func (c *Client) persist(ctx context.Context, request call, response any, should
 			return sent, err
 		}
 	}
+}
+
+// mayBeRotation reports whether a new token file or certificate could solve the problem without a restart.
+func (c *Client) mayBeRotation(err error) bool {
+	return c.transport.access.tokenFile != "" && errors.Is(err, ErrNotAllowed) || errors.As(err, new(setupError))
 }

@@ -77,8 +77,14 @@ func (d Definition[P, R]) Handler(work WorkFunc[P, R]) Handler {
 	}
 }
 
-// AddWorker registers the function of a kind. Call it before [TaskTracker.Run]. It panics if the kind already has a function.
+// AddWorker registers the function of a kind. It panics if work is nil, if the kind already has a function, or during [TaskTracker.Run].
 func AddWorker[P, R any](tracker *TaskTracker, definition Definition[P, R], work WorkFunc[P, R]) {
+	if work == nil {
+		panic(fmt.Sprintf("raftsman: the function of the kind %q is nil", definition.Kind))
+	}
+	if tracker.session.Load() != nil {
+		panic(fmt.Sprintf("raftsman: the TaskTracker is already running; register the kind %q before Run", definition.Kind))
+	}
 	if _, exists := tracker.Handlers[definition.Kind]; exists {
 		panic(fmt.Sprintf("raftsman: the kind %q already has a function; register each kind once", definition.Kind))
 	}

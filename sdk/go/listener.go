@@ -181,7 +181,7 @@ func (l *feedbackLoop) startPoll() {
 	go func() {
 		var response struct{ Feedback []Feedback }
 		_, poll.err = l.Client.persist(l.ctx, request, &response, func(err error) bool {
-			mayBeRotation := hasConnected && isAccessError(err)
+			mayBeRotation := hasConnected && l.Client.mayBeRotation(err)
 			if mayBeRotation {
 				l.warnings.warn(l.logger, "the cluster rejected the listener; retrying", err)
 			}

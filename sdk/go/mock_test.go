@@ -157,3 +157,26 @@ func TestRunEndsWithItsContextDuringAnOutage(t *testing.T) {
 	stop()
 	equal(t, errors.Join(receive(t, done), receive(t, done)), nil)
 }
+
+// serveRevocation accepts the first request, and rejects the token of all later ones.
+func serveRevocation(t *testing.T) string {
+	var requests atomic.Int32
+	return serve(t, func(response http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) > 1 {
+			response.WriteHeader(http.StatusUnauthorized)
+		}
+		fmt.Fprint(response, `{"stop_working_after":"5s","error":{"details":[{"reason":"UNAUTHENTICATED"}]}}`)
+	})
+}
+
+func TestRevokedTokenEndsRunUnlessAFileCanReplaceIt(t *testing.T) {
+	t.Parallel()
+	connect := func() *raftsman.Client {
+		return must(raftsman.NewClient(raftsman.Config{Addresses: serveRevocation(t), Token: "fixed"}))
+	}
+	tracker := raftsman.NewTaskTracker(connect(), "g")
+	raftsman.AddWorker(tracker, echo, echoWork)
+	equal(t, errors.Is(tracker.Run(testContext(t)), raftsman.ErrNotAllowed), true)
+	listener := raftsman.NewListener(connect(), "g", func(context.Context, raftsman.Feedback) error { return nil })
+	equal(t, errors.Is(listener.Run(testContext(t)), raftsman.ErrNotAllowed), true)
+}

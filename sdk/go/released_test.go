@@ -4,8 +4,12 @@ package raftsman_test
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -102,4 +106,44 @@ func TestReleasedTaskTrackerRunsWithoutHandlers(t *testing.T) {
 	defer stop()
 	tracker := raftsman.TaskTracker{Client: raftsman.New(""), NodeGroup: f.group, Ready: stop}
 	equal(t, tracker.Run(ctx), nil)
+}
+
+func TestReleasedClientRetriesAnUntrustedCertificate(t *testing.T) {
+	t.Parallel()
+	ctx, stop := context.WithCancel(testContext(t))
+	defer stop()
+	var handshakes atomic.Int32
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.TLS = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		if handshakes.Add(1) == 3 {
+			stop()
+		}
+		return nil, nil
+	}}
+	server.StartTLS()
+	defer server.Close()
+	_, err := raftsman.New(server.URL).Cancel(ctx, "1.0")
+	equal(t, err.(*raftsman.Error).Retryable, true)
+	equal(t, handshakes.Load(), 3)
+}
+
+func TestReleasedTaskTrackerStopsWhenItsTokenIsRevoked(t *testing.T) {
+	t.Parallel()
+	tracker := raftsman.TaskTracker{Client: raftsman.New(serveRevocation(t)), NodeGroup: "g"}
+	equal(t, tracker.Run(testContext(t)).(*raftsman.Error).Reason, "UNAUTHENTICATED")
+}
+
+func TestReleasedJobContextOutlivesItsFunction(t *testing.T) {
+	f := setUp(t)
+	contexts, stopped := make(chan context.Context, 1), make(chan error)
+	tracker := raftsman.TaskTracker{Client: raftsman.New(""), NodeGroup: f.group, Handlers: map[string]raftsman.Handler{
+		"k": func(ctx context.Context, _ *raftsman.Execution) ([]byte, error) { contexts <- ctx; return nil, nil },
+	}}
+	ctx, stop := context.WithCancel(f.ctx)
+	defer stop()
+	go func() { stopped <- tracker.Run(ctx) }()
+	equal(t, must(raftsman.Run(raftsman.Job{TaskID: "t", NodeGroup: f.group, Kind: "k"})).State, "SUCCEEDED")
+	stop()
+	equal(t, receive(t, stopped), nil)
+	equal(t, receive(t, contexts).Err(), nil)
 }

@@ -115,7 +115,7 @@ func (s *session) complete(result executionResult) error {
 func (s *session) send(route string, body object, response any) error {
 	body["node_group"], body["identity"], body["start_number"] = s.who.NodeGroup, s.who.Identity, s.who.Start
 	_, err := s.tracker.Client.persist(s.ctx, post(apiPath(route), body), response, func(err error) bool {
-		return s.retryIf(hasReason(err, "IDENTITY_IN_USE") || isAccessError(err), err)
+		return s.retryIf(hasReason(err, "IDENTITY_IN_USE") || s.tracker.Client.mayBeRotation(err), err)
 	})
 	if err != nil && s.ctx.Err() == nil {
 		s.logger.Error("the cluster rejected a request", "route", route, "error", err)

@@ -167,7 +167,7 @@ func (s *session) pollUntilLeft() error {
 		request.attemptTimeout = longPollTimeout
 		sent, err := s.tracker.Client.persist(s.ctx, request, &response, func(err error) bool {
 			// A killed predecessor stays online for some seconds. A token that once worked may be in the middle of a rotation.
-			return s.retryIf(hasReason(err, "IDENTITY_IN_USE") || number > 1 && isAccessError(err), err)
+			return s.retryIf(hasReason(err, "IDENTITY_IN_USE") || number > 1 && s.tracker.Client.mayBeRotation(err), err)
 		})
 		if err != nil || body.Leave {
 			return err
@@ -265,7 +265,7 @@ func (s *session) accept(job *push, slots int) {
 func (s *session) start(pushed *push, handler Handler) {
 	job, limits := &runningJob{Execution: &pushed.Execution, verdict: make(chan verdict, 1)}, s.limits
 	job.steps.backend = clusterSteps{s.tracker.Client, s.who, job.ID}
-	release := job.begin(s.ctx, s.logger, time.Duration(pushed.RunTimeout), limits)
+	release := s.begin(job.Execution, time.Duration(pushed.RunTimeout))
 	s.running[job.ID] = job
 	s.spawn(func() { s.report(job) })
 	go func() {
@@ -282,6 +282,17 @@ func (s *session) start(pushed *push, handler Handler) {
 			s.blocked--
 		}
 	}()
+}
+
+// begin creates the job's context, and returns the function to call after the job has returned. It requires the mutex.
+func (s *session) begin(job *Execution, timeout time.Duration) (release func()) {
+	if s.tracker.isConstructed {
+		return job.begin(s.ctx, s.logger, timeout, s.limits)
+	}
+	// Released handlers may pass their context to a goroutine that outlives them, so it is detached instead of cancelled.
+	job.begin(context.WithoutCancel(s.ctx), s.logger, timeout, s.limits)
+	detach := context.AfterFunc(s.ctx, func() { job.cancel(context.Cause(s.ctx)) })
+	return func() { detach() }
 }
 
 // settle ends a running job, and reports false if it had already ended.

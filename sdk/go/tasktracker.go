@@ -62,8 +62,9 @@ type TaskTracker struct {
 	// Logger receives failed executions and connection problems. Default: [Config.Logger].
 	Logger *slog.Logger
 
-	// needsHandlers is false in a struct literal, which the first release let run without handlers.
-	needsHandlers bool
+	// isConstructed is false in a struct literal, which behaves as in the first release: it may run without handlers, and the context
+	// of a job does not end when its function returns.
+	isConstructed bool
 	session       atomic.Pointer[session]
 }
 
@@ -78,7 +79,7 @@ type Who struct {
 func NewTaskTracker(client *Client, nodeGroup string) *TaskTracker {
 	return &TaskTracker{
 		Client: client, NodeGroup: nodeGroup, Slots: DefaultSlots, DrainTimeout: DefaultDrainTimeout, BlockedMax: DefaultBlockedMax,
-		needsHandlers: true,
+		isConstructed: true,
 	}
 }
 
@@ -90,7 +91,7 @@ func (t *TaskTracker) Run(ctx context.Context) error {
 	if err := t.Client.check(); err != nil {
 		return err
 	}
-	if t.needsHandlers && len(t.Handlers) == 0 && t.Fallback == nil {
+	if t.isConstructed && len(t.Handlers) == 0 && t.Fallback == nil {
 		return invalid("handlers", "the TaskTracker has no job functions; register one with AddWorker")
 	}
 	if err := validateSchedules(t.Schedules); err != nil {

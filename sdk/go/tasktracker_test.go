@@ -140,3 +140,18 @@ func TestFeedbackReachesTheListener(t *testing.T) {
 	feedback := receive(t, received)
 	equal(t, []any{feedback.JobID, feedback.Success, must(raftsman.Decode[string](feedback.Result))}, []any{job.ID, true, "done"})
 }
+
+func TestAddWorkerPanicsOnMistakes(t *testing.T) {
+	f := setUp(t)
+	panicOf := func(kind string, work raftsman.WorkFunc[string, string]) (value any) {
+		defer func() { value = recover() }()
+		raftsman.AddWorker(f.tracker, raftsman.Define[string, string](kind), work)
+		return nil
+	}
+	equal(t, panicOf("first", echoWork), nil)
+	contains(t, panicOf("first", echoWork), "already has a function")
+	contains(t, panicOf("second", nil), "is nil")
+	raftsmantest.Start(t, f.tracker)
+	eventually(t, "the TaskTracker runs", f.tracker.Healthy)
+	contains(t, panicOf("third", echoWork), "before Run")
+}

@@ -40,6 +40,8 @@ type transport struct {
 	unreachableUntil []atomic.Int64
 	warnings         throttledLog
 	logger           *slog.Logger
+	// retriesSetupErrors treats a TLS problem like an outage, as the first release did.
+	retriesSetupErrors bool
 }
 
 // call describes one API request.
@@ -74,7 +76,7 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 		}
 		maybeDone = request.method != http.MethodGet && (maybeDone || failure.MaybeDone)
 		failure.MaybeDone = maybeDone
-		if errors.As(failure, new(setupError)) {
+		if !t.retriesSetupErrors && errors.As(failure, new(setupError)) {
 			setupFailures++
 			failure.Retryable = setupFailures < count
 		}
@@ -195,11 +197,6 @@ func rejection(response *http.Response, text []byte) *Error {
 	seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
 	failure.retryAfter = min(time.Duration(seconds)*time.Second, retryAfterMax)
 	return failure
-}
-
-// isAccessError reports whether new token or certificate files could solve the problem.
-func isAccessError(err error) bool {
-	return errors.Is(err, ErrNotAllowed) || errors.As(err, new(setupError))
 }
 
 func hasReason(err error, reason string) bool {
