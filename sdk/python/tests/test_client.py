@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import pickle
 import ssl
 import subprocess
 import threading
+import uuid
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
@@ -311,3 +313,29 @@ def test_overrides_are_not_sent_to_a_cluster_that_could_ignore_them() -> None:
             job.trigger(params={"day": "monday"})
         assert job.trigger("as usual") == "TRIGGERED"
         assert tracker.next("/v1/jobs/42.0/trigger").body == {"reason": "as usual"}
+
+
+def test_a_request_id_gives_the_same_task_id_only_to_the_same_job() -> None:
+    """After the cluster has forgotten a key, a shared task id would make it ignore a new job while the old one is active."""
+    with jobtracker(lambda _: ACCEPTED) as server, JobClient(server.address) as client:
+
+        def task_id(kind: str, payload: int, request_id: str | None = "digest", **options: Any) -> str:
+            client.submit(kind, payload, request_id=request_id, **options)
+            return str(server.next().body["task_id"])
+
+        first = task_id("mail", 1)
+        assert task_id("mail", 1) == first
+        others = [task_id("mail", 2), task_id("text", 1), task_id("mail", 1, delay=5), task_id("mail", 1, "other")]
+        assert len({first, *others, task_id("mail", 1, None), task_id("mail", 1, None)}) == 7
+        assert task_id("mail", 1, secret_params={"pin": "1234"}) == first, "a task id must not reveal a secret"
+
+
+def test_a_request_id_that_is_not_a_string_states_the_fix() -> None:
+    with jobtracker(lambda _: ACCEPTED) as server, pytest.raises(TypeError, match="invalid request_id UUID.*use a string"):
+        JobClient(server.address).submit("k", request_id=uuid.uuid4())  # type: ignore[call-overload]
+
+
+@pytest.mark.parametrize("error", [JobFailed("1.0", "DEAD", "no paper", 2), Conflict("taken", reason="JOB_EXISTS")])
+def test_errors_can_cross_a_process_boundary(error: RaftsmanError) -> None:
+    copy = pickle.loads(pickle.dumps(error))
+    assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))

@@ -96,6 +96,9 @@ class JobFailed(RaftsmanError):
         self.error = error
         self.attempts = attempts
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.job_id, self.state, self.error, self.attempts), vars(self)
+
 
 class UnreadableValue(RaftsmanError, ValueError):
     """A payload or result cannot be encoded, or cannot be decoded as the requested type."""

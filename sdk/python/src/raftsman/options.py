@@ -32,7 +32,7 @@ class JobOptions(TypedDict, total=False):
     node_group: str
     """The node group whose TaskTrackers may run the job. Defaults to the client's node group."""
     task_id: str
-    """Your own id for the job, unique among the active jobs of its node group. Defaults to a random id."""
+    """Your own id for the job, unique among the active jobs of its node group. Defaults to a generated id."""
     on_conflict: Literal["IGNORE", "REPLACE", "REJECT"]
     """The behaviour if an active job has the same task id: keep that job (the default), replace it, or fail the call."""
     params: dict[str, str]
@@ -141,7 +141,7 @@ class JobOptions(TypedDict, total=False):
     """Delays every occurrence of a periodic job by a fixed offset below this duration. At most 24 hours."""
 
 
-class SubmitOptions(JobOptions, total=False):
+class SubmitOptions(JobOptions, TypedDict, total=False):  # Before Python 3.12, pdoc finds the base only with TypedDict listed.
     """The keyword arguments of `JobClient.submit`: the `JobOptions`, and the idempotency key."""
 
     request_id: str | None

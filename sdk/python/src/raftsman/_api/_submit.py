@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import json
 import uuid
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -33,7 +34,7 @@ class Submitter(NamedTuple):
 
 def submit(submitter: Submitter, job: Job, request_id: str | None) -> Operation[dict[str, Any]]:
     """Submits one job, and returns the API's result."""
-    job = resolve_job(job, submitter.node_group, _task_id(request_id, 0))
+    job = _resolve_with_task_id(job, submitter.node_group, request_id, 0)
     with contextlib.ExitStack() as stack:
         _enter_middleware(stack, submitter.middleware, job)
         body = encode_job(job)
@@ -47,7 +48,7 @@ def submit_many(submitter: Submitter, jobs: Sequence[Job], request_id: str | Non
     pending: list[tuple[int, contextlib.ExitStack[bool | None], dict[str, Any]]] = []
     with contextlib.ExitStack() as batch:
         for index, given in enumerate(jobs):
-            job = resolve_job(given, submitter.node_group, _task_id(request_id, index))
+            job = _resolve_with_task_id(given, submitter.node_group, request_id, index)
             try:
                 with contextlib.ExitStack() as entering:
                     _enter_middleware(entering, submitter.middleware, job)
@@ -102,9 +103,19 @@ class _GeneratedId(str):
     """A task id that neither the caller nor middleware has chosen."""
 
 
-def _task_id(request_id: str | None, index: int) -> str:
-    """The cluster rejects a request id that is reused for a different job, so a repeated submit must have the same task id."""
-    return _GeneratedId((uuid.uuid5(_TASK_ID_NAMESPACE, f"{index} {request_id}") if request_id else uuid.uuid4()).hex)
+def _resolve_with_task_id(given: Job, node_group: str, request_id: str | None, index: int) -> Job:
+    """Resolves a job. Its default task id is random or, with a request id, derived from that and from the job.
+
+    A repeated submit must have the same task id, because the cluster rejects a request id that is reused for a different job.
+    Another job must not, because it would be ignored if the request id has expired and the first job is still active.
+    """
+    job = resolve_job(given, node_group, _GeneratedId(uuid.uuid4().hex))
+    if request_id and isinstance(job.options["task_id"], _GeneratedId):
+        content = ""
+        with contextlib.suppress(Rejected, TypeError, ValueError):  # Middleware may yet correct the job.
+            content = json.dumps({**encode_job(job), "task_id": None, "secret_params": None}, sort_keys=True)
+        job.options["task_id"] = _GeneratedId(uuid.uuid5(_TASK_ID_NAMESPACE, f"{index} {request_id} {content}").hex)
+    return job
 
 
 def _kind_and_defaults(kind: Kind | Steps) -> tuple[str, JobOptions]:

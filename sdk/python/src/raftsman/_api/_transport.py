@@ -55,7 +55,9 @@ class Request(NamedTuple):
     time_left: float | None = None
 
     def encode_body(self) -> bytes | None:
-        """Returns the body as JSON. Raises `ValueError` if the request cannot be sent at all."""
+        """Returns the body as JSON. Raises `TypeError` or `ValueError` if the request cannot be sent at all."""
+        if not isinstance(self.request_id or "", str):
+            raise TypeError(f"invalid request_id {self.request_id!r}; use a string")
         if any(character in "\r\n" or character > "\xff" for character in self.request_id or ""):
             raise ValueError(f"invalid request_id {self.request_id!r}; it is an HTTP header, so use printable ASCII")
         return None if self.body is None else json.dumps(self.body).encode()
