@@ -32,6 +32,11 @@ def pid() -> int:
     return os.getpid()
 
 
+@tracker.job("environment")
+def environment() -> dict[str, str]:
+    return {name: value for name, value in os.environ.items() if name.startswith(("PYTHONPATH", "_RAFTSMAN"))}
+
+
 @tracker.job("hold the GIL")
 def hold_the_gil(ctx: JobContext, lock_file: str) -> None:
     """Waits for a file lock without releasing the GIL, like a long regex match."""

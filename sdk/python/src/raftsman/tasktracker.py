@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("raftsman")
 
 F = TypeVar("F", bound=Callable[..., Any])
+Number = TypeVar("Number", int, float)
 
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 """@private The format that applies if the application has not configured logging."""
@@ -62,9 +63,10 @@ class TaskTracker:
     restart. During a shutdown, jobs that are still running after `drain_timeout` seconds are interrupted and run elsewhere.
     With `labels`, it also runs the jobs that require them.
 
-    With `pool="processes"`, each job runs in one of `concurrency` child processes, which import the TaskTracker again. A child
-    is replaced after `max_jobs_per_child` jobs, and after a job that leaves it with more resident memory than
-    `max_memory_per_child` (bytes, or a size such as `"512MiB"`).
+    Use `pool="processes"` for CPU-bound jobs: threads share one core, and a job that holds the GIL stops the heartbeat. Each
+    job then runs in one of `concurrency` child processes, which import the TaskTracker again. A child is replaced after
+    `max_jobs_per_child` jobs, and after a job that leaves it with more resident memory than `max_memory_per_child` (bytes, or
+    a size such as `"512MiB"`).
 
     `middleware` wraps each execution and the submit of each schedule. With `register_schedules=False`, the schedules of `cron`
     and `every` are not submitted.
@@ -138,10 +140,11 @@ class TaskTracker:
         self._middleware = check_middleware(middleware)
         self.node_group = node_group
         self.identity = identity
-        self.concurrency = concurrency
+        self.concurrency = _parse_number("concurrency", concurrency, int)
         self.labels = dict(labels or {})
         self._blocked_max = blocked_max
-        self.results_dir, self.drain_timeout, self._access = results_dir, drain_timeout, access
+        self.drain_timeout = _parse_number("drain_timeout", drain_timeout, float)
+        self.results_dir, self._access = results_dir, access
         self._functions: dict[str | None, JobFunction] = {}
         self._defaults: dict[str, JobOptions] = {}
         self._schedules: dict[str, Job] = {}
@@ -172,13 +175,14 @@ class TaskTracker:
 
         When a job is asked to stop, `ctx.cancelled` becomes true, and an async job is cancelled. If a synchronous job keeps
         running, `Stopped` is raised in it after a grace period, and `Killed` after a second one. A child process is killed
-        instead. With `interrupt=False`,
-        only `ctx.cancelled` is set.
+        instead. With `interrupt=False`, only `ctx.cancelled` is set.
 
         `defaults` are `JobOptions`, such as `max_retries=3` or `gate=Gate(...)`. They apply when the function itself is
         submitted or made a step, and to this tracker's schedules. They do not apply to a job that is submitted by the name of
         its kind. A function that returns `Steps` continues as a workflow, whose steps must use the kinds in `may_spawn`.
         """
+        if callable(kind):
+            raise TypeError(f'invalid kind {kind!r}; use @tracker.job("kind"), with parentheses')
         check_option_names(defaults, JobOptions, "job")
         if not defaults.get("may_spawn"):  # Even an empty value would require a newer feature level.
             defaults.pop("may_spawn", None)
@@ -399,6 +403,14 @@ class TaskTracker:
             middleware=self._middleware,
         )
         return _schedules.ScheduleRegistration(client, jobs, session.fail)
+
+
+def _parse_number(name: str, value: Number | str, convert: Callable[[str], Number]) -> Number:
+    """A string from an environment variable would otherwise fail only later, in the thread that enforces timeouts."""
+    try:
+        return convert(value) if isinstance(value, str) else value
+    except ValueError:
+        raise ValueError(f"invalid {name} {value!r}; use a number") from None
 
 
 def _raise_after_last_drain(number: int, task: asyncio.Task[Any]) -> None:

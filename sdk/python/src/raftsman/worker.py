@@ -81,8 +81,8 @@ def run(target: str, options: argparse.Namespace) -> int:
         if options.reload:
             _configure_logging(options)
             settings = json.dumps({name: getattr(options, name) for name in _WORKER_OPTIONS}, default=str)
-            arguments = ["-c", "from raftsman.worker import _run_reloaded; _run_reloaded()", target, settings]
-            return run_with_reload(arguments, options.reload_dir or [directory])
+            program = "from raftsman.worker import _run_reloaded; _run_reloaded()"
+            return run_with_reload(program, [target, settings], options.reload_dir or [directory])
         tracker = load_tracker(location)
         tracker._target = location
         _configure_logging(options)  # After the import, so that the application's own configuration takes precedence.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import json
 import os
 import signal
 from collections.abc import Iterator
@@ -14,7 +15,7 @@ import pytest
 import process_jobs
 from raftsman import JobClient, TaskTracker, WorkerSetupError
 from raftsman.dev import DevCluster
-from workers import TIMEOUT, Worker, is_running, python, until, worker_command
+from workers import SEARCH_PATH, TIMEOUT, Worker, is_running, python, until, worker_command
 
 TARGET = "process_jobs:tracker"
 
@@ -102,6 +103,11 @@ def test_logs_progress_and_failures_reach_the_parent(worker: Worker) -> None:
     assert "failed in attempt 1: ValueError: no paper\nTraceback" in worker.output()
 
 
+def test_programs_that_a_job_starts_get_the_workers_own_pythonpath(worker: Worker) -> None:
+    """With this interpreter's standard library in PYTHONPATH, a program for another Python version would not start."""
+    assert json.loads(worker.run("environment")["result"]) == {"PYTHONPATH": SEARCH_PATH}
+
+
 def test_an_idle_child_that_has_died_fails_no_job(tmp_path: Path) -> None:
     with worker_command(tmp_path, TARGET) as worker:
         pid = int(worker.run("pid")["result"])
@@ -181,6 +187,53 @@ def test_a_child_that_cannot_load_returns_its_job_and_ends_the_worker(tmp_path: 
         assert worker.process.wait(TIMEOUT) == 1
         assert worker.leader.returned == [(str(execution), "INTERRUPTED")]
         assert "a child process cannot load app:tracker" in worker.output() and "half deployed" in worker.output()
+
+
+def test_a_child_that_is_terminated_while_it_starts_does_not_fail_the_worker(tmp_path: Path) -> None:
+    """A supervisor's SIGTERM can reach a new child before it has installed its handlers."""
+    terminate = """
+import signal, time
+if os.path.exists("terminate"):
+    while not os.path.exists("assigned"):
+        time.sleep(0.02)
+    os.remove("terminate")
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    signal.raise_signal(signal.SIGTERM)
+"""
+    (tmp_path / "app.py").write_text(SCRIPT + terminate, encoding="utf-8")
+    with worker_command(tmp_path, "app:tracker") as worker:
+        until(lambda: worker.leader.polls)
+        (tmp_path / "terminate").touch()
+        worker.run("parent")
+        execution = worker.push("parent")
+        until(lambda: str(execution) in worker.leader.polls[-1]["running"])
+        (tmp_path / "assigned").touch()
+        until(lambda: worker.leader.returned or worker.leader.results[1:])
+        worker.process.terminate()
+        assert worker.process.wait(TIMEOUT) == 0
+
+
+def test_a_shutdown_waits_for_the_exit_handlers_of_a_recycled_child(tmp_path: Path) -> None:
+    """Tracers and log handlers flush their buffers there."""
+    handler = """
+import atexit, pathlib, time
+def flush():
+    while "exiting" not in os.listdir():
+        time.sleep(0.02)
+    time.sleep(0.3)
+    pathlib.Path("flushed").touch()
+@tracker.job("buffer")
+def buffer():
+    atexit.register(flush)
+"""
+    (tmp_path / "app.py").write_text(SCRIPT + handler, encoding="utf-8")
+    with worker_command(tmp_path, "app:tracker") as worker:
+        worker.run("buffer")
+        worker.process.terminate()
+        until(lambda: worker.leader.polls[-1]["leave"])
+        (tmp_path / "exiting").touch()
+        assert worker.process.wait(TIMEOUT) == 0
+        assert (tmp_path / "flushed").exists()
 
 
 def test_a_job_that_children_do_not_see_is_an_error_at_the_start(tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import logging
 import threading
 from collections.abc import Iterator
@@ -14,6 +15,7 @@ import pytest
 
 from jobtracker import HANG_UP, Leader, error_body, jobtracker
 from raftsman import Access, Conflict, Failed, JobContext, Later, NotAllowed, Stopped, TaskTracker, current_job
+from workers import until
 
 
 @dataclass
@@ -390,3 +392,27 @@ def test_invalid_registrations_are_rejected_immediately() -> None:
     tracker.job("k")(print)
     with pytest.raises(ValueError, match="already"):
         tracker.job("k")(print)
+
+
+def test_the_decorator_without_parentheses_states_the_fix() -> None:
+    with pytest.raises(TypeError, match=r'use @tracker.job\("kind"\)'):
+        TaskTracker().job(print)  # type: ignore[arg-type]
+
+
+def test_numbers_from_environment_variables_are_converted() -> None:
+    settings: dict[str, Any] = {"concurrency": "8", "drain_timeout": "2.5"}
+    tracker = TaskTracker(**settings)
+    assert (tracker.concurrency, tracker.drain_timeout) == (8, 2.5)
+    with pytest.raises(ValueError, match="invalid drain_timeout '1 min'; use a number"):
+        TaskTracker(**{**settings, "drain_timeout": "1 min"})
+
+
+def test_a_job_that_holds_the_gil_causes_a_warning_that_names_the_process_pool(
+    leader: Leader, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr("raftsman._runtime._session._STALL", 0.2, raising=False)
+    tracker = make_tracker(leader)
+    tracker.job("crunch")(lambda: ctypes.PyDLL(None).usleep(400_000))
+    with tracker:
+        leader.push(1, "crunch", "")
+        until(lambda: 'use pool="processes"' in caplog.text)

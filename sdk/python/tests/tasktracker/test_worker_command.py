@@ -30,6 +30,7 @@ def wait():
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
     (tmp_path / "app.py").write_text(APP, encoding="utf-8")
+    (tmp_path / "script.py").write_text("import sys\nsys.exit(0)", encoding="utf-8")
     return tmp_path
 
 
@@ -79,6 +80,7 @@ def test_reload_survives_a_syntax_error_and_runs_the_new_code(project: Path) -> 
         (["shop.jobs:tracker"], 1, "error: cannot import shop.jobs"),
         (["app:missing"], 1, "there is no attribute 'missing'"),
         (["app:os"], 1, "its type is module; name a TaskTracker"),
+        (["script:tracker"], 1, "error: cannot load script:tracker: it called sys.exit(0)"),
         (["app:tracker", "--concurrency", "0"], 2, "use a whole number of at least 1"),
     ],
 )

@@ -12,24 +12,28 @@ import subprocess
 import sys
 import threading
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 _VARIABLE = "_RAFTSMAN_LIFELINE_FD"
+#: The child must import the same modules, even if the application has changed `sys.path`. PYTHONPATH would also pass this
+#: interpreter's standard library to the programs that a job starts, which may use another version of Python.
+_PATH_VARIABLE = "_RAFTSMAN_SYS_PATH"
+_SET_PATH = f"import os, sys; sys.path[:] = os.environ.pop('{_PATH_VARIABLE}').split(os.pathsep)"
 
 
 class ChildProcess:
     """A Python process in its own process group, so that signals from the terminal reach only the parent."""
 
-    def __init__(self, arguments: Sequence[str], environment: Mapping[str, str], **popen_options: Any) -> None:
+    def __init__(self, program: str, arguments: Sequence[str], environment: Mapping[str, str], **popen_options: Any) -> None:
         read_end, write_end = os.pipe()
         self._lifeline = os.fdopen(write_end, "wb")
         self._lock = threading.Lock()
-        # The child must import the same modules, even if the application has changed `sys.path`.
-        search_path = os.pathsep.join(str(entry) or os.curdir for entry in sys.path)
+        search_path = os.pathsep.join(str(Path(entry).absolute()) for entry in sys.path)
         try:
             self.process = subprocess.Popen(
-                [sys.executable, *arguments],
-                env={**environment, "PYTHONPATH": search_path, _VARIABLE: str(read_end)},
+                [sys.executable, "-c", f"{_SET_PATH}; {program}", *arguments],
+                env={**environment, _PATH_VARIABLE: search_path, _VARIABLE: str(read_end)},
                 pass_fds=[read_end, *popen_options.pop("pass_fds", ())],
                 start_new_session=True,
                 **popen_options,

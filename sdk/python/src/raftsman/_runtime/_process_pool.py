@@ -53,7 +53,7 @@ class _Child(ChildProcess):
         self.connection, theirs = Pipe()
         with theirs:
             program = f"from raftsman._runtime._child import main; main({theirs.fileno()})"
-            super().__init__(["-c", program], environment, pass_fds=[theirs.fileno()], stdin=subprocess.DEVNULL)
+            super().__init__(program, [], environment, pass_fds=[theirs.fileno()], stdin=subprocess.DEVNULL)
         self.jobs = self.memory_bytes = 0
         self.is_ready = False
         self._target = setup.target
@@ -104,6 +104,8 @@ class ProcessPool:
         self._lock = threading.Lock()
         self._idle: collections.deque[_Child] = collections.deque()
         self._busy: set[_Child] = set()
+        #: The threads that wait for replaced children to exit.
+        self._recycling: list[threading.Thread] = []
         self._is_closed = False
 
     def start(self, should_stop: Callable[[], bool]) -> None:
@@ -139,13 +141,15 @@ class ProcessPool:
             if not self._is_closed and child.is_ready:
                 with contextlib.suppress(OSError):  # `acquire` tries again, and reports the error.
                     self._idle.append(_Child(self._setup, self._environment))
-        threading.Thread(target=child.close, name="raftsman-recycle", daemon=True).start()
+            recycling = threading.Thread(target=child.close, name="raftsman-recycle", daemon=True)
+            recycling.start()
+            self._recycling = [*filter(threading.Thread.is_alive, self._recycling), recycling]
 
     def close(self) -> None:
-        """Ends the idle children and kills the busy ones."""
+        """Kills the busy children, and waits for the others to run their exit handlers."""
         with self._lock:
             self._is_closed = True
-            idle, busy = list(self._idle), list(self._busy)
+            idle, busy, recycling = list(self._idle), list(self._busy), self._recycling
             self._idle.clear()
         for child in busy:
             child.kill()
@@ -153,6 +157,8 @@ class ProcessPool:
             child.connection.close()
         for child in idle:
             child.close()
+        for thread in recycling:
+            thread.join()
 
     def _reached_limit(self, child: _Child) -> str | None:
         if self._jobs_max and child.jobs >= self._jobs_max:
@@ -182,7 +188,8 @@ class ProcessExecution(Execution):
         except (WorkerSetupError, OSError) as error:
             # The job has not started, so it goes back to the cluster without using up an attempt.
             self.stop(StopCause.DRAINING, "", 0)
-            if child and child.process.returncode == -signal.SIGKILL:  # A lack of memory may pass, unlike an import error.
+            # Unlike an import error, a lack of memory or a supervisor's signal says nothing about the next child.
+            if child and child.process.returncode in (-signal.SIGKILL, -signal.SIGTERM, -signal.SIGINT):
                 logger.warning("%s", error)
             else:
                 self._on_broken_pool(error)

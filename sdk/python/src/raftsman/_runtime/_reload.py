@@ -20,8 +20,8 @@ _SCAN_INTERVAL = 0.3
 _SKIPPED_DIRECTORIES = ("__pycache__", "node_modules", "site-packages")
 
 
-def run_with_reload(arguments: Sequence[str], directories: Sequence[str]) -> int:
-    """Runs Python with `arguments` until a signal arrives or it exits with status 0. After an error, it waits for a change."""
+def run_with_reload(program: str, arguments: Sequence[str], directories: Sequence[str]) -> int:
+    """Runs a Python program until a signal arrives or it exits with status 0. After an error, it waits for a change."""
     if sys.platform == "win32":
         raise WorkerSetupError("--reload is not available on Windows; restart the worker with a file watcher instead")
     for directory in directories:
@@ -33,7 +33,7 @@ def run_with_reload(arguments: Sequence[str], directories: Sequence[str]) -> int
     with on_shutdown_signal(signals.append):
         while True:
             files = _scan(directories)
-            worker = ChildProcess(arguments, environment)
+            worker = ChildProcess(program, arguments, environment)
             try:
                 changed = _wait_for_change(worker, directories, files, signals)
                 if changed:

@@ -32,6 +32,8 @@ from ._worker_pool import WorkerPool
 logger = logging.getLogger("raftsman")
 
 _TICK = 0.1
+#: A tick that is this many seconds late is reported. With default settings, the session is lost after about twice as long.
+_STALL = 3.0
 #: The grace period, in seconds, after a lost connection or a drain timeout. It is short because the execution must end before the
 #: cluster runs it elsewhere. Also used as a retry delay.
 _SHORT_GRACE = 1.0
@@ -259,8 +261,15 @@ class Session:
 
     def _enforce_deadlines(self) -> None:
         """Stops executions whose deadlines have passed. This has its own thread, because a poll can hang."""
+        now = time.monotonic()
         while not self._closed.wait(_TICK):
-            now = time.monotonic()
+            previous, now = now, time.monotonic()
+            if now - previous > _STALL and not self._processes:
+                logger.warning(
+                    "the worker stalled for %.1f s, which can make the cluster run its jobs again;"
+                    ' if a CPU-bound job held the GIL, use pool="processes"',
+                    now - previous,
+                )
             with self._changed:
                 running = list(self._running.values())
             for execution in running:

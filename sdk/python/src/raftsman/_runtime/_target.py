@@ -45,20 +45,11 @@ def parse_target(text: str) -> Target:
 
 def load_tracker(target: Target) -> TaskTracker:
     """Imports the target. An exception in the application's own code propagates with its traceback."""
-    from ..tasktracker import TaskTracker  # noqa: PLC0415 (that module imports this one)
-
-    value: Any = _import_program(target.module, target.program) if target.program else _import_module(target.module)
-    for name in target.attribute.split("."):
-        if not hasattr(value, name):
-            fix = 'define the TaskTracker at module level, outside `if __name__ == "__main__":`'
-            raise WorkerSetupError(f"cannot load {target}: there is no attribute {name!r}; {fix}")
-        value = getattr(value, name)
-    if not isinstance(value, TaskTracker) and callable(value):
-        value = value()
-    if not isinstance(value, TaskTracker):
-        fix = "name a TaskTracker, or a function without arguments that returns one"
-        raise WorkerSetupError(f"cannot load {target}: its type is {type(value).__name__}; {fix}")
-    return value
+    try:
+        return _load_tracker(target)
+    except SystemExit as error:  # Its status may be 0, which a supervisor would take for a drain.
+        fix = 'put code that must not run on import under `if __name__ == "__main__":`'
+        raise WorkerSetupError(f"cannot load {target}: it called sys.exit({error.code!r}); {fix}") from None
 
 
 def find_target(tracker: TaskTracker, functions: Iterable[Callable[..., Any]]) -> Target:
@@ -83,6 +74,23 @@ def stop_if_loading_program() -> None:
     """Called when a TaskTracker starts. A child process that imports an unguarded script must not become another worker."""
     if _is_loading_program:
         raise _ReachedStart
+
+
+def _load_tracker(target: Target) -> TaskTracker:
+    from ..tasktracker import TaskTracker  # noqa: PLC0415 (that module imports this one)
+
+    value: Any = _import_program(target.module, target.program) if target.program else _import_module(target.module)
+    for name in target.attribute.split("."):
+        if not hasattr(value, name):
+            fix = 'define the TaskTracker at module level, outside `if __name__ == "__main__":`'
+            raise WorkerSetupError(f"cannot load {target}: there is no attribute {name!r}; {fix}")
+        value = getattr(value, name)
+    if not isinstance(value, TaskTracker) and callable(value):
+        value = value()
+    if not isinstance(value, TaskTracker):
+        fix = "name a TaskTracker, or a function without arguments that returns one"
+        raise WorkerSetupError(f"cannot load {target}: its type is {type(value).__name__}; {fix}")
+    return value
 
 
 def _import_module(name: str) -> Any:
