@@ -7,6 +7,7 @@ import dj_database_url
 ALLOWED_HOSTS = os.environ.get("ALLOWED_HOSTS", "localhost,127.0.0.1").split(",")
 ROOT_URLCONF = "config.urls"
 INSTALLED_APPS = ["raftsman.django", "shop"]
+TIME_ZONE = "UTC"
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 # The health check replaces a connection that a database restart has broken.

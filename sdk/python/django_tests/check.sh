@@ -32,7 +32,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 install_sdk "$builder" .. "$work/site"
 cp -R . "$work/tests"
-cp ../docs/django.md "$work/tests"
+cp -R ../docs/django.md ../../../examples/django-shop "$work/tests"
 with_postgres=$(realpath ../../../scripts/test/with-postgres.sh)
 cd "$work/tests"
 # Importing Django without cached bytecode takes seconds, and the tests start many processes.

@@ -22,6 +22,11 @@ class Command(BaseCommand):
         parser.add_argument("--no-relay", action="store_true", help="do not relay the outbox")
         worker.add_arguments(parser)
 
+    def execute(self, *args: Any, **options: Any) -> str | None:
+        if options["reload"]:  # The other checks import the views, and with them job modules that may have a mistake.
+            self.requires_system_checks = ["raftsman"]
+        return super().execute(*args, **options)
+
     def handle(self, *_: Any, **options: Any) -> None:
         if options["node_group"]:
             os.environ[NODE_GROUP_VARIABLE] = options["node_group"]
