@@ -69,7 +69,7 @@ def outbox(tmp_path: Path) -> Iterator[tuple[dict[str, Any], sqlite3.Connection]
 def test_a_rolled_back_transaction_submits_no_job(raftsman_cluster: DevCluster, outbox: Any) -> None:
     (guide, database), client = outbox, JobClient(node_group="outbox-rollback")
     with database:
-        database.execute("INSERT INTO outbox VALUES ('invalid', '', 'null', NULL)")
+        database.execute("INSERT INTO outbox (id, kind, payload, options) VALUES ('invalid', '', 'null', '{}')")
     guide["place_order"](database, 7)
     with pytest.raises(sqlite3.IntegrityError):
         guide["place_order"](database, 7)
@@ -93,3 +93,27 @@ def test_a_relay_that_dies_before_the_delete_submits_one_job(raftsman_cluster: D
     guide["relay"](database, JobClient(node_group="outbox"))
     assert [job.job_id for job in client.jobs(node_group="outbox")] == [first.job_id]
     assert (shipped, database.execute("SELECT * FROM outbox").fetchall()) == ([{"order_id": 7}], [])
+
+
+def test_a_row_that_is_repeated_with_another_trace_context_counts_as_submitted(raftsman_cluster: DevCluster, outbox: Any) -> None:
+    (guide, database), client = outbox, JobClient(node_group="outbox-trace")
+    guide["place_order"](database, 7, traceparent=f"00-{'1' * 32}-{'1' * 16}-01")
+    (row,) = database.execute("SELECT id, kind, payload, options FROM outbox").fetchall()
+    guide["relay"](database, client)
+    with database:
+        other_trace = row[3].replace("1111", "2222")
+        database.execute("INSERT INTO outbox (id, kind, payload, options) VALUES (?, ?, ?, ?)", (*row[:3], other_trace))
+    guide["relay"](database, client)
+    assert (len(list(client.jobs(node_group="outbox-trace"))), database.execute("SELECT * FROM outbox").fetchall()) == (1, [])
+
+
+def test_a_row_with_a_stored_rejection_is_submitted_after_the_fix(raftsman_cluster: DevCluster, outbox: Any) -> None:
+    (guide, database), client = outbox, JobClient(node_group="outbox-gate")
+    guide["place_order"](database, 7, gate="carrier")
+    guide["relay"](database, client)
+    assert "carrier" in database.execute("SELECT error FROM outbox").fetchone()[0]
+    client.gates().set(raftsman.Gate("carrier", concurrency=1))
+    with database:
+        database.execute("UPDATE outbox SET error = NULL")
+    guide["relay"](database, client)
+    assert (len(list(client.jobs(node_group="outbox-gate"))), database.execute("SELECT * FROM outbox").fetchall()) == (1, [])
