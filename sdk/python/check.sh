@@ -62,7 +62,8 @@ greet -k greeting
 RAFTSMAN_BINARY=/nowhere/raftsman greet -rs | grep "SKIPPED.*name it in RAFTSMAN_BINARY"
 [ -f "$(echo "$work"/fresh/lib/python*/site-packages/raftsman/py.typed)" ]
 
-./reference.sh "$work/reference" > /dev/null
+./reference.sh "$work/reference" > "$work/pdoc" 2>&1 || { cat "$work/pdoc"; exit 1; }
+if grep "^Warn" "$work/pdoc"; then exit 1; fi
 grep -q "JobClient" "$work/reference/raftsman.html"
 
 wait "$rules" || { cat "$work/rules"; exit 1; }

@@ -4,7 +4,7 @@ set -euo pipefail
 output=$(realpath -m "${1:?which directory?}")
 cd "$(dirname "$0")"
 
-PACKAGES=(pdoc==16.0.0 typing_extensions==4.16.0)
+PACKAGES=(pdoc==16.0.0 typing_extensions==4.16.0 django==5.2.20 opentelemetry-api==1.41.1)
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/python-reference
 
 if [ "$(cat "$TOOLS/installed" 2> /dev/null)" != "${PACKAGES[*]}" ]; then
@@ -14,5 +14,5 @@ if [ "$(cat "$TOOLS/installed" 2> /dev/null)" != "${PACKAGES[*]}" ]; then
     echo "${PACKAGES[*]}" > "$TOOLS/installed"
 fi
 PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=src "$TOOLS/bin/pdoc" --docformat markdown --no-show-source --output-directory "$output" \
-    raftsman raftsman.testing raftsman.dev raftsman.worker
+    raftsman raftsman.testing raftsman.dev raftsman.worker raftsman.otel raftsman.django
 echo "$output/raftsman.html"

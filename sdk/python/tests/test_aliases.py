@@ -42,7 +42,7 @@ def test_expected_revision_and_revision_send_the_same_request() -> None:
 
 def test_passing_both_names_is_an_error() -> None:
     with pytest.raises(TypeError, match="pass only request_timeout"):
-        JobClient(request_timeout=1, patience=2)  # type: ignore[call-overload]
+        JobClient(request_timeout=1, patience=2)
 
 
 def test_renamed_classes_and_functions_keep_their_released_names() -> None:

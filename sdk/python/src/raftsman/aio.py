@@ -9,19 +9,17 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
 from ._api import _job_operations, _submit
-from ._api._access import Access
 from ._api._async_transport import AsyncTransport
 from ._api._job_operations import NOT_GIVEN
 from ._api._operation import Operation, Pages, perform_async
 from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .calendars import AsyncCalendars
-from .client import JobClient, JobHandle
+from .client import JobClient, JobHandle, _Settings
 from .context import JobContext
 from .errors import Rejected
 from .feedback import AsyncListener, Feedback
 from .gates import AsyncGates
 from .job_info import JobInfo, JobResult, LogLine
-from .middleware import Middleware
 from .options import Job, JobOptions, Kind, SubmitOptions
 from .progress import Backfill, Child, Explanation, StepStatus
 from .steps import StepRef, Steps
@@ -46,36 +44,12 @@ class AsyncJobClient(Generic[Typed]):
         self: AsyncJobClient[Literal[True]],
         addresses: str | None = None,
         *,
-        node_group: str = "default",
-        identity: str | None = None,
-        request_timeout: float = 30.0,
-        access: Access | None = None,
-        middleware: Iterable[Middleware] = (),
         typed_results: Literal[True],
+        **settings: Unpack[_Settings],
     ) -> None: ...
     @overload
     def __init__(
-        self: AsyncJobClient[bool],
-        addresses: str | None = None,
-        *,
-        node_group: str = "default",
-        identity: str | None = None,
-        request_timeout: float = 30.0,
-        access: Access | None = None,
-        middleware: Iterable[Middleware] = (),
-        typed_results: bool = False,
-    ) -> None: ...
-    @overload
-    def __init__(
-        self: AsyncJobClient[bool],
-        addresses: str | None = None,
-        *,
-        node_group: str = "default",
-        identity: str | None = None,
-        patience: float,
-        access: Access | None = None,
-        middleware: Iterable[Middleware] = (),
-        typed_results: bool = False,
+        self: AsyncJobClient[bool], addresses: str | None = None, *, typed_results: bool = False, **settings: Unpack[_Settings]
     ) -> None: ...
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         self.client: JobClient[Any] = JobClient(*args, **kwargs)

@@ -6,7 +6,7 @@ import builtins
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Union
 
 from ._api._levels import FeatureLevel
 from ._api._operation import Operation, delete, get, post
@@ -14,6 +14,9 @@ from ._api._operation import Operation, delete, get, post
 if TYPE_CHECKING:
     from .aio import AsyncJobClient
     from .client import JobClient
+
+#: Dates, or dates with their names.
+Days = Union[Mapping[date, str], Iterable[date]]
 
 
 @dataclass(frozen=True)
@@ -67,8 +70,8 @@ class Calendars:
         self,
         name: str,
         *,
-        holidays: Mapping[date, str] | Iterable[date] = (),
-        workdays: Mapping[date, str] | Iterable[date] = (),
+        holidays: Days = (),
+        workdays: Days = (),
         weekend: Collection[int] = (6, 7),
         covered_until: date | None = None,
         expected_revision: int | None = None,
@@ -79,17 +82,8 @@ class Calendars:
         `covered_until` defaults to the end of the year of the last date. Raises `Conflict` unless the calendar has
         `expected_revision`, if that is given; 0 requires that the calendar does not exist.
         """
-        return self._perform(
-            _set(
-                self._level,
-                name,
-                holidays=holidays,
-                workdays=workdays,
-                weekend=weekend,
-                covered_until=covered_until,
-                expected_revision=expected_revision,
-            )
-        )
+        fields = _encode_calendar(holidays, workdays, weekend, covered_until)
+        return self._perform(_set(self._level, name, fields, expected_revision))
 
     def delete(self, name: str) -> None:
         """Deletes a calendar. Raises `Conflict` if an active job uses it."""
@@ -114,24 +108,15 @@ class AsyncCalendars:
         self,
         name: str,
         *,
-        holidays: Mapping[date, str] | Iterable[date] = (),
-        workdays: Mapping[date, str] | Iterable[date] = (),
+        holidays: Days = (),
+        workdays: Days = (),
         weekend: Collection[int] = (6, 7),
         covered_until: date | None = None,
         expected_revision: int | None = None,
     ) -> bool:
         """See `Calendars.set`."""
-        return await self._perform(
-            _set(
-                self._level,
-                name,
-                holidays=holidays,
-                workdays=workdays,
-                weekend=weekend,
-                covered_until=covered_until,
-                expected_revision=expected_revision,
-            )
-        )
+        fields = _encode_calendar(holidays, workdays, weekend, covered_until)
+        return await self._perform(_set(self._level, name, fields, expected_revision))
 
     async def delete(self, name: str) -> None:
         """See `Calendars.delete`."""
@@ -147,25 +132,9 @@ def _get(name: str) -> Operation[Calendar]:
     return Calendar.of((yield get("calendars", name))["calendar"])
 
 
-def _set(
-    level: FeatureLevel,
-    name: str,
-    *,
-    holidays: Mapping[date, str] | Iterable[date],
-    workdays: Mapping[date, str] | Iterable[date],
-    weekend: Collection[int],
-    covered_until: date | None,
-    expected_revision: int | None,
-) -> Operation[bool]:
-    body = {
-        "weekend": sorted(weekend),
-        "no_weekend": not weekend,
-        "days": [*_encode_days(holidays, working=False), *_encode_days(workdays, working=True)],
-        "covered_until": _format_date(covered_until) if covered_until else "",
-        "expected_revision": expected_revision,
-    }
+def _set(level: FeatureLevel, name: str, fields: dict[str, Any], expected_revision: int | None) -> Operation[bool]:
     yield from level.require_gates()
-    return bool((yield post("calendars", name, body=body)).get("changed"))
+    return bool((yield post("calendars", name, body={**fields, "expected_revision": expected_revision})).get("changed"))
 
 
 def _delete(level: FeatureLevel, name: str) -> Operation[None]:
@@ -173,7 +142,16 @@ def _delete(level: FeatureLevel, name: str) -> Operation[None]:
     yield delete("calendars", name)
 
 
-def _encode_days(days: Mapping[date, str] | Iterable[date], *, working: bool) -> list[dict[str, Any]]:
+def _encode_calendar(holidays: Days, workdays: Days, weekend: Collection[int], covered_until: date | None) -> dict[str, Any]:
+    return {
+        "weekend": sorted(weekend),
+        "no_weekend": not weekend,
+        "days": [*_encode_days(holidays, working=False), *_encode_days(workdays, working=True)],
+        "covered_until": _format_date(covered_until) if covered_until else "",
+    }
+
+
+def _encode_days(days: Days, *, working: bool) -> list[dict[str, Any]]:
     names = days if isinstance(days, Mapping) else dict.fromkeys(days, "")
     return [{"date": _format_date(day), "working": working, "name": name} for day, name in names.items()]
 

@@ -6,7 +6,7 @@ import uuid
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, TypeVar, overload
 
 from ._api import _job_operations, _redirect, _submit
 from ._api._access import Access
@@ -35,6 +35,17 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
+class _Settings(TypedDict, total=False):
+    """The keyword arguments that all overloads of both clients' constructors share."""
+
+    node_group: str
+    identity: str | None
+    request_timeout: float
+    patience: float
+    access: Access | None
+    middleware: Iterable[Middleware]
+
+
 class JobClient(Generic[Typed]):
     """A client for one cluster. It is cheap to create, connects on first use and is thread-safe.
 
@@ -51,36 +62,12 @@ class JobClient(Generic[Typed]):
         self: JobClient[Literal[True]],
         addresses: str | None = None,
         *,
-        node_group: str = "default",
-        identity: str | None = None,
-        request_timeout: float = 30.0,
-        access: Access | None = None,
-        middleware: Iterable[Middleware] = (),
         typed_results: Literal[True],
+        **settings: Unpack[_Settings],
     ) -> None: ...
     @overload
     def __init__(
-        self: JobClient[bool],
-        addresses: str | None = None,
-        *,
-        node_group: str = "default",
-        identity: str | None = None,
-        request_timeout: float = 30.0,
-        access: Access | None = None,
-        middleware: Iterable[Middleware] = (),
-        typed_results: bool = False,
-    ) -> None: ...
-    @overload
-    def __init__(
-        self: JobClient[bool],
-        addresses: str | None = None,
-        *,
-        node_group: str = "default",
-        identity: str | None = None,
-        patience: float,
-        access: Access | None = None,
-        middleware: Iterable[Middleware] = (),
-        typed_results: bool = False,
+        self: JobClient[bool], addresses: str | None = None, *, typed_results: bool = False, **settings: Unpack[_Settings]
     ) -> None: ...
     @_aliases.keyword_aliases(patience="request_timeout")
     def __init__(

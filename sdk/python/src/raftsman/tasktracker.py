@@ -13,7 +13,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, TypeVar, overload
 
 from ._api._access import Access
 from ._api._transport import Transport
@@ -48,6 +48,22 @@ LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 _draining_tasks: set[asyncio.Task[Any]] = set()
 
 
+class _Settings(TypedDict, total=False):
+    """The keyword arguments that the overloads of the constructor share."""
+
+    identity: str | None
+    results_dir: str | os.PathLike[str] | None
+    drain_timeout: float
+    access: Access | None
+    blocked_max: int | None
+    labels: Mapping[str, str] | None
+    pool: Literal["threads", "processes"]
+    max_jobs_per_child: int | None
+    max_memory_per_child: int | str | None
+    register_schedules: bool
+    middleware: Iterable[Middleware]
+
+
 class TaskTracker:
     """Runs the jobs of a node group.
 
@@ -77,41 +93,9 @@ class TaskTracker:
     """
 
     @overload
-    def __init__(
-        self,
-        node_group: str = "default",
-        *,
-        identity: str | None = None,
-        concurrency: int = 4,
-        results_dir: str | os.PathLike[str] | None = None,
-        drain_timeout: float = 25.0,
-        access: Access | None = None,
-        blocked_max: int | None = None,
-        labels: Mapping[str, str] | None = None,
-        pool: Literal["threads", "processes"] = "threads",
-        max_jobs_per_child: int | None = None,
-        max_memory_per_child: int | str | None = None,
-        register_schedules: bool = True,
-        middleware: Iterable[Middleware] = (),
-    ) -> None: ...
+    def __init__(self, node_group: str = "default", *, concurrency: int = 4, **settings: Unpack[_Settings]) -> None: ...
     @overload
-    def __init__(
-        self,
-        node_group: str = ...,
-        *,
-        identity: str | None = None,
-        slots: int,
-        results_dir: str | os.PathLike[str] | None = None,
-        drain_timeout: float = ...,
-        access: Access | None = None,
-        blocked_max: int | None = None,
-        labels: Mapping[str, str] | None = None,
-        pool: Literal["threads", "processes"] = "threads",
-        max_jobs_per_child: int | None = None,
-        max_memory_per_child: int | str | None = None,
-        register_schedules: bool = True,
-        middleware: Iterable[Middleware] = (),
-    ) -> None: ...
+    def __init__(self, node_group: str = "default", *, slots: int, **settings: Unpack[_Settings]) -> None: ...
     @_aliases.keyword_aliases(slots="concurrency")
     def __init__(
         self,

@@ -67,24 +67,22 @@ class JobRun:
         return _serialization.read(self.result_bytes, returns or result_type(self._function))
 
 
-def run_job(
-    tracker: TaskTracker,
-    job: Kind,
-    payload: Any = None,
-    *,
-    attempt: int = 1,
-    inputs: Sequence[Input] = (),
-    cancelled: bool = False,
-    **options: Unpack[JobOptions],
-) -> JobRun:
+class _RunOptions(JobOptions, total=False):
+    attempt: int
+    inputs: Sequence[Input]
+    cancelled: bool
+
+
+def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unpack[_RunOptions]) -> JobRun:
     """Runs one attempt of a registered job in this thread, with the real decoding, middleware and error mapping.
 
         assert run_job(tracker, ship, Order(7), params={"dock": "3"}).result() == "label 7"
 
-    `inputs` is what `ctx.inputs` returns. With `cancelled`, the job has been asked to stop from the start. Options that only
-    the cluster acts on, such as retries, timeouts and gates, have no effect.
+    It takes the `JobOptions` and three more. `attempt` is the attempt's number (default: 1). `inputs` is what `ctx.inputs`
+    returns. With `cancelled=True`, the job has been asked to stop from the start. Options that only the cluster acts on, such
+    as retries, timeouts and gates, have no effect.
     """
-    harness = _Harness(tracker, Job(job, payload, **options), attempt=attempt, inputs=inputs, cancelled=cancelled)
+    harness = _Harness(tracker, job, payload, **options)
     with _capture_logs():
         if harness.function.is_async:
             asyncio.run(harness.execution.run_async(harness.finish))
@@ -93,18 +91,9 @@ def run_job(
     return harness.report()
 
 
-async def run_job_async(
-    tracker: TaskTracker,
-    job: Kind,
-    payload: Any = None,
-    *,
-    attempt: int = 1,
-    inputs: Sequence[Input] = (),
-    cancelled: bool = False,
-    **options: Unpack[JobOptions],
-) -> JobRun:
+async def run_job_async(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unpack[_RunOptions]) -> JobRun:
     """Like `run_job`, for async tests. An async job runs on the current event loop, and any other in a thread."""
-    harness = _Harness(tracker, Job(job, payload, **options), attempt=attempt, inputs=inputs, cancelled=cancelled)
+    harness = _Harness(tracker, job, payload, **options)
     with _capture_logs():
         if harness.function.is_async:
             await asyncio.ensure_future(harness.execution.run_async(harness.finish))
@@ -116,8 +105,18 @@ async def run_job_async(
 class _Harness:
     """Takes the place of the cluster for one execution."""
 
-    def __init__(self, tracker: TaskTracker, job: Job, *, attempt: int, inputs: Sequence[Input], cancelled: bool) -> None:
-        spec = _submit.encode_job(_submit.resolve_job(job, tracker.node_group, "test"))
+    def __init__(
+        self,
+        tracker: TaskTracker,
+        job: Kind,
+        payload: Any,
+        *,
+        attempt: int = 1,
+        inputs: Sequence[Input] = (),
+        cancelled: bool = False,
+        **options: Unpack[JobOptions],
+    ) -> None:
+        spec = _submit.encode_job(_submit.resolve_job(Job(job, payload, **options), tracker.node_group, "test"))
         function = tracker._functions.get(spec["kind"]) or tracker._functions.get(None)
         if function is None:
             kinds = ", ".join(sorted(filter(None, tracker._functions))) or "none"
