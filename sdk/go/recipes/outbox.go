@@ -13,15 +13,18 @@ import (
 const OutboxSchema = `CREATE TABLE outbox (
 	id uuid PRIMARY KEY DEFAULT gen_random_uuid(),
 	created timestamptz NOT NULL DEFAULT clock_timestamp(),
-	payload jsonb NOT NULL,
+	payload json NOT NULL,
 	traceparent text NOT NULL,
+	tracestate text NOT NULL,
 	error text
-)`
+);
+CREATE INDEX ON outbox (created) WHERE error IS NULL`
 
 // Enqueue records a job in the business transaction. The payload is JSON.
 func Enqueue(ctx context.Context, tx *sql.Tx, payload []byte) error {
-	_, err := tx.ExecContext(ctx, `INSERT INTO outbox (payload, traceparent) VALUES ($1, $2)`,
-		string(payload), raftsman.TraceFrom(ctx).Traceparent)
+	trace := raftsman.TraceFrom(ctx)
+	_, err := tx.ExecContext(ctx, `INSERT INTO outbox (payload, traceparent, tracestate) VALUES ($1, $2, $3)`,
+		string(payload), trace.Traceparent, trace.Tracestate)
 	return err
 }
 
@@ -34,22 +37,27 @@ func RelayOne(ctx context.Context, db *sql.DB, client *raftsman.Client, kind str
 	defer tx.Rollback()
 	var payload []byte
 	row := raftsman.Options{ContentType: "application/json"}
-	err = tx.QueryRowContext(ctx, `SELECT id, payload, traceparent FROM outbox WHERE error IS NULL
-		ORDER BY created LIMIT 1 FOR UPDATE SKIP LOCKED`).Scan(&row.IdempotencyKey, &payload, &row.Trace.Traceparent)
+	err = tx.QueryRowContext(ctx, `SELECT id, payload, traceparent, tracestate FROM outbox WHERE error IS NULL
+		ORDER BY created LIMIT 1 FOR UPDATE SKIP LOCKED`).Scan(&row.IdempotencyKey, &payload, &row.Trace.Traceparent, &row.Trace.Tracestate)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
-	_, err = client.SubmitRequest(ctx, raftsman.NewRequest(kind, payload, defaults, row))
-	var failure *raftsman.Error
+	// A row without a trace context must not inherit that of the relay.
+	_, err = client.SubmitRequest(raftsman.WithTrace(ctx, raftsman.TraceContext{}), raftsman.NewRequest(kind, payload, defaults, row))
+	failure := &raftsman.Error{}
+	errors.As(err, &failure)
 	switch {
 	// A mismatch means that an earlier relay submitted this row with other defaults.
-	case err == nil, errors.As(err, &failure) && failure.Reason == "IDEMPOTENCY_MISMATCH":
+	case err == nil, failure.Reason == "IDEMPOTENCY_MISMATCH":
 		_, err = tx.ExecContext(ctx, `DELETE FROM outbox WHERE id = $1`, row.IdempotencyKey)
-	// A row that the cluster will never accept must not block the later ones.
-	case errors.Is(err, raftsman.ErrInvalid):
+	// A rejected row must not block the later ones. It keeps its key, in case an earlier submit was accepted.
+	case errors.Is(err, raftsman.ErrInvalid), failure.Reason == "PERMISSION_DENIED":
 		_, err = tx.ExecContext(ctx, `UPDATE outbox SET error = $2 WHERE id = $1`, row.IdempotencyKey, err.Error())
+	// The cluster stores these rejections with the key, so the row needs a new one.
+	case errors.Is(err, raftsman.ErrNotFound), errors.Is(err, raftsman.ErrConflict) && failure.Reason != "NODE_BEHIND":
+		_, err = tx.ExecContext(ctx, `UPDATE outbox SET error = $2, id = DEFAULT WHERE id = $1`, row.IdempotencyKey, err.Error())
 	}
 	if err != nil {
 		return false, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -85,4 +86,63 @@ func testOutbox(t *testing.T, cluster *raftsmantest.Cluster) {
 	enqueue(`{"id":3}`, (*sql.Tx).Commit)
 	drain(raftsman.Options{})
 	expect("after an oversized row", 3, 1)
+	must(db.Exec(`DELETE FROM outbox`))
+
+	// The cluster stores a rejection with the key, whether the fix is a new gate or other defaults.
+	for i, fix := range []func(*raftsman.Gate) error{
+		func(gate *raftsman.Gate) error {
+			return client.Gates("default").Set(ctx, gate.Name, raftsman.GateLimits{Concurrency: 1})
+		},
+		func(gate *raftsman.Gate) error { gate.Limits = &raftsman.GateLimits{Concurrency: 1}; return nil },
+	} {
+		gated := raftsman.Options{Gate: &raftsman.Gate{Name: fmt.Sprint("gate-", i)}}
+		enqueue(`{"text":"\u0000"}`, (*sql.Tx).Commit)
+		drain(gated)
+		expect("while the gate is missing", 3+i, 1)
+		if err := fix(gated.Gate); err != nil {
+			t.Fatal(err)
+		}
+		must(db.Exec(`UPDATE outbox SET error = NULL`))
+		drain(gated)
+		expect("after the gate was created", 4+i, 0)
+	}
+
+	// A job has the trace context of its transaction, and never that of the relay.
+	var submitted raftsman.TraceContext
+	observed := cluster.Client(t, func(next raftsman.SubmitFunc) raftsman.SubmitFunc {
+		return func(ctx context.Context, batch *raftsman.Batch) ([]raftsman.SubmitResult, error) {
+			submitted = batch.Requests[0].Trace
+			return next(ctx, batch)
+		}
+	})
+	relayContext := raftsman.WithTrace(ctx, traceOf("1"))
+	for _, trace := range []raftsman.TraceContext{traceOf("2"), {}} {
+		ctx = raftsman.WithTrace(ctx, trace)
+		enqueue(`{"id":4}`, (*sql.Tx).Commit)
+		if must(RelayOne(relayContext, db, observed, "echo", raftsman.Options{})); submitted != trace {
+			t.Fatalf("got the trace context %+v, want %+v", submitted, trace)
+		}
+	}
+
+	// The key does not cover the trace context, so a repeat with another one gets the original response.
+	enqueue(`{"id":5}`, (*sql.Tx).Commit)
+	if _, err := RelayOne(ctx, db, dying, "echo", raftsman.Options{}); err != errDied {
+		t.Fatal(err)
+	}
+	var response error
+	must(RelayOne(ctx, db, cluster.Client(t, func(next raftsman.SubmitFunc) raftsman.SubmitFunc {
+		return func(ctx context.Context, batch *raftsman.Batch) (results []raftsman.SubmitResult, _ error) {
+			batch.Requests[0].Trace = traceOf("3")
+			results, response = next(ctx, batch)
+			return results, response
+		}
+	}), "echo", raftsman.Options{}))
+	if response != nil {
+		t.Fatal(response)
+	}
+	expect("after a repeat with another trace context", 8, 0)
+}
+
+func traceOf(digit string) raftsman.TraceContext {
+	return raftsman.TraceContext{Traceparent: "00-" + strings.Repeat(digit, 32) + "-b7ad6b7169203331-01", Tracestate: "shop=" + digit}
 }
