@@ -18,7 +18,6 @@ export CARGO_TARGET_DIR
 say() { printf 'test-sdk: %s, %d s\n' "$*" "$SECONDS"; }
 
 missing=()
-command -v go > /dev/null || missing+=(golang-go)
 command -v npm > /dev/null || missing+=(nodejs npm)
 command -v javac > /dev/null || missing+=(default-jdk-headless)
 command -v mvn > /dev/null || missing+=(maven)
@@ -35,6 +34,8 @@ for file in {sdk,examples}/*/conformance.json; do
     name=$(sed -n 's/.*"name": *"\([^"]*\)".*/\1/p' "$file")
     if [ $# = 0 ] || [[ " $* " == *" $name "* ]]; then folders+=("${file%/*}"); fi
 done
+# Debian's Go is too old for the SDK.
+if [[ " ${folders[*]} " == *" sdk/go "* ]]; then PATH=$(sdk/go/find-go.sh):$PATH; fi
 python=$(sdk/conformance/venv.sh)/python3
 
 "$python" -B sdk/conformance/run.py --build "${folders[@]}"

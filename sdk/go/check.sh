@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Usage: check.sh [FLAGS OF GO TEST, such as -race]
 #
-# Runs the tests and the recipes against RAFTSMAN_BINARY. Then it serves the module as a zip from a file proxy, and runs the README's
-# quick start in an empty project that has no other source for it.
+# Runs the tests and the recipes against RAFTSMAN_BINARY. Then it runs the README's quick start as written, and builds the same
+# program in an empty project that gets the module as a zip from a file proxy.
 set -euo pipefail
 RAFTSMAN_BINARY=$(realpath "${RAFTSMAN_BINARY:?set it to the raftsman executable}")
 export RAFTSMAN_BINARY
 cd "$(dirname "$0")"
-./go-version.sh
+PATH=$(./find-go.sh):$PATH
 # The tests mostly wait for the cluster.
 PARALLEL_TESTS=16
 VERSION=v0.1.0
@@ -17,6 +17,9 @@ dependencies=$(go list -m all)
 [ "$dependencies" = "$module" ] || { echo "the SDK must depend only on the standard library, but has: $dependencies" >&2; exit 1; }
 go test -count 1 -parallel "$PARALLEL_TESTS" "$@" ./...
 ../../scripts/test/with-postgres.sh go -C recipes test -count 1 "$@" ./...
+
+# Without a proxy, a step that depends on a published module fails.
+GOPROXY=off ../conformance/quick_start.py .
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -33,5 +36,11 @@ with zipfile.ZipFile(sys.argv[1], "w") as archive:
 cp go.mod "$versions/$VERSION.mod"
 echo "{\"Version\": \"$VERSION\"}" > "$versions/$VERSION.info"
 echo "$VERSION" > "$versions/list"
-GOPROXY=file://$work/proxy GONOPROXY=none GONOSUMDB=$module GOMODCACHE=$work/modules GOFLAGS=-modcacherw GOWORK=off \
-    ../conformance/quick_start.py .
+mkdir "$work/shop"
+awk '/^```/ { is_go = /go$/; next } is_go' README.md > "$work/shop/main.go"
+cd "$work/shop"
+export GOPROXY=file://$work/proxy GONOPROXY=none GONOSUMDB=$module GOMODCACHE=$work/modules GOFLAGS=-modcacherw GOWORK=off
+go mod init shop
+go get "$module"
+go build . "$module/raftsmantest"
+echo "the packaged module builds"
