@@ -1,4 +1,6 @@
 /** The conversion of payloads and results to bytes, and their validation. */
+import { types } from "node:util";
+import { classOf, hasMethods, summarize } from "./checks/values.js";
 import { InvalidValueError, messageOf } from "./errors.js";
 
 /** Converts values to bytes and back. */
@@ -34,14 +36,22 @@ const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** Passes strings as UTF-8 text, without JSON quotes. */
 export const textCodec: Codec<string> = {
   contentType: "text/plain; charset=utf-8",
-  encode: (value) => Buffer.from(value),
+  encode(value) {
+    if (typeof value !== "string") throw new TypeError(`textCodec needs a string, but got ${summarize(value)}`);
+    if (/\p{Surrogate}/u.test(value))
+      throw new TypeError("UTF-8 cannot represent half of a surrogate pair; do not cut a string inside one");
+    return Buffer.from(value);
+  },
   decode: (bytes) => utf8.decode(bytes),
 };
 
 /** Passes bytes unchanged. */
 export const bytesCodec: Codec<Uint8Array> = {
   contentType: "application/octet-stream",
-  encode: (value) => value,
+  encode(value) {
+    if (!types.isUint8Array(value)) throw new TypeError(`bytesCodec needs a Uint8Array, but got ${summarize(value)}`);
+    return value;
+  },
   decode: (bytes) => bytes,
 };
 
@@ -108,10 +118,27 @@ async function validate<Output, Input>(validator: Validator<Output, Input>, valu
   throw new Error(problems.join("; "));
 }
 
-function rejectLossyValue(key: string, value: unknown): unknown {
-  const isLossy = value instanceof Map || value instanceof Set || (typeof value === "number" && !Number.isFinite(value));
-  if (isLossy) throw new TypeError(`JSON cannot represent ${value}${key && ` in "${key}"`}; convert it, or use another codec`);
+function rejectLossyValue(this: Record<string, unknown>, key: string, value: unknown): unknown {
+  // `toJSON` has already run, and has turned an invalid Date into null and a Buffer into a plain object.
+  const original = value === null || (value as { type?: unknown } | undefined)?.type === "Buffer" ? this[key] : undefined;
+  const isHidden = Buffer.isBuffer(original) || types.isDate(original);
+  const loss = describeLoss(isHidden ? original : value);
+  if (loss)
+    throw new TypeError(`JSON cannot represent ${loss.what}${key && ` in "${key}"`}; ${loss.fix ?? "convert it, or use another codec"}`);
   return value;
+}
+
+function describeLoss(value: unknown): { what: string; fix?: string } | undefined {
+  if (typeof value === "number") return Number.isFinite(value) ? undefined : { what: String(value) };
+  if (typeof value === "function" || typeof value === "symbol") return { what: summarize(value) };
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
+  if (hasMethods(value, "then")) return { what: "a Promise", fix: "await it" };
+  if (value instanceof Error || types.isNativeError(value)) return { what: "an Error", fix: "throw it, or pass its message" };
+  if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value))
+    return { what: "bytes", fix: "convert them to Base64, or use bytesCodec" };
+  // Other built-in classes, such as RegExp and Response, keep their state in private slots and would become `{}`.
+  const isOpaque = classOf(value) !== "Object" && !types.isBoxedPrimitive(value) && Object.keys(value).length === 0;
+  return isOpaque || types.isMap(value) || types.isSet(value) ? { what: summarize(value) } : undefined;
 }
 
 function rejectRoundedIntegers(json: string): void {

@@ -1,4 +1,7 @@
 /** Job definitions, which submitters and workers share. */
+
+import { checkCodec, JOB_CHECKS } from "./checks/jobs.js";
+import * as is from "./checks/values.js";
 import { type Codec, type StandardSchema, type Validator, ValueType } from "./codecs.js";
 import type { JobOptions } from "./options.js";
 
@@ -40,6 +43,19 @@ export interface DefinitionOptions<Payload, Result, Input = Payload> extends Job
   resultCodec?: Codec<Result>;
 }
 
+const checkValidator = is.satisfying(
+  "a Standard Schema or a function",
+  (value) => typeof value === "function" || "~standard" in Object(value),
+);
+
+const DEFINITION_CHECKS: is.Checks<DefinitionOptions<unknown, unknown>> = {
+  ...JOB_CHECKS,
+  validate: checkValidator,
+  validateResult: checkValidator,
+  payloadCodec: checkCodec,
+  resultCodec: checkCodec,
+};
+
 /** Defines a kind of job whose payload type is inferred from a Standard Schema. */
 export function defineJob<Payload, Result, Input>(
   kind: string,
@@ -60,6 +76,8 @@ export function defineJob<Payload, Result, Input>(
   kind: string,
   options: DefinitionOptions<Payload, Result, Input> = {},
 ): JobDefinition<Payload, Result, Input> {
+  is.nonEmptyString(kind, "kind");
+  is.checkOptions(options, DEFINITION_CHECKS);
   const { validate, validateResult, payloadCodec, resultCodec, ...defaults } = options;
   const payloadType = new ValueType(`payload of ${kind}`, payloadCodec, validate);
   const resultType = new ValueType(`result of ${kind}`, resultCodec, validateResult);

@@ -62,12 +62,10 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
   maySpawn: (targets) => ({ may_spawn: [...new Map(spawnTargets(targets).map((target) => [JSON.stringify(target), target])).values()] }),
 };
 
-/** Encodes job options, and further options that `extra` describes. An unknown option is an error. */
+/** Encodes job options, and further options that `extra` describes. The caller has checked their names and types. */
 export function encodeOptions<Extra = object>(options: object, extra?: Encoders<Extra>): Fields {
   const values = options as Fields;
   const encoders: Record<string, (value: never) => Fields> = { ...JOB_ENCODERS, ...extra };
-  const unknown = Object.keys(values).find((name) => !Object.hasOwn(encoders, name));
-  if (unknown) throw invalidArgument(unknown, "unknown option; see JobOptions in the API reference");
   for (const group of EXCLUSIVE_OPTIONS) {
     const [first, second] = group.filter((name) => (values[name] ?? false) !== false);
     if (second) throw invalidArgument(second, `cannot be combined with ${first}; pass only one of them`);
@@ -96,9 +94,8 @@ function duration(value: number | string): string {
   return value === null ? value : formatDuration(value);
 }
 
-/** JSON would turn an invalid date into null, and the job would run at once. */
 function timestamp(time: Date): string {
-  return time === null ? time : new Date(time).toISOString();
+  return time === null ? time : time.toISOString();
 }
 
 /** A definition adds its own targets, because a descendant can only narrow the list. */

@@ -1,4 +1,5 @@
 /** The errors that calls throw, and those with which a job controls its outcome. */
+import { inspect } from "node:util";
 import type { FinalState } from "./client/records.js";
 import { type Duration, formatDuration } from "./time.js";
 
@@ -24,8 +25,6 @@ export class CallError extends Error {
 
 /** Thrown by `JobHandle.result` if the job finished without success. */
 export class JobFailedError extends Error {
-  override name = "JobFailedError";
-
   constructor(
     readonly jobId: string,
     readonly state: FinalState,
@@ -37,9 +36,7 @@ export class JobFailedError extends Error {
 }
 
 /** A payload or result that cannot be encoded or decoded, or that its validator rejects. */
-export class InvalidValueError extends Error {
-  override name = "InvalidValueError";
-}
+export class InvalidValueError extends Error {}
 
 /** Throw this to fail the job permanently. The outcome is EXECUTE_FAILED, and the run is not retried. */
 export class Failed extends Error {}
@@ -51,7 +48,7 @@ export class Later extends Error {
 
   constructor(why: string, after?: Duration) {
     super(why);
-    this.after = after === undefined ? undefined : formatDuration(after);
+    this.after = typeof after === "number" ? formatDuration(after) : after;
   }
 }
 
@@ -67,13 +64,12 @@ const STOP_MESSAGES: Record<StopCode, string> = {
 
 /** The `reason` of a job's aborted signal. */
 export class Stopped extends Error {
-  override name = "Stopped";
-
   constructor(
     readonly code: StopCode,
     detail = "",
   ) {
-    super(detail ? `${STOP_MESSAGES[code]}: ${detail}` : STOP_MESSAGES[code]);
+    // The detail of a disconnection is a cause other than lost contact.
+    super(detail ? `${code === "DISCONNECTED" ? "stopped" : STOP_MESSAGES[code]}: ${detail}` : STOP_MESSAGES[code]);
   }
 }
 
@@ -92,10 +88,34 @@ export function isDenied(error: unknown): error is CallError {
 /** Returns the message of any thrown value. It never throws. */
 export function messageOf(thrown: unknown): string {
   try {
-    return String((thrown as Error | undefined)?.message ?? thrown);
+    return textOf((thrown as Error | undefined)?.message ?? thrown);
   } catch {
     return "a value that cannot be converted to text";
   }
+}
+
+/** Like `String`, but shows the members of an object that has no text form of its own. */
+export function textOf(value: unknown): string {
+  if (typeof value !== "object" || value === null) return String(value);
+  const text = "toString" in value ? String(value) : "[object Object]";
+  return text.includes("[object Object]") && !(value instanceof Error)
+    ? redact(inspect(withoutCredentials(value, 0), { breakLength: Infinity, depth: SHOWN_DEPTH_MAX }))
+    : text;
+}
+
+/** The depth also ends a cycle. */
+const SHOWN_DEPTH_MAX = 3;
+const SHOWN_MEMBERS_MAX = 20;
+const CREDENTIAL_NAME = /pass|pwd|secret|token|auth|cookie|credential|key|session|header/i;
+
+function withoutCredentials(value: unknown, depth: number): unknown {
+  if (typeof value !== "object" || value === null || value instanceof Date) return value;
+  if (value instanceof Error) return String(value);
+  if (depth === SHOWN_DEPTH_MAX || ArrayBuffer.isView(value)) return "...";
+  const members = Object.entries(value)
+    .slice(0, SHOWN_MEMBERS_MAX)
+    .map(([name, member]) => [name, CREDENTIAL_NAME.test(name) ? "[hidden]" : withoutCredentials(member, depth + 1)]);
+  return Array.isArray(value) ? members.map(([, member]) => member) : Object.fromEntries(members);
 }
 
 /** Removes API tokens, which users sometimes put where a file name or address belongs. */
@@ -105,6 +125,7 @@ export function redact(text: string): string {
 
 // An application can load both the ESM and the CommonJS build. These brands make `instanceof` work across the two.
 for (const [name, type] of Object.entries({ CallError, JobFailedError, InvalidValueError, Failed, Later, Stopped })) {
+  Object.defineProperty(type.prototype, "name", { value: name, writable: true, configurable: true });
   const brand = Symbol.for(`raftsman.${name}`);
   Object.defineProperty(type.prototype, brand, { value: true });
   Object.defineProperty(type, Symbol.hasInstance, {

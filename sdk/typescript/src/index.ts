@@ -23,7 +23,7 @@ export type {
   StepStatus,
 } from "./client/records.js";
 export type { PreparedJob } from "./client/submit.js";
-export { bytesCodec, type Codec, type StandardSchema, textCodec, type Validator } from "./codecs.js";
+export { bytesCodec, type Codec, jsonCodec, type StandardSchema, textCodec, type Validator } from "./codecs.js";
 export { type AnyJobDefinition, type DefinitionOptions, defineJob, type JobDefinition, type PayloadArguments } from "./definition.js";
 export { CallError, Failed, InvalidValueError, JobFailedError, Later, type StopCode, Stopped } from "./errors.js";
 export type { ConnectionOptions } from "./http/access.js";

@@ -1,6 +1,8 @@
 /** What workers and feedback listeners have in common as members of a node group. */
+
 import { randomBytes, randomInt } from "node:crypto";
 import { hostname } from "node:os";
+import * as is from "./checks/values.js";
 
 /** The fields that identify a member in each of its requests. */
 export interface Member {
@@ -15,6 +17,11 @@ export const DRAIN_TIMEOUT_MS = 25_000;
 export const LEAVE_TIMEOUT_MS = 4000;
 /** A response that was already in flight can deliver finished work again, so this many ids are remembered. */
 const REMEMBERED_MAX = 16_384;
+
+/** Checks the options of `close`. */
+export function checkCloseOptions(options: unknown): void {
+  is.checkOptions(options, { timeout: is.timeLimit, signal: is.signal }, "to close without waiting, pass { timeout: 0 }");
+}
 
 export function newMember(nodeGroup: string, identity: string): Member {
   return { node_group: nodeGroup, identity, start_number: randomInt(1, 2 ** 48) };

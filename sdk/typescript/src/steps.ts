@@ -1,4 +1,7 @@
 /** The steps of workflows. */
+
+import { checkDefinition, checkStepRef, JOB_CHECKS, jobChecks } from "./checks/jobs.js";
+import * as is from "./checks/values.js";
 import type { JobDefinition } from "./definition.js";
 import { type Encoders, encodeOptions } from "./encode.js";
 import type { Fields } from "./http/json.js";
@@ -53,6 +56,21 @@ export interface StepOptions<Input = unknown> extends StepLinks<Input>, Pick<Job
   payload?: Input;
 }
 
+const STEP_CHECKS: is.Checks<StepOptions> = {
+  ...jobChecks(SHARED_OPTIONS),
+  payload: is.anything,
+  after: is.listOf(checkStepRef),
+  when: is.string,
+  payloadFrom: checkStepRef,
+  itemsFrom: checkStepRef,
+  eachItem: is.boolean,
+  delay: is.duration,
+  approval: is.boolean,
+  sticky: is.boolean,
+  needFeedback: is.boolean,
+  gateKeyFromItem: is.boolean,
+};
+
 const LINK_ENCODERS: Encoders<StepLinks> = {
   after: (steps) => ({ after: steps.map(stepName) }),
   when: (when) => ({ when }),
@@ -75,6 +93,9 @@ export function step<Payload, Result, Input>(
   job: JobDefinition<Payload, Result, Input> | null,
   options: StepOptions<NoInfer<Input>> = {},
 ): Step<Result> {
+  is.nonEmptyString(name, "name");
+  if (job !== null) checkDefinition(job, "definition");
+  is.checkOptions(options, STEP_CHECKS);
   const { payload, ...given } = options;
   const defaults = Object.fromEntries(SHARED_OPTIONS.map((option) => [option, job?.defaults[option]]));
   const fields: Fields = { name, ...encodeOptions(withDefaults<object>(defaults, given), LINK_ENCODERS) };
@@ -97,6 +118,8 @@ export interface Continuation {
 
 /** Return this from a job to continue its run with steps. The job's `maySpawn` must list their kinds. */
 export function continueWith(steps: readonly Step[], options: Pick<JobOptions, "onFailure"> = {}): Continuation {
+  JOB_CHECKS.steps(steps, "steps");
+  is.checkOptions(options, jobChecks(["onFailure"]));
   return Object.assign({ steps, continuationFields: encodeOptions({ ...options, steps }) }, { [CONTINUATION]: true });
 }
 
@@ -105,5 +128,6 @@ export function isContinuation(value: unknown): value is Continuation {
 }
 
 export function stepName(reference: StepRef): string {
+  checkStepRef(reference, "step");
   return typeof reference === "string" ? reference : reference.name;
 }

@@ -36,7 +36,7 @@ describe("a client", { concurrency: true }, () => {
     await assert.rejects(client.submit(echo, 1, { attempts: 3 } as JobOptions), { fields: ["attempts"] });
     await assert.rejects(client.submit(echo, 1, { delay: 1, cron: "@daily" }), /cron: cannot be combined with delay/);
     await assert.rejects(client.submit(echo, 1, { debounce: "1s" }), { fields: ["taskId"] });
-    await assert.rejects(client.submit(echo, 1, { at: new Date("soon") }), RangeError);
+    await assert.rejects(client.submit(echo, 1, { at: new Date("soon") }), { fields: ["at"] });
     await assert.rejects(client.submit(echo, 1, { steps: [] }), { fields: ["steps"] });
     await assert.rejects(client.submit(defineJob("mail", { validate: z.email() }), "ann"), InvalidValueError);
     assert.deepEqual(await collect(client.list({ nodeGroup })), []);
@@ -162,11 +162,13 @@ describe("a client", { concurrency: true }, () => {
       (await gates.list()).map((gate) => gate.limits?.totalRate),
       ["10/s"],
     );
+    assert.equal(await gates.set("api", (await gates.get("api")).gate.limits ?? {}), false);
     await gates.delete("api");
     await assert.rejects(gates.get("api"), { reason: "GATE_NOT_FOUND" });
     await calendars.set(nodeGroup, { weekend: [], days: [{ date: "2031-01-01", name: "New Year" }] });
     const { weekend, days } = await calendars.get(nodeGroup);
     assert.deepEqual([weekend, days?.[0]?.name], [[], "New Year"]);
+    assert.equal(await calendars.set(nodeGroup, await calendars.get(nodeGroup)), false);
     assert.ok((await calendars.list()).some(({ name }) => name === nodeGroup));
     await calendars.delete(nodeGroup);
     await assert.rejects(calendars.get(nodeGroup), { reason: "CALENDAR_NOT_FOUND" });

@@ -15,6 +15,7 @@ it("the untyped Client and TaskTracker keep working", async () => {
       return job.payload;
     },
     fail: () => Promise.reject(new Failed("no such order")),
+    object: () => Promise.reject({ code: 42 }),
     later: async (job) => (job.told.attempt === 1 ? Promise.reject(new Later("busy", "1ms")) : "second"),
     slow: (job) => untilAborted(job.signal),
   };
@@ -26,6 +27,7 @@ it("the untyped Client and TaskTracker keep working", async () => {
     const exact = '{"b":1,"1":2.0}';
     assert.deepEqual(await finish("echo", { payload: exact }), { state: "SUCCEEDED", result: Buffer.from(exact), error: "" });
     assert.deepEqual(await finish("fail"), { state: "FAILED", result: Buffer.alloc(0), error: "no such order" });
+    assert.equal((await finish("object")).error, "{ code: 42 }");
     assert.equal(String((await finish("later", { retry: { retries_max: 1, fixed: "1h" } })).result), "second");
     const { answer } = await client.call("POST", "/v1/jobs", { task_id: "slow", node_group, kind: "slow", run_timeout: "100ms" });
     assert.match((await client.result(answer.job_id)).error, /ran longer than its run timeout/);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { inspect } from "node:util";
-import { defineJob, type ExecutionMiddleware, Failed, Later, textCodec } from "raftsman";
+import { bytesCodec, CallError, defineJob, type ExecutionMiddleware, Failed, Later, textCodec } from "raftsman";
 import { runJob } from "raftsman/testing";
 import { z } from "zod";
 import { collect } from "./support.js";
@@ -45,6 +45,67 @@ it("fails a result over the limit, and accepts one at the limit", async () => {
 it("fails a result that JSON would change", async () => {
   for (const value of [Number.NaN, new Map(), { ids: new Set() }, 1n]) {
     assert.match((await runJob(echo, () => value, null)).error ?? "", /^cannot encode the result of echo/);
+  }
+});
+
+const LOSSY_VALUES: [string, unknown][] = [
+  ["a Promise", Promise.resolve(1)],
+  ["an Error", new TypeError("no")],
+  ["bytes", Buffer.from("a")],
+  ["bytes", new Uint8Array(1)],
+  ["bytes", new ArrayBuffer(1)],
+  ["an invalid Date", new Date("soon")],
+  ["a RegExp", /a/],
+  ["a URLSearchParams", new URLSearchParams("a=b")],
+  ["a function", () => 1],
+  ["a symbol", Symbol()],
+];
+
+for (const [name, value] of LOSSY_VALUES) {
+  it(`rejects ${name} inside a payload or result`, async () => {
+    const message = new RegExp(`JSON cannot represent ${name} in "value"`);
+    await assert.rejects(
+      runJob(echo, () => 1, { value }),
+      { name: "InvalidValueError", message },
+    );
+    const { outcome, error } = await runJob(echo, () => [{ value }], null);
+    assert.equal(outcome, "EXECUTE_FAILED");
+    assert.match(error ?? "", message);
+  });
+}
+
+it("accepts class instances, toJSON and data that only resembles a Buffer", async () => {
+  class Order {
+    id = 7;
+  }
+  const lookalike = { type: "Buffer", data: [1] };
+  const value = [new Order(), new URL("https://a.example/"), Object.assign(new Error(), { toJSON: () => "e" }), lookalike, {}, [], null];
+  assert.deepEqual((await runJob(echo, () => value, null)).result, [{ id: 7 }, "https://a.example/", "e", lookalike, {}, [], null]);
+});
+
+it("does not coerce a value for the text and bytes codecs", async () => {
+  const text = defineJob<undefined, string>("text", { resultCodec: textCodec });
+  const binary = defineJob<undefined, Uint8Array>("binary", { resultCodec: bytesCodec });
+  assert.match((await runJob(text, () => ["a"] as never, undefined)).error ?? "", /needs a string/);
+  assert.match((await runJob(text, () => "\ud83d", undefined)).error ?? "", /surrogate/);
+  assert.match((await runJob(binary, () => new Uint16Array([256]) as never, undefined)).error ?? "", /needs a Uint8Array/);
+});
+
+it("shows the members of a thrown or logged object, except credentials", async () => {
+  const thrown = { code: 42, request: { url: "/orders", headers: { Authorization: "hunter2" }, apiKey: "hunter2" }, self: {} };
+  thrown.self = thrown;
+  for (const value of [thrown, [thrown], { message: thrown }, new Error("outer", { cause: thrown })]) {
+    const { error = "" } = await runJob(echo, () => Promise.reject(value), null);
+    assert.match(error, /code: 42/);
+    assert.doesNotMatch(error, /hunter2|object Object/);
+  }
+  assert.equal((await runJob(echo, (job) => job.log({ code: 42 } as never), null)).logs[0]?.text, "{ code: 42 }");
+});
+
+it("names each error after its class", () => {
+  for (const error of [new CallError("BUSY", "busy", true, false), new Failed("no"), new Later("soon")]) {
+    assert.equal(error.name, error.constructor.name);
+    assert.ok(error.stack?.startsWith(`${error.name}: `));
   }
 });
 

@@ -65,11 +65,14 @@ export interface Body {
   executions?: string[];
 }
 
+const REVOKED = { message: "the token was revoked", details: [{ reason: "UNAUTHENTICATED" }] };
+
 /** Starts a scripted JobTracker. A number that `respond` returns is an error status, and `undefined` means no response. */
 export async function fakeJobTracker(t: TestContext, respond: (request: IncomingMessage, body: Body) => unknown): Promise<string> {
   const server = createServer(async (request, response) => {
     const reply = await respond(request, JSON.parse((await text(request).catch(() => "")) || "{}"));
-    if (typeof reply === "number") response.writeHead(reply).end();
+    if (reply === 401) response.writeHead(reply).end(JSON.stringify({ error: REVOKED }));
+    else if (typeof reply === "number") response.writeHead(reply).end();
     else if (reply) response.end(JSON.stringify(reply));
   });
   // The server stays open, because workers still leave through it after the test, but it does not keep Node alive.

@@ -90,6 +90,49 @@ describe("a worker", { concurrency: true }, () => {
     await Promise.all([worker.run({ processSignals: [] }), until(() => polls > 3).then(() => worker.close())]);
   });
 
+  it("is unhealthy while its token is rejected, and says so", async (t) => {
+    const { newWorker, logged } = fixture(t);
+    // The first failure uses up the quota of retry warnings, which must not hide the rejection.
+    const failures = [503, 401, 401];
+    const health: boolean[] = [];
+    const addresses = await fakeJobTracker(t, (_, body) => {
+      health.push(worker.healthy);
+      return (body.poll_number === 2 && failures.shift()) || setTimeout(20, { stop_working_after: "1h" });
+    });
+    const worker = newWorker({ addresses }).handle(task, never);
+    await worker.start();
+    await until(() => health.length >= 6);
+    assert.deepEqual(health.slice(0, 6), [false, true, true, false, false, true]);
+    assert.equal(logged.filter((line) => /rejected the worker's token.*revoked/.test(line)).length, 1);
+  });
+
+  it("blames a rejected token when it stops its jobs and shuts down", async (t) => {
+    const { newWorker, logged } = fixture(t);
+    const jobs = [{ execution: "1", run_id: "1.0/0", kind: "task", attempt: 1 }];
+    let isRevoked = false;
+    const addresses = await fakeJobTracker(t, () => (isRevoked ? 401 : setTimeout(20, { stop_working_after: "3s", jobs })));
+    let signal: AbortSignal | undefined;
+    const worker = newWorker({ addresses }).handle(task, (job) => {
+      [signal, isRevoked] = [job.signal, true];
+      return untilAborted(job.signal);
+    });
+    await worker.start();
+    await until(() => signal?.aborted);
+    await worker.close({ timeout: 0 });
+    assert.equal(signal?.reason.code, "DISCONNECTED");
+    assert.match(signal?.reason.message, /rejected the worker's token/);
+    assert.match(logged.at(-1) ?? "", /rejected the worker's token.*results may be unreported/);
+    assert.doesNotMatch(logged.join("\n"), /lost contact|no JobTracker responded/);
+  });
+
+  it("cannot be started again after it was closed", async (t) => {
+    const worker = fixture(t).newWorker().handle(task, never);
+    await Promise.all([worker.start(), worker.start()]);
+    await worker.close();
+    await assert.rejects(worker.start(), /cannot call start .* closed; create a new one/);
+    await assert.rejects(worker.run(), /cannot call run .* closed; create a new one/);
+  });
+
   it("passes its trace context to the jobs that it submits", async (t) => {
     const { client, newWorker } = fixture(t);
     const child = defineJob("child");

@@ -1,6 +1,7 @@
 /** The requests of a client: reads, idempotent changes and paged lists. */
+
 import { randomUUID } from "node:crypto";
-import { invalidArgument } from "../errors.js";
+import * as is from "../checks/values.js";
 import { type Fields, query, toRecord } from "../http/json.js";
 import { type Feature, FeatureLevel } from "../http/levels.js";
 import type { Request, Transport } from "../http/transport.js";
@@ -27,6 +28,15 @@ export interface PageOptions extends CallOptions {
   pageToken?: string;
 }
 
+export const CALL_CHECKS: is.Checks<CallOptions> = { signal: is.signal, requestTimeout: is.timeLimit };
+
+export const CHANGE_CHECKS: is.Checks<ChangeOptions> = {
+  ...CALL_CHECKS,
+  requestId: is.satisfying("a string of printable ASCII that is not empty", (id) => typeof id === "string" && /^[\x20-\x7e]+$/.test(id)),
+};
+
+export const PAGE_CHECKS: is.Checks<PageOptions> = { ...CALL_CHECKS, pageSize: is.integer, pageToken: is.string };
+
 const PAGE_SIZE = 200;
 
 export class Api {
@@ -50,7 +60,6 @@ export class Api {
   /** Sends a POST, or a DELETE if there is no body. It first checks that the cluster supports `feature`. */
   async change<T>(path: string, body: Fields | undefined, options: ChangeOptions, feature?: Feature): Promise<T> {
     const { requestId = randomUUID() } = options;
-    if (!/^[\x20-\x7e]+$/.test(requestId)) throw invalidArgument("requestId", "use a string of printable ASCII that is not empty");
     await this.#level.require(feature, this.limits(options));
     return this.#call({ method: body ? "POST" : "DELETE", path, body, requestId, ...this.limits(options) });
   }

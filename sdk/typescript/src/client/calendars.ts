@@ -1,7 +1,8 @@
 /** The management of business calendars, which give cron jobs their working days. */
+import * as is from "../checks/values.js";
 import { path } from "../http/json.js";
 import { GATES } from "../http/levels.js";
-import type { Api, CallOptions, ChangeOptions } from "./api.js";
+import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions } from "./api.js";
 
 /** A holiday, or a make-up working day. */
 export interface CalendarDay {
@@ -29,6 +30,12 @@ export interface Calendar extends CalendarDays {
   jobs: number;
 }
 
+const DAYS_CHECKS: is.Checks<CalendarDays> = {
+  weekend: is.listOf(is.integer),
+  days: is.listOf(is.objectOf<CalendarDay>({ date: is.string, working: is.boolean, name: is.string })),
+  coveredUntil: is.string,
+};
+
 /** The cluster's calendars. Changes require an unscoped operator token. */
 export class Calendars {
   readonly #api: Api;
@@ -40,16 +47,23 @@ export class Calendars {
 
   /** Returns the calendars without their days, sorted by name. */
   async list(options: CallOptions = {}): Promise<Calendar[]> {
+    is.checkOptions(options, CALL_CHECKS);
     return (await this.#api.read<{ calendars?: Calendar[] }>(path("calendars"), options)).calendars ?? [];
   }
 
   /** Returns a calendar with its days. */
   async get(name: string, options: CallOptions = {}): Promise<Calendar> {
+    is.nonEmptyString(name, "name");
+    is.checkOptions(options, CALL_CHECKS);
     return (await this.#api.read<{ calendar: Calendar }>(path("calendars", name), options)).calendar;
   }
 
   /** Creates a calendar or replaces all its days, and returns whether that changed it. */
   async set(name: string, calendar: CalendarDays, options: ChangeOptions & { expectedRevision?: number } = {}): Promise<boolean> {
+    is.nonEmptyString(name, "name");
+    // A calendar that `get` returned has further members, and may be passed back.
+    is.checkOptions("revision" in Object(calendar) ? pickDays(calendar) : calendar, DAYS_CHECKS);
+    is.checkOptions(options, { ...CHANGE_CHECKS, expectedRevision: is.integer });
     const { weekend = [6, 7], days, coveredUntil } = calendar;
     const body = {
       weekend,
@@ -63,6 +77,12 @@ export class Calendars {
 
   /** Deletes a calendar that no active job uses. */
   async delete(name: string, options: ChangeOptions = {}): Promise<void> {
+    is.nonEmptyString(name, "name");
+    is.checkOptions(options, CHANGE_CHECKS);
     await this.#api.change(path("calendars", name), undefined, options, GATES);
   }
+}
+
+function pickDays({ weekend, days, coveredUntil }: CalendarDays): CalendarDays {
+  return { weekend, days, coveredUntil };
 }

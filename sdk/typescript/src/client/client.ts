@@ -1,13 +1,16 @@
 /** The JobClient, which submits, finds and lists jobs. */
+
+import { checkDefinition, checkHandler, isDefinition, JOB_CHECKS } from "../checks/jobs.js";
+import * as is from "../checks/values.js";
 import { type AnyJobDefinition, defineJob, type JobDefinition, type PayloadArguments } from "../definition.js";
-import type { ConnectionOptions } from "../http/access.js";
+import { CONNECTION_CHECKS, type ConnectionOptions } from "../http/access.js";
 import { path } from "../http/json.js";
 import { Transport } from "../http/transport.js";
 import { Log, type Logger } from "../logger.js";
 import type { SubmitMiddleware, SubmitResult } from "../middleware.js";
 import type { JobOptions } from "../options.js";
 import { type Duration, milliseconds } from "../time.js";
-import { Api, type CallOptions, type ChangeOptions, type PageOptions } from "./api.js";
+import { Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions, PAGE_CHECKS, type PageOptions } from "./api.js";
 import { Calendars } from "./calendars.js";
 import { type FeedbackHandler, Listener, type ListenOptions } from "./feedback.js";
 import { Gates } from "./gates.js";
@@ -50,11 +53,48 @@ export interface JobFilter extends PageOptions {
   topLevelOnly?: boolean;
 }
 
+const CLIENT_CHECKS: is.Checks<ClientOptions> = {
+  ...CONNECTION_CHECKS,
+  nodeGroup: is.string,
+  requestTimeout: is.timeLimit,
+  middleware: is.listOf(is.callable),
+  logger: is.logger,
+};
+
+const SUBMIT_CHECKS: is.Checks<SubmitOptions> = { ...JOB_CHECKS, ...CHANGE_CHECKS };
+
+const FILTER_CHECKS: is.Checks<JobFilter> = {
+  nodeGroup: is.string,
+  kind: is.string,
+  states: is.listOf(is.string),
+  jobType: is.string,
+  taskId: is.string,
+  taskIdPrefix: is.string,
+  search: is.string,
+  owner: is.string,
+  tags: is.listOf(is.string),
+  newestFirst: is.boolean,
+  topLevelOnly: is.boolean,
+  ...PAGE_CHECKS,
+};
+
+const LISTEN_CHECKS: is.Checks<ListenOptions> = { concurrency: is.integerFrom(1), identity: is.string, signal: is.signal };
+
+const checkBatch = is.listOf(
+  is.satisfying(
+    "a prepared job",
+    (job) => isDefinition(Object(job).definition),
+    "create each with prepareJob(definition, payload, options)",
+  ),
+);
+
 /** Prepares a job for {@link JobClient.submitMany}, and checks the type of its payload. */
 export function prepareJob<Payload, Result, Input>(
   definition: JobDefinition<Payload, Result, Input>,
   ...[payload, options = {}]: PayloadArguments<NoInfer<Input>, JobOptions>
 ): PreparedJob {
+  checkDefinition(definition, "definition");
+  is.checkOptions(options, JOB_CHECKS);
   return { definition, payload, options };
 }
 
@@ -74,6 +114,7 @@ export class JobClient {
   readonly #listeners = new Set<Listener>();
 
   constructor(options: ClientOptions = {}) {
+    is.checkOptions(options, CLIENT_CHECKS);
     this.nodeGroup = options.nodeGroup ?? "default";
     this.#api = new Api(new Transport(options), milliseconds(options.requestTimeout ?? "30s"));
     this.#submitter = new Submitter(this.#api, this.nodeGroup, [...(options.middleware ?? [])]);
@@ -85,12 +126,16 @@ export class JobClient {
     definition: JobDefinition<Payload, Result, Input>,
     ...[payload, given = {}]: PayloadArguments<NoInfer<Input>, SubmitOptions>
   ): Promise<SubmittedJob<Input, Result>> {
+    checkDefinition(definition, "definition");
+    is.checkOptions(given, SUBMIT_CHECKS);
     const { signal, requestId, requestTimeout, ...options } = given;
     return this.#submitted(definition, await this.#submitter.one({ definition, payload, options }, { signal, requestId, requestTimeout }));
   }
 
   /** Submits up to 10,000 jobs in one request. Returns a handle or an error for each job, in the same order. */
   async submitMany(jobs: readonly PreparedJob[], options: ChangeOptions = {}): Promise<(SubmittedJob | Error)[]> {
+    checkBatch(jobs, "jobs");
+    is.checkOptions(options, CHANGE_CHECKS);
     const results = await this.#submitter.many(jobs, options);
     return results.map((result, index) => (result instanceof Error ? result : this.#submitted(jobs[index]?.definition ?? UNTYPED, result)));
   }
@@ -100,27 +145,34 @@ export class JobClient {
     jobId: string,
     definition?: JobDefinition<Payload, Result, Input>,
   ): JobHandle<Input, Result> {
+    is.nonEmptyString(jobId, "jobId");
+    if (definition !== undefined) checkDefinition(definition, "definition");
     return new JobHandle(this.#api, jobId, definition ?? UNTYPED);
   }
 
   /** Returns the active job with this task id or, if there is none, the most recent job that had it. */
   async task(taskId: string, options: CallOptions & { nodeGroup?: string } = {}): Promise<JobHandle> {
+    is.nonEmptyString(taskId, "taskId");
+    is.checkOptions(options, { nodeGroup: is.string, ...CALL_CHECKS });
     const { job } = await this.#api.read<{ job: JobInfo }>(path("groups", options.nodeGroup ?? this.nodeGroup, "tasks", taskId), options);
     return this.job(job.jobId);
   }
 
   /** Iterates over jobs, and fetches pages as needed. Without `nodeGroup`, it lists the jobs of all groups. */
-  list(filter: JobFilter = {}): AsyncGenerator<JobInfo, void> {
-    return this.#api.items(path("jobs"), "jobs", filter);
+  async *list(filter: JobFilter = {}): AsyncGenerator<JobInfo, void> {
+    is.checkOptions(filter, FILTER_CHECKS);
+    yield* this.#api.items<JobInfo>(path("jobs"), "jobs", filter);
   }
 
   /** Returns one page of jobs. */
-  listPage(filter: JobFilter = {}): Promise<Page<JobInfo>> {
+  async listPage(filter: JobFilter = {}): Promise<Page<JobInfo>> {
+    is.checkOptions(filter, FILTER_CHECKS);
     return this.#api.page(path("jobs"), "jobs", filter);
   }
 
   /** Returns the gates of a node group, by default the client's. */
   gates(nodeGroup: string = this.nodeGroup): Gates {
+    is.nonEmptyString(nodeGroup, "nodeGroup");
     return new Gates(this.#api, nodeGroup);
   }
 
@@ -134,6 +186,9 @@ export class JobClient {
    * again later, possibly to another member of the group.
    */
   listen(group: string, handler: FeedbackHandler, options: ListenOptions = {}): Listener {
+    is.nonEmptyString(group, "group");
+    checkHandler(handler, "handler");
+    is.checkOptions(options, LISTEN_CHECKS);
     const listener = new Listener(this.#api.transport, this.#log, handler, { ...options, group });
     this.#listeners.add(listener);
     const forget = () => this.#listeners.delete(listener);
@@ -143,6 +198,7 @@ export class JobClient {
 
   /** Closes the client's listeners and connections. Calls in flight reject with the reason `CLIENT_CLOSED`. */
   async close(options: { signal?: AbortSignal } = {}): Promise<void> {
+    is.checkOptions(options, { signal: is.signal });
     await Promise.all([...this.#listeners].map((listener) => listener.close(options)));
     this.#api.transport.close();
   }

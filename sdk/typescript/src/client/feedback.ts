@@ -4,7 +4,7 @@ import { messageOf } from "../errors.js";
 import { path, toRecord } from "../http/json.js";
 import { isCredentialError, LONG_POLL_TIMEOUT_MS, REJECTION_DELAY_MS, type Transport } from "../http/transport.js";
 import type { Log } from "../logger.js";
-import { DRAIN_TIMEOUT_MS, generateIdentity, LEAVE_TIMEOUT_MS, type Member, newMember, remember } from "../member.js";
+import { checkCloseOptions, DRAIN_TIMEOUT_MS, generateIdentity, LEAVE_TIMEOUT_MS, type Member, newMember, remember } from "../member.js";
 import { type Duration, milliseconds, onAbort, pause, TIMER_MS_MAX } from "../time.js";
 import { truncate } from "../worker/job-log.js";
 import type { FinalState } from "./records.js";
@@ -87,6 +87,7 @@ export class Listener {
    * takes longer goes to another member of the group. Aborting `signal` ends the wait.
    */
   async close(options: { timeout?: Duration; signal?: AbortSignal } = {}): Promise<void> {
+    checkCloseOptions(options);
     this.#isClosing = true;
     const end = () => this.#end.abort();
     const timer = setTimeout(end, Math.min(milliseconds(options.timeout ?? DRAIN_TIMEOUT_MS), TIMER_MS_MAX));

@@ -1,9 +1,13 @@
 /** The management of gates, which limit the concurrency and the rate of runs per key. */
+
+import { GATE_CHECKS } from "../checks/jobs.js";
+import * as is from "../checks/values.js";
 import { message } from "../encode.js";
+import { invalidArgument } from "../errors.js";
 import { type Fields, path, query } from "../http/json.js";
 import { GATES } from "../http/levels.js";
 import type { GateLimits } from "../options.js";
-import type { Api, CallOptions, ChangeOptions } from "./api.js";
+import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions } from "./api.js";
 
 /** A gate and its current use. */
 export interface GateStatus {
@@ -49,6 +53,8 @@ export interface GateDetails {
   overriddenKeys?: GateKeyStatus[];
 }
 
+const KEY_CHECKS: is.Checks<KeyLimits> = { concurrency: is.integer, rate: is.string, burst: is.integer, weight: is.integer };
+
 /** The gates of one node group. Changes require the operator role. */
 export class Gates {
   readonly #api: Api;
@@ -62,31 +68,47 @@ export class Gates {
 
   /** Returns the gates, sorted by name. */
   async list(options: CallOptions = {}): Promise<GateStatus[]> {
+    is.checkOptions(options, CALL_CHECKS);
     return (await this.#api.read<{ gates?: GateStatus[] }>(this.#path(), options)).gates ?? [];
   }
 
   /** Returns a gate with up to `keysMax` keys in each list, and with the state of `key`. */
-  get(name: string, options: CallOptions & { key?: string; keysMax?: number } = {}): Promise<GateDetails> {
+  async get(name: string, options: CallOptions & { key?: string; keysMax?: number } = {}): Promise<GateDetails> {
+    is.nonEmptyString(name, "name");
+    is.checkOptions(options, { ...CALL_CHECKS, key: is.string, keysMax: is.integer });
     return this.#api.read(this.#path(name) + query({ key: options.key, keysMax: options.keysMax }), options);
   }
 
   /** Creates a gate or replaces all its limits, and returns whether that changed it. Declarations in jobs are then ignored. */
-  set(name: string, limits: GateLimits, options: ChangeOptions & { expectedRevision?: number } = {}): Promise<boolean> {
+  async set(name: string, limits: GateLimits, options: ChangeOptions & { expectedRevision?: number } = {}): Promise<boolean> {
+    is.nonEmptyString(name, "name");
+    is.checkOptions(limits, GATE_CHECKS);
+    is.checkOptions(options, { ...CHANGE_CHECKS, expectedRevision: is.integer });
     return this.#change(this.#path(name), { limits: message(limits), expected_revision: options.expectedRevision }, options);
   }
 
   /** Replaces the override of one key, or removes it if `limits` is `null`. Returns whether that changed it. */
-  setKey(name: string, key: string, limits: KeyLimits | null, options: ChangeOptions = {}): Promise<boolean> {
+  async setKey(name: string, key: string, limits: KeyLimits | null, options: ChangeOptions = {}): Promise<boolean> {
+    is.nonEmptyString(name, "name");
+    is.string(key, "key");
+    if (limits === undefined) throw invalidArgument("limits", "they are missing; pass null to remove the override");
+    if (limits !== null) is.checkOptions(limits, KEY_CHECKS);
+    is.checkOptions(options, CHANGE_CHECKS);
     return this.#change(this.#path(name, "override"), { key, limits }, options);
   }
 
   /** Reopens a key that a failed run has halted. Returns false if it was not halted. */
-  release(name: string, key: string, options: ChangeOptions = {}): Promise<boolean> {
+  async release(name: string, key: string, options: ChangeOptions = {}): Promise<boolean> {
+    is.nonEmptyString(name, "name");
+    is.string(key, "key");
+    is.checkOptions(options, CHANGE_CHECKS);
     return this.#change(this.#path(name, "release"), { key }, options);
   }
 
   /** Deletes a gate that has no active runs and no halted keys. */
   async delete(name: string, options: ChangeOptions = {}): Promise<void> {
+    is.nonEmptyString(name, "name");
+    is.checkOptions(options, CHANGE_CHECKS);
     await this.#change(this.#path(name), undefined, options);
   }
 

@@ -1,4 +1,7 @@
 /** The operations on one job. */
+
+import { checkStepRef, JOB_CHECKS } from "../checks/jobs.js";
+import * as is from "../checks/values.js";
 import type { AnyJobDefinition } from "../definition.js";
 import { encodeOptions } from "../encode.js";
 import { CallError, JobFailedError } from "../errors.js";
@@ -8,7 +11,7 @@ import { ATTEMPT_TIMEOUT_MS } from "../http/transport.js";
 import type { JobOptions } from "../options.js";
 import { type StepRef, stepName } from "../steps.js";
 import { type Duration, milliseconds } from "../time.js";
-import type { Api, CallOptions, ChangeOptions, PageOptions } from "./api.js";
+import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions, PAGE_CHECKS, type PageOptions } from "./api.js";
 import type { Child, Explanation, FinalState, FinishedJob, JobInfo, LogEntry, LogLevel, RunInfo, StepStatus } from "./records.js";
 
 /** The options of a call that waits for a job. */
@@ -31,6 +34,10 @@ export interface RunOption {
 
 /** The settings that an update changes. `null` resets a setting to the cluster's default. */
 export type JobChanges<Input> = { [Name in keyof JobOptions]?: JobOptions[Name] | null } & { payload?: Input };
+
+const OPERATION_CHECKS: is.Checks<OperationOptions> = { reason: is.string, ...CHANGE_CHECKS };
+const RUN_CHECKS: is.Checks<RunOption> = { runId: is.string };
+const DECISION_CHECKS = { reason: is.string, ...CALL_CHECKS, ...RUN_CHECKS };
 
 /** The length of one long poll for a result. The client then polls again, in case the JobTracker has failed. */
 const WAIT_POLL_MS = 5000;
@@ -55,6 +62,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
 
   /** Returns the job's current state. */
   async get(options: CallOptions = {}): Promise<JobInfo> {
+    is.checkOptions(options, CALL_CHECKS);
     return (await this.#api.read<{ job: JobInfo }>(path("jobs", this.id), options)).job;
   }
 
@@ -67,6 +75,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
 
   /** Waits for the job to finish in any state. */
   async wait(options: WaitOptions = {}): Promise<FinishedJob> {
+    is.checkOptions(options, { timeout: is.timeLimit, ...CALL_CHECKS });
     const limitMs = milliseconds(options.timeout ?? Infinity);
     const deadline = performance.now() + limitMs;
     const { signal, timeoutMs } = this.#api.limits(options);
@@ -92,32 +101,38 @@ export class JobHandle<Input = unknown, Result = unknown> {
   }
 
   /** Iterates over the job log, which holds the job's events and the lines that its code logged. */
-  logs(options: PageOptions & { levelMin?: LogLevel } = {}): AsyncGenerator<LogEntry, void> {
-    return this.#api.items(path("jobs", this.id, "logs"), "entries", options);
+  async *logs(options: PageOptions & { levelMin?: LogLevel } = {}): AsyncGenerator<LogEntry, void> {
+    is.checkOptions(options, { levelMin: is.string, ...PAGE_CHECKS });
+    yield* this.#api.items<LogEntry>(path("jobs", this.id, "logs"), "entries", options);
   }
 
   /** Cancels the job. `CANCEL_REQUESTED` means that a running execution was asked to stop. */
-  cancel(options: OperationOptions = {}): Promise<"CANCELLED" | "CANCEL_REQUESTED" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+  async cancel(options: OperationOptions = {}): Promise<"CANCELLED" | "CANCEL_REQUESTED" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    is.checkOptions(options, OPERATION_CHECKS);
     return this.#perform(path("jobs", this.id, "cancel"), options);
   }
 
   /** Stops one run. Later scheduled runs still take place. */
   async terminate(options: OperationOptions & RunOption = {}): Promise<"REQUESTED" | "NOT_EXECUTING" | "ALREADY_FINISHED" | "NOT_FOUND"> {
-    const runId = options.runId ?? (await this.get(options)).run?.runId;
+    is.checkOptions(options, { ...OPERATION_CHECKS, ...RUN_CHECKS });
+    const { signal, requestTimeout } = options;
+    const runId = options.runId ?? (await this.get({ signal, requestTimeout })).run?.runId;
     return runId ? this.#perform(this.#runPath(runId, "terminate"), options) : "NOT_EXECUTING";
   }
 
   /** Suspends the job. Running executions finish, but nothing else starts until it is resumed. */
-  suspend(
+  async suspend(
     options: OperationOptions = {},
   ): Promise<"SUSPENDED" | "ALREADY_SUSPENDED" | "ENDED" | "CANCEL_REQUESTED" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    is.checkOptions(options, OPERATION_CHECKS);
     return this.#perform(path("jobs", this.id, "suspend"), options);
   }
 
   /** Resumes a suspended job. */
-  resume(
+  async resume(
     options: OperationOptions = {},
   ): Promise<"RESUMED" | "NOT_SUSPENDED" | "ENDED" | "CANCEL_REQUESTED" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    is.checkOptions(options, OPERATION_CHECKS);
     return this.#perform(path("jobs", this.id, "resume"), options);
   }
 
@@ -125,6 +140,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
   async trigger(
     options: OperationOptions & { payload?: Input; params?: Record<string, string> } = {},
   ): Promise<"TRIGGERED" | "ALREADY_READY" | "ALREADY_RUNNING" | "NOT_FOUND"> {
+    is.checkOptions(options, { payload: is.anything, params: is.stringMap, ...OPERATION_CHECKS });
     const { payload, params } = options;
     const target = path("jobs", this.id, "trigger");
     if (payload === undefined && !params) return this.#perform(target, options);
@@ -135,9 +151,10 @@ export class JobHandle<Input = unknown, Result = unknown> {
    * Retries the job's last dead run. A workflow resumes at its failed steps: those in `rerun` run again although they
    * succeeded, and those in `skip` count as successful.
    */
-  retry(
+  async retry(
     options: OperationOptions & { rerun?: readonly StepRef[]; skip?: readonly StepRef[] } = {},
   ): Promise<"ACCEPTED" | "NOT_DEAD" | "NOT_FOUND"> {
+    is.checkOptions(options, { ...OPERATION_CHECKS, rerun: is.listOf(checkStepRef), skip: is.listOf(checkStepRef) });
     const { rerun, skip } = options;
     const fields = { rerun_steps: rerun?.map(stepName), skip_steps: skip?.map(stepName) };
     return this.#perform(path("jobs", this.id, "retry"), options, fields, rerun || skip ? WORKFLOWS : undefined);
@@ -148,18 +165,22 @@ export class JobHandle<Input = unknown, Result = unknown> {
     changes: JobChanges<Input>,
     options: OperationOptions & { expectedRevision?: number } = {},
   ): Promise<"UPDATED" | "REVISION_CONFLICT" | "KEY_TAKEN" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    is.checkOptions(changes, { payload: is.anything, ...JOB_CHECKS });
+    is.checkOptions(options, { ...OPERATION_CHECKS, expectedRevision: is.integer });
     const { payload, ...settings } = changes;
     const job = { ...(await this.#encodePayload(payload)), ...encodeOptions(settings) };
     return this.#perform(path("jobs", this.id, "update"), options, { job, expected_revision: options.expectedRevision }, featureOf([job]));
   }
 
   /** Explains why a run, or one of its steps, is waiting, was skipped, started late or failed. */
-  explain(options: CallOptions & RunOption & { step?: StepRef } = {}): Promise<Explanation> {
+  async explain(options: CallOptions & RunOption & { step?: StepRef } = {}): Promise<Explanation> {
+    is.checkOptions(options, { step: checkStepRef, ...RUN_CHECKS, ...CALL_CHECKS });
     return this.#api.read(this.#runPath(options.runId, "explain") + query({ step: options.step && stepName(options.step) }), options);
   }
 
   /** Returns the progress of each step of a workflow. */
   async steps(options: CallOptions & RunOption = {}): Promise<StepStatus[]> {
+    is.checkOptions(options, { ...RUN_CHECKS, ...CALL_CHECKS });
     return (await this.#readSteps(options)).steps ?? [];
   }
 
@@ -168,6 +189,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
     step: StepRef,
     options: PageOptions & RunOption & { filter?: "ACTIVE" | "SUCCEEDED" | "FAILED" } = {},
   ): AsyncGenerator<Child, void> {
+    is.checkOptions(options, { filter: is.string, ...RUN_CHECKS, ...PAGE_CHECKS });
     const { runId = (await this.#readSteps(options)).run?.runId, ...page } = options;
     const parameters = { ...page, step: stepName(step) };
     if (runId) yield* this.#api.items<Child>(this.#runPath(runId, "children"), "children", parameters);
@@ -175,12 +197,16 @@ export class JobHandle<Input = unknown, Result = unknown> {
 
   /** Approves the waiting children of a step. Throws `WORKFLOW_REJECTED` if the step is not waiting for an approval. */
   async approve(step: StepRef, options: Omit<OperationOptions, "requestId"> & RunOption = {}): Promise<void> {
-    for (const child of await this.#awaitingApproval(stepName(step), options)) await child.resume(options);
+    is.checkOptions(options, DECISION_CHECKS);
+    const { runId: _, ...operation } = options;
+    for (const child of await this.#awaitingApproval(stepName(step), options)) await child.resume(operation);
   }
 
   /** Rejects the waiting children of a step. Throws `WORKFLOW_REJECTED` if the step is not waiting for an approval. */
   async reject(step: StepRef, options: Omit<OperationOptions, "requestId"> & RunOption = {}): Promise<void> {
-    for (const child of await this.#awaitingApproval(stepName(step), options)) await child.cancel(options);
+    is.checkOptions(options, DECISION_CHECKS);
+    const { runId: _, ...operation } = options;
+    for (const child of await this.#awaitingApproval(stepName(step), options)) await child.cancel(operation);
   }
 
   /**
@@ -190,6 +216,9 @@ export class JobHandle<Input = unknown, Result = unknown> {
   async backfill(
     options: ChangeOptions & { from: Date; to: Date; parallel?: number; priority?: number; missing?: boolean; dryRun?: boolean },
   ): Promise<{ job?: JobHandle; count: number }> {
+    const checks = { from: is.date, to: is.date, parallel: is.integer, priority: is.integer, missing: is.boolean, dryRun: is.boolean };
+    is.checkOptions(options, { ...checks, ...CHANGE_CHECKS });
+    for (const name of ["from", "to"] as const) is.date(options[name], name);
     const { from, to, parallel, priority, missing, dryRun } = options;
     const body = { from_time: from.toISOString(), to_time: to.toISOString(), parallel, priority, missing, dry_run: dryRun };
     type Backfill = { jobId?: string; plannedTimes?: { count?: number } };

@@ -1,5 +1,8 @@
 /** Passes jobs through the submit middleware, encodes them and sends them. */
+
 import { createHash, randomUUID } from "node:crypto";
+import { JOB_CHECKS } from "../checks/jobs.js";
+import { checkOptions } from "../checks/values.js";
 import type { AnyJobDefinition } from "../definition.js";
 import { encodeOptions } from "../encode.js";
 import { CallError, invalidArgument, messageOf } from "../errors.js";
@@ -72,6 +75,8 @@ export class Submitter {
       const middleware = this.middleware[depth];
       if (middleware) return middleware(submission, (changed) => dispatch(depth + 1, changed));
       const { options, kind } = submission;
+      // Middleware may have changed the options.
+      checkOptions(options, JOB_CHECKS);
       if (options.debounce !== undefined && !options.taskId) {
         throw invalidArgument("taskId", "it is required with debounce, which merges the submits that have the same task id");
       }

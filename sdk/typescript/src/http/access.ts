@@ -1,6 +1,8 @@
 /** Connection settings: JobTracker addresses, TLS and the API token. */
+
 import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
+import * as is from "../checks/values.js";
 import { invalidArgument, messageOf } from "../errors.js";
 
 /** How to reach a cluster. A setting that is left out is read from the same environment variable as in the command line. */
@@ -23,6 +25,16 @@ export interface ConnectionOptions {
   /** A file that contains the API token, which can be replaced while the program runs. Defaults to RAFTSMAN_TOKEN_FILE. */
   tokenFile?: string;
 }
+
+export const CONNECTION_CHECKS: is.Checks<ConnectionOptions> = {
+  addresses: (value, field) => (Array.isArray(value) ? is.listOf(is.string) : is.string)(value, field),
+  tls: is.satisfying('"off", "prefer" or "require"', (value) => typeof value === "string"),
+  caFile: is.string,
+  certFile: is.string,
+  keyFile: is.string,
+  token: is.string,
+  tokenFile: is.string,
+};
 
 export interface Address {
   /** The form `host:port`. */

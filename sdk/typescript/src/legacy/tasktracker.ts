@@ -1,6 +1,6 @@
 /** The untyped TaskTracker. Its behaviour is frozen, because released programs use it. */
 import { hostname } from "node:os";
-import { CallError, Failed, Later } from "../errors.js";
+import { CallError, Failed, Later, textOf } from "../errors.js";
 import { bytes } from "../http/json.js";
 import { milliseconds, TIMER_MS_MAX } from "../time.js";
 import { type Client, sleep } from "./client.js";
@@ -147,7 +147,7 @@ export class TaskTracker {
     } else {
       await this.ask("complete", { results: [result] }).catch((refused) =>
         // For example, the result may be too large.
-        this.ask("complete", { results: [{ execution, run_id, action: "EXECUTE_FAILED", error: String(refused) }] }),
+        this.ask("complete", { results: [{ execution, run_id, action: "EXECUTE_FAILED", error: `Error: ${refused.message}` }] }),
       );
     }
     this.running.delete(execution);
@@ -157,7 +157,7 @@ export class TaskTracker {
     try {
       return { action: "EXECUTE_SUCCESS", result_base64: Buffer.from((await handler(job)) ?? "").toString("base64") };
     } catch (problem) {
-      const error = problem instanceof Error ? problem.message : String(problem);
+      const error = problem instanceof Error ? problem.message : textOf(problem);
       if (problem instanceof Failed) return { action: "EXECUTE_FAILED", error };
       if (problem instanceof Later) return { action: "EXECUTE_LATER", error, retry_after: problem.after };
       return { action: "EXECUTE_EXCEPTION", error };

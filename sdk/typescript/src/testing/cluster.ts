@@ -1,6 +1,8 @@
 /** A local cluster for tests, which runs `raftsman dev` as a child process. */
+
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
+import * as is from "../checks/values.js";
 import type { ConnectionOptions } from "../http/access.js";
 import { abortable } from "../time.js";
 
@@ -27,6 +29,7 @@ const STOP_TIMEOUT_MS = 10_000;
 
 /** Starts a cluster on free ports. Its built-in TaskTracker runs the kinds `echo` and `sh` in the node group `default`. */
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
+  is.checkOptions(options, { binary: is.string, nodes: is.integerFrom(1), signal: is.signal });
   const { binary = process.env.RAFTSMAN_BINARY || "raftsman", nodes = 1, signal = AbortSignal.timeout(START_TIMEOUT_MS) } = options;
   // Settings for another cluster, such as its token, must not apply to this one.
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("RAFTSMAN_")));

@@ -1,4 +1,7 @@
 /** Runs a job's function without a cluster. */
+
+import { checkDefinition, checkHandler, jobChecks } from "../checks/jobs.js";
+import * as is from "../checks/values.js";
 import type { JobState, LogLevel } from "../client/records.js";
 import { jsonCodec } from "../codecs.js";
 import type { JobDefinition } from "../definition.js";
@@ -42,6 +45,14 @@ export interface JobRun<Result> {
   steps: readonly Step[];
 }
 
+const RUN_JOB_CHECKS: is.Checks<RunJobOptions> = {
+  ...jobChecks(["params", "secretParams", "taskId", "nodeGroup", "trace", "timeout"]),
+  attempt: is.integerFrom(1),
+  middleware: is.listOf(is.callable),
+  inputs: is.listOf(is.objectOf({ step: is.string, result: is.anything, state: is.string, key: is.string, error: is.string })),
+  signal: is.signal,
+};
+
 /** Runs one attempt with the worker's own decoding, validation, middleware, size limits and error mapping. */
 export async function runJob<Payload, Result, Input>(
   definition: JobDefinition<Payload, Result, Input>,
@@ -49,6 +60,9 @@ export async function runJob<Payload, Result, Input>(
   payload: NoInfer<Input>,
   options: RunJobOptions = {},
 ): Promise<JobRun<Result>> {
+  checkDefinition(definition, "definition");
+  checkHandler(handler, "handler");
+  is.checkOptions(options, RUN_JOB_CHECKS);
   const {
     params,
     secretParams,

@@ -1,8 +1,11 @@
 /** The API for job code. */
+
 import { AsyncLocalStorage } from "node:async_hooks";
+import { checkCodec } from "../checks/jobs.js";
+import * as is from "../checks/values.js";
 import type { JobState, LogLevel } from "../client/records.js";
 import { type Codec, ValueType } from "../codecs.js";
-import { InvalidValueError } from "../errors.js";
+import { InvalidValueError, textOf } from "../errors.js";
 import { toRecord } from "../http/json.js";
 import type { TraceContext } from "../options.js";
 import { type Continuation, type StepRef, stepName } from "../steps.js";
@@ -26,6 +29,16 @@ export interface StepInput<Result = unknown> {
 }
 
 const INPUT_PAGE_SIZE = 1000;
+
+/** An unknown level would make the cluster reject a whole report, with the lines of other jobs. */
+const checkLevel = is.satisfying('"DEBUG", "INFO", "WARN" or "ERROR"', (level) =>
+  ["DEBUG", "INFO", "WARN", "ERROR"].includes(level as string),
+);
+
+const checkItems = is.satisfying(
+  "an array or another iterable",
+  (items) => typeof items === "object" && (Symbol.iterator in Object(items) || Symbol.asyncIterator in Object(items)),
+);
 
 /** One execution of a job, which is passed to the job's function. */
 export class JobContext<Payload = unknown> {
@@ -93,11 +106,14 @@ export class JobContext<Payload = unknown> {
 
   /** Writes a line to the job log. It never waits for the network. */
   log(text: string, level: LogLevel = "INFO"): void {
-    this.#log.add(level, String(text));
+    checkLevel(level, "level");
+    this.#log.add(level, textOf(text));
   }
 
   /** Reports that `done` of `total` units are finished. Without a total, `done` is a percentage. */
   progress(done: number, total = 100): void {
+    is.number(done, "done");
+    is.number(total, "total");
     const count = (value: number) => Math.min(Math.max(Math.round(value) || 0, 0), Number.MAX_SAFE_INTEGER);
     this.#log.setProgress(count(done), count(total));
   }
@@ -110,6 +126,8 @@ export class JobContext<Payload = unknown> {
     items: (Iterable<Item> | AsyncIterable<Item>) & object,
     options: { key?: (item: Item) => string; codec?: Codec<Item> } = {},
   ): Promise<void> {
+    checkItems(items, "items");
+    is.checkOptions(options, { key: is.callable, codec: checkCodec });
     const type = new ValueType("item", options.codec);
     for await (const item of items) await this.#channel.add(() => type.encode(item), options.key?.(item) ?? "");
   }

@@ -1,6 +1,6 @@
 /** A worker's long-poll session: accepts executions, tracks them and enforces their deadlines. All times are monotonic. */
 import { setMaxListeners } from "node:events";
-import { CallError, Failed, type StopCode, Stopped } from "../errors.js";
+import { CallError, Failed, isDenied, type StopCode, Stopped } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
 import { FeatureLevel, featureOf, GATES } from "../http/levels.js";
 import {
@@ -65,6 +65,8 @@ export class Session {
   /** Recently ended executions, each with its reason if it was returned. */
   readonly #ended = new Map<string, ReturnReason | undefined>();
   #limits = DEFAULT_LIMITS;
+  /** Why the credentials of the last poll were rejected, until a poll succeeds. */
+  #rejection?: string;
   #hasConnected = false;
   #isDraining = false;
   #leaseUntil = 0;
@@ -81,7 +83,7 @@ export class Session {
   }
 
   get isHealthy(): boolean {
-    return performance.now() < this.#leaseUntil && !this.#isDraining && !this.#closed.signal.aborted;
+    return performance.now() < this.#leaseUntil && !this.#rejection && !this.#isDraining && !this.#closed.signal.aborted;
   }
 
   /** Polls until the session has drained. Rejects if the cluster rejects the worker. */
@@ -92,7 +94,8 @@ export class Session {
       for (let number = 1; await this.#poll(number); ) number++;
     } catch (error) {
       if (!this.#closed.signal.aborted) throw error;
-      if (this.#hasConnected) this.settings.log.write("error", "no JobTracker responded during shutdown, so results may be unreported");
+      const cause = this.#rejection ?? "no JobTracker responded";
+      if (this.#hasConnected) this.settings.log.write("error", `${cause} during shutdown, so results may be unreported`);
     } finally {
       clearInterval(ticker);
       this.#closed.abort();
@@ -123,6 +126,8 @@ export class Session {
       leave,
     });
     if (leave) return false;
+    if (this.#rejection) this.settings.log.write("warn", "the worker's credentials are accepted again");
+    this.#rejection = undefined;
     this.#leaseUntil = sentAt + milliseconds(value.stop_working_after);
     this.#limits = { ...this.#limits, ...Object.fromEntries(Object.entries(value.limits ?? {}).filter(([, limit]) => limit)) };
     if (value.drain?.leave) this.drain(Infinity);
@@ -159,10 +164,20 @@ export class Session {
         return await this.settings.transport.call<T>({ ...request, method: "POST", onRetry });
       } catch (error) {
         if (!isCredentialError(error) || (!this.#hasConnected && request.path === path("poll"))) throw error;
+        if (request.path === path("poll")) this.#noteRejection(error);
         onRetry(error);
         await pause(REJECTION_DELAY_MS, request.signal);
       }
     }
+  }
+
+  /** The entry bypasses the limit on retry warnings, which an earlier and unrelated warning may have used up. */
+  #noteRejection(error: CallError): void {
+    const rejection = isDenied(error) ? "the cluster rejected the worker's token" : "the worker's TLS settings did not work";
+    if (rejection === this.#rejection) return;
+    this.#rejection = rejection;
+    const fix = isDenied(error) ? "replace the token in tokenFile, or restart with a valid one" : "check the certificates";
+    this.settings.log.write("error", `${rejection} (${error.message}), so it gets no jobs; ${fix}`);
   }
 
   /** Starts an execution or returns it to the cluster. A redelivered execution is not started again. */
@@ -231,7 +246,7 @@ export class Session {
     const now = performance.now();
     const grace = milliseconds(this.#limits.terminate_grace);
     for (const execution of this.#running.values()) {
-      if (now >= this.#leaseUntil) stop(execution, "DISCONNECTED");
+      if (now >= this.#leaseUntil) stop(execution, "DISCONNECTED", this.#rejection);
       else if (now >= this.#drainUntil) stop(execution, "DRAINING");
       else if (now >= execution.timeoutAt) stop(execution, "TIMED_OUT");
       execution.isBlocked ||= now >= execution.timeoutAt + GRACES_UNTIL_FREE * grace;

@@ -1,13 +1,16 @@
 /** The Worker, which is the SDK's TaskTracker: its handlers, schedules and lifecycle. */
+
 import { EventEmitter } from "node:events";
+import { checkDefinition, checkHandler, JOB_CHECKS } from "../checks/jobs.js";
+import * as is from "../checks/values.js";
 import { JobClient } from "../client/client.js";
 import type { PreparedJob } from "../client/submit.js";
 import type { JobDefinition } from "../definition.js";
 import { invalidArgument, messageOf } from "../errors.js";
-import type { ConnectionOptions } from "../http/access.js";
+import { CONNECTION_CHECKS, type ConnectionOptions } from "../http/access.js";
 import { Transport } from "../http/transport.js";
 import { Log, type Logger } from "../logger.js";
-import { DRAIN_TIMEOUT_MS, generateIdentity, newMember } from "../member.js";
+import { checkCloseOptions, DRAIN_TIMEOUT_MS, generateIdentity, newMember } from "../member.js";
 import type { ExecutionMiddleware } from "../middleware.js";
 import { type JobOptions, withDefaults } from "../options.js";
 import { type Duration, milliseconds, onAbort } from "../time.js";
@@ -62,6 +65,25 @@ export interface WorkerEvents {
   failed: [execution: ExecutionEvent, error: unknown];
 }
 
+const WORKER_CHECKS: is.Checks<WorkerOptions> = {
+  ...CONNECTION_CHECKS,
+  nodeGroup: is.string,
+  concurrency: is.integerFrom(1),
+  identity: is.string,
+  labels: is.stringMap,
+  resultsDir: is.string,
+  drainTimeout: is.timeLimit,
+  blockedMax: (value, field) => value === Infinity || is.integerFrom(0)(value, field),
+  middleware: is.listOf(is.callable),
+  logger: is.logger,
+  registerSchedules: is.boolean,
+  client: is.satisfying("a JobClient", (value) => is.hasMethods(value, "submitMany")),
+};
+
+const { taskId: _taskId, onConflict: _onConflict, at: _at, delay: _delay, debounce: _debounce, ...SCHEDULE_CHECKS } = JOB_CHECKS;
+
+const CONSTRUCTOR_HINT = "write new Worker({ nodeGroup }).handle(definition, handler)";
+
 /**
  * Runs the jobs of one node group.
  *
@@ -82,18 +104,18 @@ export class Worker extends EventEmitter<WorkerEvents> {
   #closed: Promise<void> = Promise.resolve();
   #failure?: unknown;
 
-  constructor(options: WorkerOptions = {}) {
+  constructor(options?: WorkerOptions);
+  constructor(options: WorkerOptions = {}, handler?: unknown) {
     super({ captureRejections: true });
-    const { concurrency = 1 } = options;
-    if (!Number.isInteger(concurrency) || concurrency < 1)
-      throw invalidArgument("concurrency", `${concurrency} is invalid; use an integer from 1`);
+    is.checkOptions(options, WORKER_CHECKS, CONSTRUCTOR_HINT);
+    if (handler !== undefined) throw invalidArgument("handler", `the constructor takes only options; ${CONSTRUCTOR_HINT}`);
     this.#options = { ...options };
     this.#transport = new Transport(options);
     this.#log = new Log(options.logger);
     this.#drainTimeoutMs = milliseconds(options.drainTimeout ?? DRAIN_TIMEOUT_MS);
   }
 
-  /** True only while the worker has a session with the cluster, and is neither draining nor failed. */
+  /** True only while the worker has a session with the cluster, its credentials are accepted, and it is neither draining nor failed. */
   get healthy(): boolean {
     return this.#session?.isHealthy ?? false;
   }
@@ -104,6 +126,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
     handler: JobHandler<NoInfer<Payload>, NoInfer<Result>>,
   ): this {
     this.#requireUnstarted("handle");
+    checkDefinition(definition, "definition");
+    checkHandler(handler, "handler");
     if (this.#runners.has(definition.kind))
       throw invalidArgument("kind", `"${definition.kind}" already has a handler; register each kind once`);
     this.#runners.set(definition.kind, { definition, handler: handler as Runner["handler"], middleware: this.#options.middleware ?? [] });
@@ -118,6 +142,9 @@ export class Worker extends EventEmitter<WorkerEvents> {
     options: ScheduleOptions = {},
   ): this {
     this.#requireUnstarted("schedule");
+    is.nonEmptyString(name, "name");
+    checkDefinition(definition, "definition");
+    is.checkOptions(options, SCHEDULE_CHECKS);
     if (this.#schedules.has(name)) throw invalidArgument("name", `two schedules are called "${name}"; give each its own name`);
     const { cron, every } = withDefaults(definition.defaults, options);
     if (!cron && !every) throw invalidArgument("cron", `the schedule "${name}" does not repeat; set cron or every`);
@@ -128,9 +155,12 @@ export class Worker extends EventEmitter<WorkerEvents> {
   /**
    * Starts the worker, and resolves when it is connected and its schedules are registered, or when it has been closed. It
    * keeps trying while the cluster is unreachable, and rejects if the cluster rejects the worker or a schedule. Aborting
-   * `signal` before then closes the worker.
+   * `signal` before then closes the worker. A worker that was closed cannot be started again.
    */
-  async start({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
+  async start(options: { signal?: AbortSignal } = {}): Promise<void> {
+    is.checkOptions(options, { signal: is.signal });
+    this.#requireOpen("start");
+    const { signal } = options;
     signal?.throwIfAborted();
     this.#ready ??= this.#launch();
     const detach = onAbort(signal, () => void this.close());
@@ -139,10 +169,12 @@ export class Worker extends EventEmitter<WorkerEvents> {
   }
 
   /**
-   * Starts the worker if necessary, and resolves when it has shut down. Rejects if it failed. It drains when `signal` is aborted,
-   * or when the process receives one of `processSignals`, which defaults to SIGTERM and SIGINT.
+   * Starts the worker if necessary, and resolves when it has shut down. Rejects if it failed, or was closed before the call. It
+   * drains when `signal` is aborted, or when the process receives one of `processSignals`, which defaults to SIGTERM and SIGINT.
    */
   async run(options: { signal?: AbortSignal; processSignals?: readonly NodeJS.Signals[] } = {}): Promise<void> {
+    is.checkOptions(options, { signal: is.signal, processSignals: is.listOf(is.string) });
+    this.#requireOpen("run");
     const { signal, processSignals = ["SIGTERM", "SIGINT"] } = options;
     this.#ready ??= this.#launch();
     // A second signal ends the drain at once.
@@ -163,7 +195,9 @@ export class Worker extends EventEmitter<WorkerEvents> {
    * Stops taking jobs, waits for the running ones and leaves the cluster. After `timeout`, or when `signal` is aborted, their
    * signals are aborted and they are returned to the cluster. `timeout` defaults to `drainTimeout`.
    */
-  async close({ timeout, signal }: { timeout?: Duration; signal?: AbortSignal } = {}): Promise<void> {
+  async close(options: { timeout?: Duration; signal?: AbortSignal } = {}): Promise<void> {
+    checkCloseOptions(options);
+    const { timeout, signal } = options;
     this.#session?.drain(milliseconds(timeout ?? this.#drainTimeoutMs));
     this.#closing.abort();
     const detach = onAbort(signal, () => this.#session?.drain(0));
@@ -176,7 +210,6 @@ export class Worker extends EventEmitter<WorkerEvents> {
   }
 
   #launch(): Promise<void> {
-    this.#requireUnstarted("start");
     if (this.#runners.size === 0) throw invalidArgument("handlers", "the worker has none; call handle before starting it");
     const { resultsDir, concurrency = 1, blockedMax = concurrency, labels } = this.#options;
     const nodeGroup = this.#nodeGroup();
@@ -217,7 +250,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
 
   async #register(nodeGroup: string): Promise<void> {
     if (this.#options.registerSchedules === false || this.#schedules.size === 0) return;
-    const client = this.#options.client ?? new JobClient({ ...this.#options, middleware: [] });
+    const connection = Object.entries(this.#options).filter(([name]) => name in CONNECTION_CHECKS);
+    const client = this.#options.client ?? new JobClient(Object.fromEntries(connection));
     const schedules = [...this.#schedules.values()].map((job) => ({
       ...job,
       options: { ...job.options, nodeGroup: job.options.nodeGroup ?? job.definition.defaults.nodeGroup ?? nodeGroup },
@@ -247,6 +281,11 @@ export class Worker extends EventEmitter<WorkerEvents> {
     this.#log.write("error", `the worker is shutting down: ${messageOf(error)}`);
     this.#failure ??= error;
     void this.close();
+  }
+
+  #requireOpen(method: string): void {
+    if (this.#failure) throw this.#failure;
+    if (this.#closing.signal.aborted) throw new Error(`cannot call ${method} on a worker that was closed; create a new one`);
   }
 
   #requireUnstarted(method: string): void {
