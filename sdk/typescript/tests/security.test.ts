@@ -60,6 +60,13 @@ it("TLS and tokens on a real JobTracker", async (t) => {
       await until(() => worker.healthy);
     });
 
+    await t.test("a submitter token can look up a task id, as the outbox recipe does", async (t) => {
+      const { client } = fixture(t, { ...secure, token });
+      const job = await client.submit(task, undefined, { taskId: "row", delay: "1h" });
+      assert.equal((await client.task("row")).id, job.id);
+      await assert.rejects(client.task("missing"), { reason: "JOB_NOT_FOUND" });
+    });
+
     await t.test("a missing token, a wrong scope and an unknown CA are clear errors", async () => {
       await assert.rejects(submit({}), { reason: "UNAUTHENTICATED", maybeDone: false });
       await assert.rejects(submit({ token, nodeGroup: "other" }), { reason: "PERMISSION_DENIED" });
