@@ -180,3 +180,32 @@ func TestRevokedTokenEndsRunUnlessAFileCanReplaceIt(t *testing.T) {
 	listener := raftsman.NewListener(connect(), "g", func(context.Context, raftsman.Feedback) error { return nil })
 	equal(t, errors.Is(listener.Run(testContext(t)), raftsman.ErrNotAllowed), true)
 }
+
+func TestLiteralTaskTrackerEndsTheContextsOfRunningJobs(t *testing.T) {
+	t.Parallel()
+	causes, revoked := make(chan error, 2), make(chan struct{})
+	var polls atomic.Int32
+	address := serve(t, func(response http.ResponseWriter, request *http.Request) {
+		if request.URL.Path == "/v1/poll" && polls.Add(1) > 1 {
+			select {
+			case <-revoked:
+			case <-time.After(20 * time.Millisecond):
+				fmt.Fprint(response, `{"stop_working_after":"3600s"}`)
+				return
+			}
+			response.WriteHeader(http.StatusUnauthorized)
+		}
+		fmt.Fprint(response, `{"stop_working_after":"3600s",
+			"jobs":[{"execution":"1","kind":"k","run_timeout":"1ms"},{"execution":"2","kind":"k"}]}`)
+	})
+	tracker := raftsman.TaskTracker{Client: raftsman.New(address), NodeGroup: "g", Slots: 2}
+	tracker.Fallback = func(ctx context.Context, _ *raftsman.Execution) ([]byte, error) {
+		<-ctx.Done()
+		causes <- context.Cause(ctx)
+		return nil, ctx.Err()
+	}
+	go func() { _ = tracker.Run(testContext(t)) }()
+	equal(t, receive(t, causes), raftsman.ErrTimeout)
+	close(revoked)
+	equal(t, receive(t, causes), raftsman.ErrDisconnected)
+}
