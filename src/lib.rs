@@ -63,6 +63,8 @@ pub mod state_machine;
 pub mod storage;
 
 #[cfg(feature = "sdk")]
+pub use bytes::Bytes;
+#[cfg(feature = "sdk")]
 pub use client::{ClientError, JobClient, JobHandle, Retry};
 #[doc(hidden)]
 pub use compat::*;

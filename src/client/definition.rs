@@ -5,13 +5,17 @@ use std::marker::PhantomData;
 use std::ops::Deref;
 use std::pin::Pin;
 
+use futures_util::{StreamExt as _, stream};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{ClientError, JobClient, JobHandle, Submit};
+use super::{ClientError, JobClient, JobHandle, JobRef, Submit};
 use crate::connection::Backoff;
 use crate::domain::{FieldError, OnConflict};
-use crate::protocol::{Payload, pb};
+use crate::protocol::{Payload, RpcError, pb};
+
+/// How many schedules are registered at a time.
+const REGISTRATIONS_MAX: usize = 16;
 
 /// A payload type that also declares its result type and its default options. Submit it with [`JobClient::enqueue`].
 pub trait Job: Payload {
@@ -50,19 +54,17 @@ impl JobClient {
     /// while the cluster is unavailable.
     ///
     /// # Errors
-    /// If a job has no task id or is not periodic, if two have the same name, or if the cluster rejects one. Only a
-    /// rejection can leave earlier jobs of the list registered.
+    /// If a job has no task id or is not periodic, if two have the same name, or if one is invalid or rejected, as a
+    /// schedule past its end is. In the last two cases, the error names the first such job and the others are registered.
     pub async fn register_schedules(
         &self,
         schedules: impl IntoIterator<Item = impl Into<Submit>>,
     ) -> Result<Vec<JobHandle>, ClientError> {
         let schedules: Vec<Submit> = schedules.into_iter().map(Into::into).collect();
         check_schedules(&schedules)?;
-        let mut registered = Vec::with_capacity(schedules.len());
-        for schedule in schedules {
-            registered.push(register(schedule.on_conflict(OnConflict::Replace)).await?);
-        }
-        Ok(registered)
+        let results: Vec<_> =
+            stream::iter(schedules).map(register).buffered(REGISTRATIONS_MAX).collect().await;
+        results.into_iter().collect()
     }
 }
 
@@ -89,16 +91,28 @@ fn check_schedules(schedules: &[Submit]) -> Result<(), FieldError> {
 }
 
 async fn register(schedule: Submit) -> Result<JobHandle, ClientError> {
+    let schedule = schedule.on_conflict(OnConflict::Replace);
     let mut backoff = Backoff::seeded(fastrand::u64(..));
     loop {
-        match schedule.clone().await {
+        // A request id bypasses the FailStore, from which an old definition could later replace a newer one.
+        let request_id = format!("schedule-{:032x}", fastrand::u128(..));
+        match schedule.clone().request_id(request_id).await {
             Err(error) if error.reason().is_some_and(|reason| reason.is_retryable()) => {
                 tracing::warn!(%error, task_id = schedule.job().task_id, "failed to register a schedule; retrying");
                 tokio::time::sleep(backoff.next_delay()).await;
             }
-            result => return result,
+            result => return result.map_err(|error| name_schedule(error, &schedule.job().task_id)),
         }
     }
+}
+
+fn name_schedule(mut error: ClientError, name: &str) -> ClientError {
+    if let ClientError::Refused(RpcError { message: text, .. })
+    | ClientError::Wrong(FieldError { problem: text, .. }) = &mut error
+    {
+        *text = format!("{text} (in the schedule {name})");
+    }
+    error
 }
 
 impl<T> Enqueue<T> {
@@ -130,6 +144,12 @@ impl<T: DeserializeOwned> TypedHandle<T> {
     /// See [`JobHandle::result`].
     pub async fn result(&self) -> Result<T, ClientError> {
         self.handle.result().await
+    }
+}
+
+impl<T> From<&TypedHandle<T>> for JobRef {
+    fn from(job: &TypedHandle<T>) -> JobRef {
+        JobRef::from(&job.handle)
     }
 }
 

@@ -16,6 +16,7 @@ pub(super) enum ControlRequest {
     SetConcurrency(u32),
     Terminate { id: String, reason: String, reply: oneshot::Sender<usize> },
     GetState(oneshot::Sender<TaskTrackerState>),
+    IsHealthy(oneshot::Sender<bool>),
 }
 
 /// Controls a running TaskTracker. Create one with
@@ -105,10 +106,11 @@ impl TaskTrackerHandle {
         response.await.map_err(|_| HandleError::Gone)
     }
 
-    /// Returns whether the TaskTracker has a session with a leader and is not draining, for a readiness probe. Before
-    /// `run_until` is called, it waits.
+    /// Returns whether the TaskTracker has a session with a leader and is neither stopping nor drained by an operator, for a
+    /// readiness probe. Before `run_until` is called, it waits.
     pub async fn is_healthy(&self) -> bool {
-        self.state().await.is_ok_and(|state| state.attached && !state.cut_off && !state.draining)
+        let (reply, response) = oneshot::channel();
+        self.0.send(ControlRequest::IsHealthy(reply)).await.is_ok() && response.await.unwrap_or(false)
     }
 
     /// Returns the TaskTracker's current state.

@@ -45,4 +45,8 @@ impl RawRunner for Wrapped {
     fn run_raw(&self, context: JobContext, payload: Bytes) -> RawRun<'_> {
         (self.middleware)(context, payload, NextRun(Arc::clone(&self.inner)))
     }
+
+    fn logs_failures(&self) -> bool {
+        self.inner.logs_failures()
+    }
 }

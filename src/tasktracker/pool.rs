@@ -10,6 +10,7 @@ use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use anyhow::anyhow;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use tokio::sync::mpsc;
@@ -19,11 +20,11 @@ use tracing::Instrument;
 
 use super::context::StopSignal;
 use super::middleware::{self, Middleware};
-use super::runner::{error_outcome, outcome};
+use super::runner::{is_failure, outcome, within_limit};
 use super::workflow::WorkflowLink;
 use super::{JobContext, JobError, JobResult, Journal, RawRunner, StopCause};
 use crate::connection::with_trace;
-use crate::domain::{Action, Clock, ExecutionId, Outcome, Timestamp};
+use crate::domain::{Clock, ExecutionId, Outcome, Timestamp};
 use crate::protocol::{pb, read_duration, read_timestamp};
 
 /// How an execution ended.
@@ -99,12 +100,15 @@ impl RunnerPool {
         let stop = Arc::new(StopSignal::default());
         self.journal.open(execution);
         let started_at = self.clock.wall();
+        let runner = self.runners.for_kind(&push.kind);
+        let logged = runner.as_ref().is_some_and(|runner| runner.logs_failures()).then(|| Arc::clone(&push));
         // Box the future first, so that passing it on moves only a pointer.
-        let running = Box::pin(catch_panic(self.run(push, payload, Arc::clone(&stop), started_at)));
+        let running = Box::pin(catch_panic(self.run(runner, push, payload, Arc::clone(&stop), started_at)));
         let order = Arc::clone(&stop);
         let (ends, clock) = (self.ends.clone(), Arc::clone(&self.clock));
         let task = tokio::spawn(async move {
-            let (outcome, killed) = until_killed(running, &order).await;
+            let (result, killed) = until_killed(running, &order).await;
+            let outcome = conclude(result, logged.as_deref());
             let interrupted = killed || order.is_observed();
             order.wait_for_cleanup().await;
             // The send fails only if the TaskTracker has stopped.
@@ -117,12 +121,12 @@ impl RunnerPool {
 
     fn run(
         &self,
+        runner: Option<Arc<dyn RawRunner>>,
         push: Arc<pb::JobPush>,
         payload: Bytes,
         stop: Arc<StopSignal>,
         now: Timestamp,
     ) -> impl Future<Output = JobResult<Bytes>> + Send + 'static + use<> {
-        let runner = self.runners.for_kind(&push.kind);
         let span =
             tracing::info_span!("job", job = push.job_id, run = push.run_id, execution = push.execution_id);
         let timeout = push.run_timeout.and_then(|span| read_duration(span).ok());
@@ -141,7 +145,8 @@ impl RunnerPool {
                 }
             }
             let result = runner.run_raw(context.clone(), payload).await?;
-            context.finish_output().await.map(|()| result)
+            context.finish_output().await?;
+            within_limit(result)
         };
         with_trace(trace, running).instrument(span)
     }
@@ -176,21 +181,19 @@ impl Drop for RunnerPool {
 /// Catches panics in user code.
 fn catch_panic(
     running: impl Future<Output = JobResult<Bytes>> + Send,
-) -> impl Future<Output = std::thread::Result<Outcome>> + Send {
-    AssertUnwindSafe(async { outcome(running.await) }).catch_unwind()
+) -> impl Future<Output = std::thread::Result<JobResult<Bytes>>> + Send {
+    AssertUnwindSafe(running).catch_unwind()
 }
 
 /// Runs user code until it returns, panics or is killed. Also returns whether it was killed.
 async fn until_killed(
-    mut running: Pin<Box<impl Future<Output = std::thread::Result<Outcome>> + Send>>,
+    mut running: Pin<Box<impl Future<Output = std::thread::Result<JobResult<Bytes>>> + Send>>,
     order: &StopSignal,
-) -> (Outcome, bool) {
+) -> (JobResult<Bytes>, bool) {
     let result = tokio::select! {
         biased;
-        result = &mut running => (result.unwrap_or_else(|panic| panicked(panic.as_ref())), false),
-        () = order.killed() => {
-            (error_outcome(Action::ExecuteException, "killed: the execution did not stop within its grace period".into()), true)
-        }
+        result = &mut running => (result.unwrap_or_else(|panic| Err(panicked(panic.as_ref()))), false),
+        () = order.killed() => (Err(anyhow!("killed: the execution did not stop within its grace period")), true),
     };
     // Destructors in user code can panic too.
     if std::panic::catch_unwind(AssertUnwindSafe(move || drop(running))).is_err() {
@@ -199,18 +202,38 @@ async fn until_killed(
     result
 }
 
-fn panicked(panic: &(dyn Any + Send)) -> Outcome {
-    let text = panic.downcast_ref::<&str>().copied().map(str::to_owned);
-    let text =
-        text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no message".into());
-    error_outcome(Action::ExecuteException, format!("panicked: {text}"))
+/// Logs a failure and converts the result. Formatting or dropping the user's error can panic too.
+fn conclude(result: JobResult<Bytes>, logged: Option<&pb::JobPush>) -> Outcome {
+    let convert = move || {
+        if let (Some(push), Err(error)) = (logged, &result)
+            && is_failure(error)
+        {
+            // The debug format has the causes and, with RUST_BACKTRACE=1, the stack.
+            tracing::error!(
+                kind = push.kind,
+                run = push.run_id,
+                attempt = push.attempt,
+                ?error,
+                "job failed"
+            );
+        }
+        outcome(result)
+    };
+    std::panic::catch_unwind(AssertUnwindSafe(convert))
+        .unwrap_or_else(|panic| outcome(Err(panicked(panic.as_ref()))))
+}
+
+fn panicked(panic: &(dyn Any + Send)) -> anyhow::Error {
+    let text = panic.downcast_ref::<&str>().copied();
+    let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message");
+    anyhow!("panicked: {text}")
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::{JobRunner, runner::TypedRunner};
     use super::*;
-    use crate::domain::{BizLogLevel, Millis, SystemClock};
+    use crate::domain::{Action, BizLogLevel, Millis, SystemClock};
     use crate::protocol::{Payload, timestamp};
 
     #[derive(serde::Serialize, serde::Deserialize)]

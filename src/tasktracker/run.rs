@@ -448,6 +448,10 @@ impl EventLoop {
                 let _ = reply.send(matched);
             }
             ControlRequest::GetState(reply) => drop(reply.send(self.session.state(self.now()))),
+            ControlRequest::IsHealthy(reply) => {
+                // The probe may have stopped waiting.
+                let _ = reply.send(self.session.is_healthy());
+            }
         }
     }
 

@@ -7,7 +7,6 @@
 use std::future::Future;
 use std::marker::PhantomData;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -91,6 +90,12 @@ pub type RawRun<'a> = Pin<Box<dyn Future<Output = JobResult<Bytes>> + Send + 'a>
 pub trait RawRunner: Send + Sync + 'static {
     /// Runs one execution and returns the result as bytes.
     fn run_raw(&self, context: JobContext, payload: Bytes) -> RawRun<'_>;
+
+    /// Returns whether failed executions are logged through `tracing`. Typed runners log them. By default a raw runner does not,
+    /// because the failures of a command or a request are not faults of the process that runs it.
+    fn logs_failures(&self) -> bool {
+        false
+    }
 }
 
 /// Adapts a typed runner to [`RawRunner`] by decoding the payload and encoding the result as JSON.
@@ -111,46 +116,43 @@ impl<P: Payload, R: JobRunner<P>> TypedRunner<P, R> {
         let output = self.runner.run(context, payload).await?;
         let result = serde_json::to_vec(&output)
             .map_err(|error| JobError::fail(format!("the result cannot be written as JSON: {error}")))?;
-        Ok(result.into())
+        // Middleware must see this failure, so it cannot wait for the pool's check.
+        within_limit(result.into())
     }
 }
 
 impl<P: Payload, R: JobRunner<P>> RawRunner for TypedRunner<P, R> {
     fn run_raw(&self, context: JobContext, payload: Bytes) -> RawRun<'_> {
-        Box::pin(async move {
-            let push = Arc::clone(&context.push);
-            self.run_typed(context, payload).await.inspect_err(|error| {
-                if !matches!(marker(error), Some(JobError::Later { .. } | JobError::Cancelled)) {
-                    // The debug format has the causes and, with RUST_BACKTRACE=1, the stack.
-                    tracing::error!(
-                        kind = P::KIND,
-                        run = push.run_id,
-                        attempt = push.attempt,
-                        ?error,
-                        "job failed"
-                    );
-                }
-            })
-        })
+        Box::pin(self.run_typed(context, payload))
     }
+
+    fn logs_failures(&self) -> bool {
+        true
+    }
+}
+
+/// Fails the run permanently if its result is too large.
+pub(super) fn within_limit(result: Bytes) -> JobResult<Bytes> {
+    let (size, limit) = (result.len(), limits::RESULT_BYTES_MAX);
+    if size > limit {
+        return Err(JobError::fail(format!("the result has {size} bytes; at most {limit} are allowed")));
+    }
+    Ok(result)
 }
 
 /// Converts a runner's return value to an outcome.
 pub(super) fn outcome(returned: JobResult<Bytes>) -> Outcome {
-    match returned {
-        Ok(result) if result.len() > limits::RESULT_BYTES_MAX => {
-            let problem = format!(
-                "the result has {} bytes; at most {} are allowed",
-                result.len(),
-                limits::RESULT_BYTES_MAX
-            );
-            error_outcome(Action::ExecuteFailed, problem)
-        }
+    match returned.and_then(within_limit) {
         Ok(result) => {
             Outcome { action: Action::ExecuteSuccess, result, error: String::new(), retry_after: None }
         }
         Err(error) => failed(&error),
     }
+}
+
+/// Returns whether an error is a failure, and not a request for a retry or the response to a stop signal.
+pub(super) fn is_failure(error: &anyhow::Error) -> bool {
+    !matches!(marker(error), Some(JobError::Later { .. } | JobError::Cancelled))
 }
 
 fn marker(error: &anyhow::Error) -> Option<&JobError> {

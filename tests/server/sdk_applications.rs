@@ -4,9 +4,10 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raftsman::client::{Job, JobRef, Submit};
+use anyhow::Context as _;
+use raftsman::client::{GateLimits, Job, JobRef, Submit};
 use raftsman::domain::FieldError;
-use raftsman::protocol::pb;
+use raftsman::protocol::{Reason, pb};
 use raftsman::tasktracker::TaskTrackerBuilder;
 use raftsman::tasktracker::testing::{TestCluster, TestJob, Tester};
 use raftsman::{ClientError, JobClient, JobContext, JobResult, Payload, Retry, TaskTracker};
@@ -38,6 +39,7 @@ fn export_of(customer: &str) -> Export {
 
 async fn export(_context: JobContext, job: Export) -> JobResult<String> {
     anyhow::ensure!(!job.customer.is_empty(), "the customer is missing");
+    assert_ne!(job.customer, "mallory");
     Ok(format!("{}.csv", job.customer))
 }
 
@@ -64,10 +66,23 @@ async fn declared_job_has_its_defaults_and_its_result_type() {
     let running = run(&cluster, tracker);
     let job = client.enqueue(export_of("acme")).with(|job| job.priority(1)).await.unwrap();
     assert_eq!(job.result().await.unwrap(), "acme.csv");
-    let spec = spec(&client, job.id()).await;
+    let spec = spec(&client, &job).await;
     assert_eq!((spec.priority, spec.retry.unwrap().retries_max, &*spec.sticky_key), (Some(1), 3, "acme"));
 
     assert!(handle.is_healthy().await);
+    let identity = handle.state().await.unwrap().identity;
+    for (command, healthy) in [("drain", false), ("undrain", true)] {
+        let mut operator = tokio::process::Command::new(env!("CARGO_BIN_EXE_raftsman"));
+        operator.args(["--addr", cluster.address(), "tasktracker", command, &identity]);
+        let output = operator.output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let changed = async {
+            while handle.is_healthy().await != healthy {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), changed).await.expect(command);
+    }
     running.abort();
     while handle.is_healthy().await {
         tokio::task::yield_now().await;
@@ -96,6 +111,10 @@ async fn registering_schedules_again_changes_nothing() {
         assert!(error.contains(expected), "{error}");
     }
     assert!(client.get(JobRef::task("trade", "a")).await.is_err());
+
+    let error = register(vec![named("ended", "0 0 2 * * ? 2020"), named("b", "@daily")]).await.unwrap_err();
+    assert!(error.to_string().contains("in the schedule ended"), "{error}");
+    spec(&client, JobRef::task("trade", "b")).await;
 }
 
 #[tokio::test]
@@ -166,6 +185,22 @@ async fn relay_that_dies_after_its_submit_creates_no_second_job() {
 }
 
 #[tokio::test]
+async fn rejected_outbox_row_needs_a_new_request_id() {
+    let (_cluster, client) = start().await;
+    let relay = |id: &str| client.enqueue(export_of("acme")).with(|job| job.gate("exports").request_id(id));
+    let reason = |error: ClientError| error.reason().unwrap();
+    assert_eq!(relay("first").await.map_err(reason).unwrap_err(), Reason::GateNotFound);
+    relay("other").with(|job| job.gate_limits(GateLimits::new().concurrency(1))).await.unwrap();
+    assert_eq!(relay("first").await.map_err(reason).unwrap_err(), Reason::GateNotFound);
+    let changed = relay("first").with(|job| job.priority(1));
+    assert_eq!(changed.await.map_err(reason).unwrap_err(), Reason::IdempotencyMismatch);
+    assert!(client.get(JobRef::task("trade", "first")).await.is_err());
+
+    let job = relay("second").await.unwrap();
+    assert_eq!(relay("second").with(|job| job.trace(TRACE, "")).await.unwrap().id(), job.id());
+}
+
+#[tokio::test]
 async fn failure_is_written_to_the_application_log() {
     #[derive(Clone, Default)]
     struct Log(Arc<Mutex<Vec<u8>>>);
@@ -182,12 +217,22 @@ async fn failure_is_written_to_the_application_log() {
     let writer = log.clone();
     let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(move || writer.clone()).finish();
     let _default = tracing::subscriber::set_default(subscriber);
-    Tester::of(export).run(TestJob::of(&export_of(""))).await;
-    let text = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
-    assert!(
-        ["ERROR", "export", "7.0/1", "the customer is missing"].iter().all(|part| text.contains(part)),
-        "{text}"
-    );
+    let tracker =
+        TaskTracker::builder("trade").register(export).middleware(|context, payload, next| async move {
+            anyhow::ensure!(!payload.ends_with(b"blocked\"}"), "the customer is blocked");
+            next.run(context, payload).await.context("seen by middleware")
+        });
+    let tester = Tester::of_tracker(tracker);
+    for (customer, cause) in [
+        ("", "the customer is missing"),
+        ("blocked", "the customer is blocked"),
+        ("mallory", "panicked"),
+        (&"x".repeat(70_000), "seen by middleware"),
+    ] {
+        tester.run(TestJob::of(&export_of(customer))).await;
+        let text = String::from_utf8(std::mem::take(&mut *log.0.lock().unwrap())).unwrap();
+        assert!(["ERROR", "export", "7.0/1", cause].iter().all(|part| text.contains(part)), "{text}");
+    }
 }
 
 #[test]

@@ -8,6 +8,7 @@
 
 mod body;
 mod csrf;
+#[cfg(feature = "server")]
 mod drain;
 mod hosts;
 
@@ -21,6 +22,7 @@ use axum::response::{IntoResponse, Response};
 
 pub(crate) use body::run_with_body_timeout;
 pub(crate) use csrf::OriginAccess;
+#[cfg(feature = "server")]
 pub(crate) use drain::drain_when_dropped;
 pub(crate) use hosts::AllowedHosts;
 

@@ -46,6 +46,10 @@ impl Session {
         matched.len()
     }
 
+    pub(in crate::tasktracker) fn is_healthy(&self) -> bool {
+        self.phase == Phase::Attached && !self.cut_off && self.draining.is_none() && !self.drained
+    }
+
     pub(in crate::tasktracker) fn state(&self, now: Millis) -> TaskTrackerState {
         let job = |(execution, running): (&u64, &super::Running)| RunningJob {
             execution_id: ExecutionId::from_u64(*execution).to_string(),
