@@ -25,6 +25,9 @@ const FIRST_HOST: &str = "10.0.0.1";
 /// The command that `make dev ONCE=1` runs.
 const DEV_ONCE: &str = "raftsman dev --once";
 
+/// The examples that need PostgreSQL and another language's tools. The checks of the Python and Java SDKs run their READMEs.
+const APPLICATIONS: [&str; 2] = ["django-shop", "spring-shop"];
+
 /// Returns the commands of all pages that are not walkthroughs, starting with the README.
 pub(super) fn commands() -> Vec<DocumentedCommand> {
     let mut found = Vec::new();
@@ -76,7 +79,9 @@ fn read_pages() -> Vec<(String, String)> {
     let is_page = |path: &PathBuf| path.is_file() && path.extension().is_some_and(|found| found == "md");
     let sections = ["getting-started", "guides", "operations", "reference", "internals"];
     let manual = sections.into_iter().flat_map(|section| within(&format!("docs/{section}")));
-    let all = manual.chain(within("examples").map(|folder| folder.join("README.md")));
+    let examples =
+        within("examples").filter(|folder| !APPLICATIONS.iter().any(|name| folder.ends_with(name)));
+    let all = manual.chain(examples.map(|folder| folder.join("README.md")));
     let mut paths: Vec<PathBuf> = all.filter(is_page).filter(|path| !path.ends_with("cli.md")).collect();
     paths.sort();
     paths.insert(0, root.join("README.md"));
