@@ -18,6 +18,7 @@ use futures_util::{Stream, StreamExt as _};
 const DRAIN_BYTES_MAX: usize = 128 << 20;
 
 /// Makes a request drain its unread body for at most `timeout`. Reading the body does not time out.
+#[cfg(feature = "server")]
 pub(crate) fn drain_when_dropped(request: Request, timeout: Duration) -> Request {
     if request.version() >= Version::HTTP_2 {
         return request;

@@ -8,7 +8,6 @@
 
 mod body;
 mod csrf;
-#[cfg(feature = "server")]
 mod drain;
 mod hosts;
 
