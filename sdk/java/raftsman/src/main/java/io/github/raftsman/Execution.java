@@ -86,8 +86,8 @@ final class Execution implements JobContext, BizLogger {
         try {
             result = runner.run(this);
         } catch (Throwable failure) {
-            thrown = failure;
-            result = resultOf(failure);
+            thrown = printable(failure);
+            result = resultOf(failure, thrown);
         }
         // An interrupt flag that the runner left behind would end the retries of the last items.
         Thread.interrupted();
@@ -104,13 +104,27 @@ final class Execution implements JobContext, BizLogger {
         return new Completion(this, reported, isReturned && reported.action() == Action.EXECUTE_EXCEPTION);
     }
 
-    private Result resultOf(Throwable failure) {
+    /** An exception whose own methods throw would end the thread, and leave the job executing in its slot forever. */
+    private static Throwable printable(Throwable failure) {
+        try {
+            failure.printStackTrace(new PrintWriter(new StringWriter(), true));
+            return failure;
+        } catch (RuntimeException | Error broken) {
+            Throwable substitute =
+                    new IllegalStateException(failure.getClass().getName() + " cannot be printed, because that throws "
+                            + broken.getClass().getName());
+            substitute.setStackTrace(failure.getStackTrace());
+            return substitute;
+        }
+    }
+
+    private Result resultOf(Throwable failure, Throwable printable) {
         Action action = Result.actionOf(failure);
         if (action == Action.EXECUTE_EXCEPTION) {
-            return Result.exception(cancelReason != null ? cancelReason + " (" + failure + ")" : describe(failure));
+            return Result.exception(cancelReason != null ? cancelReason + " (" + printable + ")" : describe(printable));
         }
         Duration retryAfter = action == Action.EXECUTE_LATER ? ((RetryLaterException) failure).retryAfter() : null;
-        return Result.of(action, null, failure.getMessage(), retryAfter);
+        return Result.of(action, null, printable.getMessage(), retryAfter);
     }
 
     private void logFailure(Result result, Throwable thrown) {

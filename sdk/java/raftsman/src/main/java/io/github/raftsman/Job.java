@@ -4,6 +4,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
+import java.time.ZoneOffset;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
@@ -275,7 +276,8 @@ public final class Job {
      * @return a modified copy
      */
     public Job cron(String expression, ZoneId zone) {
-        return cron(expression).withNested("cron", "time_zone", zone.getId());
+        // The id of this offset is "Z", which the cluster rejects.
+        return cron(expression).withNested("cron", "time_zone", zone.equals(ZoneOffset.UTC) ? "UTC" : zone.getId());
     }
 
     /**

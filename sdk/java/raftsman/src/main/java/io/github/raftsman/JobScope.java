@@ -1,18 +1,18 @@
 package io.github.raftsman;
 
 import java.lang.reflect.Method;
-import java.util.LinkedHashMap;
 import java.util.Map;
 
 /** Marks the current thread as executing a job, for {@link JobContext#current} and for SLF4J's MDC if it is present. */
 final class JobScope {
     private static final ThreadLocal<JobContext> CURRENT = new ThreadLocal<>();
-    private static final Method MDC_GET = mdc("get", String.class);
+    private static final Method MDC_GET = mdc("getCopyOfContextMap");
+    private static final Method MDC_SET = mdc("setContextMap", Map.class);
     private static final Method MDC_PUT = mdc("put", String.class, String.class);
-    private static final Method MDC_REMOVE = mdc("remove", String.class);
+    private static final Method MDC_CLEAR = mdc("clear");
 
     private final JobContext outer = CURRENT.get();
-    private final Map<String, Object> outerMdc = new LinkedHashMap<>();
+    private final Object outerMdc = call(MDC_GET);
 
     JobScope(JobContext job) {
         CURRENT.set(job);
@@ -28,15 +28,13 @@ final class JobScope {
         return CURRENT.get();
     }
 
-    /** Restores the thread's earlier state, because the thread is reused. */
+    /** Restores the thread's earlier state, without the MDC keys that the job added, because the thread is reused. */
     void close() {
-        outerMdc.forEach((key, value) -> {
-            if (value == null) {
-                call(MDC_REMOVE, key);
-            } else {
-                call(MDC_PUT, key, value);
-            }
-        });
+        if (outerMdc == null) {
+            call(MDC_CLEAR);
+        } else {
+            call(MDC_SET, outerMdc);
+        }
         if (outer == null) {
             CURRENT.remove();
         } else {
@@ -44,8 +42,7 @@ final class JobScope {
         }
     }
 
-    private void put(String key, String value) {
-        outerMdc.put(key, call(MDC_GET, key));
+    private static void put(String key, String value) {
         call(MDC_PUT, key, value);
     }
 

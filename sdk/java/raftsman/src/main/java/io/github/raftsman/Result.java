@@ -175,8 +175,8 @@ public final class Result {
     }
 
     /**
-     * Forbids truncation. A value above 65,536 bytes then ends the run as {@link Action#EXECUTE_FAILED}, without a
-     * retry. The results of typed jobs always behave this way.
+     * Forbids truncation. A success with more than 65,536 bytes then ends the run as {@link Action#EXECUTE_FAILED},
+     * without a retry. The results of typed jobs always behave this way.
      *
      * @return a modified copy
      */
@@ -184,9 +184,9 @@ public final class Result {
         return new Result(action, value, error, retryAfter, stepFields, true);
     }
 
-    /** Returns a failure if the value is too large and must not be truncated, and otherwise this result. */
+    /** Returns a failure if the value of a success is too large and must not be truncated, and otherwise this result. */
     Result withinLimit() {
-        return value.length > BYTES_MAX && (isUntruncated || isJsonContainer())
+        return action == Action.EXECUTE_SUCCESS && value.length > BYTES_MAX && (isUntruncated || isJsonContainer())
                 ? failed("the result has " + value.length + " bytes; at most " + BYTES_MAX + " are allowed")
                 : this;
     }

@@ -76,6 +76,23 @@ class ObservabilityTest {
     }
 
     @Test
+    void mdcKeysOfAJobDoNotOutliveIt() {
+        JobTester tester = JobTester.of(worker.runner("tenant", job -> {
+            MDC.put("tenant", "acme");
+            return null;
+        }));
+        tester.run(Job.of("tenant"));
+        assertNull(MDC.get("tenant"));
+        MDC.put("tenant", "globex");
+        try {
+            tester.run(Job.of("tenant"));
+            assertEquals("globex", MDC.get("tenant"));
+        } finally {
+            MDC.remove("tenant");
+        }
+    }
+
+    @Test
     void metricsCountOutcomesWithABoundedNumberOfKinds() {
         SimpleMeterRegistry registry = new SimpleMeterRegistry();
         JobTester tester = JobTester.of(TaskTracker.builder("g")

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.time.ZoneOffset;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
@@ -42,6 +43,11 @@ class SchedulesTest {
         @JobRunnerItem("k")
         @JobCron("@daily")
         void run(List<String> names) {}
+    }
+
+    @Test
+    void offsetZeroIsSentUnderANameThatTheClusterKnows() {
+        assertTrue(Job.of("k").cron("@daily", ZoneOffset.UTC).toJson().contains("\"time_zone\":\"UTC\""));
     }
 
     @Test

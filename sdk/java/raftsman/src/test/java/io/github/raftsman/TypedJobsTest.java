@@ -9,6 +9,7 @@ import io.github.raftsman.jackson.Jackson2Codec;
 import io.github.raftsman.jackson.Jackson3Codec;
 import java.net.URL;
 import java.net.URLClassLoader;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.Collections;
@@ -111,6 +112,46 @@ class TypedJobsTest {
         assertTrue(resultOf(job -> Result.excerpt(json)).text().contains(" bytes cut "));
         assertEquals(
                 Action.EXECUTE_FAILED, resultOf(job -> Result.success(json)).action());
+    }
+
+    @Test
+    void oversizedValueDoesNotChangeAFailure() {
+        byte[] json = ("[\"" + repeated(70_000) + "\"]").getBytes(StandardCharsets.UTF_8);
+        assertEquals(
+                "EXECUTE_LATER: busy",
+                resultOf(job -> Result.of(Action.EXECUTE_LATER, json, "busy", null))
+                        .toString());
+    }
+
+    @Test
+    void textAfterTheJsonIsNotIgnored() {
+        for (JsonCodec codec : Arrays.asList(new Jackson2Codec(), new Jackson3Codec())) {
+            JobTester tester =
+                    JobTester.of(TaskTracker.builder("g").runners(new Shop()).codec(codec));
+            Job twoLists = Job.of("sum").payload("[{\"cents\":1}]\n[{\"cents\":2}]");
+            assertEquals(Action.EXECUTE_FAILED, tester.run(twoLists).result().action());
+        }
+    }
+
+    @SuppressWarnings("serial")
+    static class Unprintable extends RuntimeException {
+        @Override
+        public String getMessage() {
+            throw new IllegalStateException("no message bundle");
+        }
+    }
+
+    @Test
+    void exceptionThatCannotBePrintedStillEndsTheExecution() {
+        Result thrown = resultOf(job -> {
+            throw new Unprintable();
+        });
+        assertEquals(Action.EXECUTE_EXCEPTION, thrown.action());
+        assertTrue(thrown.error().contains("$Unprintable cannot be printed"), thrown.error());
+        Result wrapped = resultOf(job -> {
+            throw new PermanentFailureException("no such order", new Unprintable());
+        });
+        assertEquals(Action.EXECUTE_FAILED, wrapped.action());
     }
 
     @Test

@@ -43,6 +43,8 @@ public final class Jackson2Codec implements JsonCodec {
 
     @Override
     public Object decode(byte[] json, Type type) throws IOException {
-        return mapper.readValue(json, mapper.constructType(type));
+        return mapper.readerFor(mapper.constructType(type))
+                .with(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
+                .readValue(json);
     }
 }
