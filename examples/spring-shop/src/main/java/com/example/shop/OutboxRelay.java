@@ -4,6 +4,7 @@ import io.github.raftsman.ConflictException;
 import io.github.raftsman.InvalidRequestException;
 import io.github.raftsman.Job;
 import io.github.raftsman.JobClient;
+import io.github.raftsman.JobFilter;
 import io.github.raftsman.NotFoundException;
 import java.util.List;
 import java.util.UUID;
@@ -54,12 +55,15 @@ class OutboxRelay {
 
     /** Returns whether the cluster has the job. A rejected row is set aside, so that it does not block the others. */
     private boolean submit(Row row) {
+        Job job = Job.fromJson(row.job());
+        String key = row.id().toString();
         try {
-            client.submit(Job.fromJson(row.job()), row.id().toString());
+            client.submit(job, key);
             return true;
         } catch (InvalidRequestException | ConflictException | NotFoundException rejection) {
-            if (rejection.reason().equals("IDEMPOTENCY_MISMATCH")) {
-                return true; // An earlier release, with other job defaults, has already submitted this row.
+            // After a mismatch, an earlier release has already submitted the row, with other defaults.
+            if (rejection.reason().equals("IDEMPOTENCY_MISMATCH") && exists(job, key)) {
+                return true;
             }
             LOG.error("outbox row {} was rejected and stays in the table", row.id(), rejection);
             database.sql("update shop_outbox set error = ? where id = ?")
@@ -67,5 +71,11 @@ class OutboxRelay {
                     .update();
             return false;
         }
+    }
+
+    /** The earlier submit may have been rejected, in a batch that was rolled back before it recorded the error. */
+    private boolean exists(Job job, String key) {
+        String taskId = job.taskId() != null ? job.taskId() : key;
+        return !client.jobs(JobFilter.all().taskId(taskId)).isEmpty();
     }
 }

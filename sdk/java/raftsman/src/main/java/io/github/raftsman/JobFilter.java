@@ -34,6 +34,16 @@ public final class JobFilter {
     }
 
     /**
+     * Matches the jobs with a task id, whether they are active or finished.
+     *
+     * @param taskId the whole task id
+     * @return a modified copy
+     */
+    public JobFilter taskId(String taskId) {
+        return without("task_id").with("task_id", taskId);
+    }
+
+    /**
      * Selects jobs whose task id, description, owner or tags contain a text, replacing any earlier text.
      *
      * @param text the text to find, ignoring case

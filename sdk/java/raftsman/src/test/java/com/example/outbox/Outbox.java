@@ -4,6 +4,7 @@ import io.github.raftsman.ConflictException;
 import io.github.raftsman.InvalidRequestException;
 import io.github.raftsman.Job;
 import io.github.raftsman.JobClient;
+import io.github.raftsman.JobFilter;
 import io.github.raftsman.NotFoundException;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
@@ -38,11 +39,12 @@ final class Outbox {
             }
         }
         for (Map.Entry<String, String> row : jobs.entrySet()) {
+            Job job = Job.fromJson(row.getValue());
             try {
-                client.submit(Job.fromJson(row.getValue()), row.getKey());
+                client.submit(job, row.getKey());
             } catch (InvalidRequestException | ConflictException | NotFoundException e) {
-                // A mismatch means that an earlier release, with other defaults, has already submitted this row.
-                if (!e.reason().equals("IDEMPOTENCY_MISMATCH")) {
+                // After a mismatch, the row was already submitted, but that submit may have been rejected.
+                if (!e.reason().equals("IDEMPOTENCY_MISMATCH") || !exists(client, job, row.getKey())) {
                     update(database, "UPDATE outbox SET error = ? WHERE id = ?", e.getMessage(), row.getKey());
                     continue;
                 }
@@ -50,6 +52,18 @@ final class Outbox {
             update(database, "DELETE FROM outbox WHERE id = ?", row.getKey());
         }
         return jobs.size();
+    }
+
+    /** Call this after fixing the cause of a row's error. The row gets a new key, because the old one stays rejected. */
+    static void retry(Connection database, String id) throws SQLException {
+        String sql = "UPDATE outbox SET id = ?, error = NULL WHERE id = ? AND error IS NOT NULL";
+        update(database, sql, UUID.randomUUID().toString(), id);
+    }
+
+    /** A job without a task id of its own gets the idempotency key as its task id. */
+    private static boolean exists(JobClient client, Job job, String key) {
+        String taskId = job.taskId() != null ? job.taskId() : key;
+        return !client.jobs(JobFilter.all().taskId(taskId)).isEmpty();
     }
 
     private static void update(Connection database, String sql, String... values) throws SQLException {

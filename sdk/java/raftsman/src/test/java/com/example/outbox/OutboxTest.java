@@ -4,11 +4,14 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.github.raftsman.Gate;
 import io.github.raftsman.Job;
 import io.github.raftsman.JobClient;
 import io.github.raftsman.JobFilter;
 import io.github.raftsman.JobMiddleware;
 import io.github.raftsman.JobStatus;
+import io.github.raftsman.NotFoundException;
+import io.github.raftsman.RaftsmanException;
 import io.github.raftsman.SubmittedJob;
 import io.github.raftsman.testing.DevCluster;
 import java.io.IOException;
@@ -21,6 +24,7 @@ import java.sql.DriverManager;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.Arrays;
 import java.util.List;
 import java.util.UUID;
 import java.util.function.Function;
@@ -102,8 +106,7 @@ class OutboxTest {
         };
         Outbox.add(database, echo);
         try (JobClient dying = cluster.client().middleware(dies).build();
-                JobClient redeployed =
-                        cluster.client().defaults(Job.of("echo").retries(9)).build()) {
+                JobClient redeployed = redeployedClient()) {
             assertThrows(IllegalStateException.class, () -> Outbox.relay(database, dying));
             assertThrows(IllegalStateException.class, () -> Outbox.relay(database, dying));
             assertEquals(1, Outbox.relay(database, redeployed));
@@ -120,6 +123,81 @@ class OutboxTest {
         assertEquals(0, Outbox.relay(database, client));
         assertEquals(1, jobs().size());
         assertEquals(1, rows());
+    }
+
+    private String onlyRowId() throws SQLException {
+        try (Statement statement = database.createStatement();
+                ResultSet row = statement.executeQuery("SELECT id FROM outbox")) {
+            assertTrue(row.next(), "the row was deleted");
+            return row.getString(1);
+        }
+    }
+
+    /** Returns the client of a later release, whose other defaults change the request. */
+    private static JobClient redeployedClient() {
+        return cluster.client().defaults(Job.of("echo").retries(9)).build();
+    }
+
+    private static void assertMismatch(JobClient submitter, Job job, String key) {
+        assertEquals(
+                "IDEMPOTENCY_MISMATCH",
+                assertThrows(RaftsmanException.class, () -> submitter.submit(job, key))
+                        .reason());
+    }
+
+    @Test
+    void anotherTraceContextIsNotAMismatch() {
+        Job first = echo.trace("00-000000000000000000000000000000a1-00000000000000a1-01", null);
+        Job second = echo.trace("00-000000000000000000000000000000b2-00000000000000b2-01", "shop=2");
+        assertEquals(
+                client.submit(first, owner).jobId(),
+                client.submit(second, owner).jobId());
+    }
+
+    @Test
+    void rowThatWasSubmittedWithOtherDefaultsIsDeleted() throws SQLException {
+        for (Job job : Arrays.asList(echo, echo.taskId(owner))) {
+            Outbox.add(database, job);
+            client.submit(job, onlyRowId()).result().orThrow();
+            try (JobClient redeployed = redeployedClient()) {
+                assertMismatch(redeployed, job, onlyRowId());
+                assertEquals(1, Outbox.relay(database, redeployed));
+            }
+            assertEquals(0, rows());
+        }
+        assertEquals(2, jobs().size());
+    }
+
+    @Test
+    void rejectionBehindAMismatchDoesNotLoseTheRow() throws SQLException {
+        Job gated = echo.gate(owner);
+        Outbox.add(database, gated);
+        String id = onlyRowId();
+        // An earlier relay died before it could record this rejection.
+        assertThrows(NotFoundException.class, () -> client.submit(gated, id));
+        try (JobClient redeployed = redeployedClient()) {
+            assertMismatch(redeployed, gated, id);
+            assertEquals(1, Outbox.relay(database, redeployed));
+        }
+        assertEquals(id, onlyRowId());
+        assertEquals(0, Outbox.relay(database, client));
+    }
+
+    @Test
+    void rejectedRowIsSubmittedUnderANewKeyOnceItsGateExists() throws SQLException {
+        Job gated = echo.gate(owner);
+        Outbox.add(database, gated);
+        Outbox.relay(database, client);
+        String id = onlyRowId();
+        client.gates("default").set(Gate.of(owner).totalConcurrency(1));
+        assertEquals(
+                "GATE_NOT_FOUND",
+                assertThrows(NotFoundException.class, () -> client.submit(gated, id))
+                        .reason());
+        Outbox.retry(database, id);
+        assertEquals(1, Outbox.relay(database, client));
+        assertEquals(1, jobs().size());
+        assertEquals(0, rows());
     }
 
     @Test
