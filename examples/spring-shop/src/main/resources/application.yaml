@@ -3,6 +3,7 @@
 raftsman.tasktracker:
   node-group: spring-shop
   concurrency: 4
+  copy-logs: true
 spring.sql.init.mode: always
 ---
 spring.config.activate.on-profile: web

@@ -71,6 +71,7 @@ class WorkerProcessTest {
         command.add("--raftsman.addr=" + System.getProperty("test.cluster"));
         command.add("--spring.jmx.enabled=true");
         command.add("--spring.jackson.property-naming-strategy=SNAKE_CASE");
+        command.add("--raftsman.tasktracker.copy-logs=true");
         command.add("--closing.cron=0 0 2 1 JAN ?");
         command.addAll(List.of(arguments));
         Path log = directory.resolve("log");

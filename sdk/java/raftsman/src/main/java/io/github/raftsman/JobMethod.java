@@ -83,13 +83,21 @@ public final class JobMethod {
      * @return one job per kind
      */
     public List<Job> defaults(String nodeGroup) {
-        boolean isDeclarative = !options.json().isEmpty() || !crons.isEmpty() || RunnerMethods.isTyped(method);
-        Job template = nodeGroup != null && isDeclarative && !options.json().containsKey("node_group")
+        Job template = nodeGroup != null && isDeclarative() && !options.json().containsKey("node_group")
                 ? options.nodeGroup(nodeGroup)
                 : options;
         List<Job> defaults = new ArrayList<>();
         kinds.forEach(kind -> defaults.add(template.kind(kind)));
         return defaults;
+    }
+
+    /**
+     * Returns whether the method declares more than its kinds.
+     *
+     * @return true if it is typed, has a schedule or declares any default
+     */
+    public boolean isDeclarative() {
+        return !options.json().isEmpty() || !crons.isEmpty() || RunnerMethods.isTyped(method);
     }
 
     /** Returns the enabled schedules, each with its name as the task id. */

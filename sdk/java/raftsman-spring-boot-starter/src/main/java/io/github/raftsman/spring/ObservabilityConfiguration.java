@@ -41,9 +41,10 @@ class ObservabilityConfiguration {
         }
     }
 
+    /** This is off by default, because the job log has other readers than the application's log, and a size limit. */
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(name = "ch.qos.logback.classic.LoggerContext")
-    @ConditionalOnProperty(name = "raftsman.tasktracker.copy-logs", matchIfMissing = true)
+    @ConditionalOnProperty(name = "raftsman.tasktracker.copy-logs", havingValue = "true")
     static class JobLog {
         @Bean
         SmartInitializingSingleton raftsmanJobLogInstaller() {

@@ -35,7 +35,7 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
 
     private RunnerBeans runners() {
         if (runners == null) {
-            runners = RunnerBeans.in(beanFactory);
+            runners = new RunnerBeans(beanFactory);
         }
         return runners;
     }
@@ -96,8 +96,8 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     }
 
     /**
-     * Creates the lifecycle bean. It starts taking jobs and feedback when the application is ready, and stops before
-     * other beans do.
+     * Creates the lifecycle bean. It takes feedback once the context has started and jobs as
+     * {@code raftsman.tasktracker.wait-for-ready} specifies, and stops before other beans do.
      *
      * @param properties the {@code raftsman.*} properties
      * @param tracker the TaskTracker, if there is one
@@ -112,15 +112,26 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
             ObjectProvider<TaskTracker> tracker,
             ObjectProvider<JobClient> client,
             ObjectProvider<FeedbackHandler> handler) {
-        // Only SpringApplication registers this bean, and any other context never receives the ready event.
-        boolean waitsForReady = beanFactory.containsLocalBean("springApplicationArguments")
-                && isEnabled("raftsman.tasktracker.wait-for-ready");
+        TaskTracker worker = tracker.getIfAvailable();
         return new RaftsmanLifecycle(
-                waitsForReady ? beanFactory : null,
+                worker != null && waitsForReady() ? beanFactory : null,
                 properties.client().nodeGroup(),
-                tracker.getIfAvailable(),
+                worker,
                 client.getIfAvailable(),
                 handler.getIfAvailable());
+    }
+
+    private boolean waitsForReady() {
+        // Only SpringApplication registers this bean, and any other context never receives the ready event.
+        if (!beanFactory.containsLocalBean("springApplicationArguments")) {
+            return false;
+        }
+        Boolean configured = beanFactory
+                .getBean(Environment.class)
+                .getProperty("raftsman.tasktracker.wait-for-ready", Boolean.class);
+        // An existing application with only plain methods can have an ApplicationRunner that awaits a job or never
+        // returns.
+        return configured != null ? configured : runners().hasDeclarativeMethod();
     }
 
     /** Registers the health indicator if the application has the Spring Boot 3 actuator. */

@@ -17,8 +17,8 @@ import org.springframework.core.Ordered;
 import org.springframework.core.env.Environment;
 
 /**
- * Takes jobs and feedback once the application is ready and while the context is running, including after a restart. Running jobs finish
- * before it stops.
+ * Takes jobs and feedback while the context is running, including after a restart. The first job can wait until the application is ready.
+ * Running jobs finish before it stops.
  *
  * <p>The SDK's threads are daemons, so one more thread keeps the JVM alive until the context closes or the TaskTracker ends by itself.
  */
@@ -70,10 +70,13 @@ public final class RaftsmanLifecycle
         }
         isRunning = true;
         if (awaitedApplication == null) {
-            takeWork();
+            takeJobs();
         } else if (tracker != null) {
             LOG.info("jobs start when the application is ready, after all ApplicationRunners have returned; set"
                     + " raftsman.tasktracker.wait-for-ready=false to start them earlier");
+        }
+        if (handler != null && client != null && nodeGroup != null) {
+            feedback = client.listen(nodeGroup, handler);
         }
     }
 
@@ -83,7 +86,7 @@ public final class RaftsmanLifecycle
         if (event.getApplicationContext().getBeanFactory() == awaitedApplication) {
             awaitedApplication = null;
             if (isRunning) {
-                takeWork();
+                takeJobs();
             }
         }
     }
@@ -94,7 +97,7 @@ public final class RaftsmanLifecycle
         return HIGHEST_PRECEDENCE;
     }
 
-    private void takeWork() {
+    private void takeJobs() {
         if (tracker != null) {
             if (starts++ == 0) {
                 tracker.start();
@@ -102,9 +105,6 @@ public final class RaftsmanLifecycle
                 tracker.restart();
             }
             keepAlive();
-        }
-        if (handler != null && client != null && nodeGroup != null) {
-            feedback = client.listen(nodeGroup, handler);
         }
     }
 

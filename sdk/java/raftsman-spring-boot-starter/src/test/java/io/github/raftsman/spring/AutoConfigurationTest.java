@@ -11,14 +11,11 @@ import io.github.raftsman.TaskTracker;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.junit.jupiter.api.Test;
 import org.springframework.aop.framework.autoproxy.BeanNameAutoProxyCreator;
-import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 
 /** Tests which beans are created. No server listens at the address, which must delay neither startup nor shutdown. */
 class AutoConfigurationTest {
-    private final ApplicationContextRunner application = new ApplicationContextRunner()
-            .withConfiguration(AutoConfigurations.of(RaftsmanAutoConfiguration.class))
-            .withPropertyValues("raftsman.addr=127.0.0.1:1", "raftsman.tasktracker.drain-timeout=1ms");
+    private final ApplicationContextRunner application = UnreachableCluster.application();
 
     static class Runners {
         @JobRunnerItem("k")
@@ -114,6 +111,20 @@ class AutoConfigurationTest {
                 .run(context -> assertThat(Thread.getAllStackTraces().keySet())
                         .extracting(Thread::getName)
                         .contains("raftsman-plain-poll"));
+    }
+
+    @Test
+    void plainMethodsWaitForTheReadyEventOnRequest() {
+        application
+                .withBean(Runners.class)
+                .withBean("springApplicationArguments", Object.class)
+                .withPropertyValues("raftsman.tasktracker.node-group=late", "raftsman.tasktracker.wait-for-ready=true")
+                .run(context -> {
+                    assertThat(context).hasSingleBean(TaskTracker.class);
+                    assertThat(Thread.getAllStackTraces().keySet())
+                            .extracting(Thread::getName)
+                            .doesNotContain("raftsman-late-poll");
+                });
     }
 
     static class Scheduled {
