@@ -15,8 +15,11 @@ maven() {
         -Dmaven.repo.local="$CACHE/repository" -Draftsman.out="$out" "$@" 9>&-
 }
 
-# Every file of this folder, whoever wrote it, and the guide whose program check.sh runs.
-state() { find . ../../docs/guides/workflows.md -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-32; }
+# Every file of this folder, whoever wrote it, and the guide and the example that check.sh runs.
+state() {
+    find . ../../docs/guides/workflows.md ../../examples/spring-shop -type f -print0 |
+        LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-32
+}
 
 skip_unless_changed() {
     if [[ "$(cat "$CACHE/$1" 2> /dev/null)" == "$(state)" ]]; then

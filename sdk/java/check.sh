@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Tests the Java SDK and what stands on it, with a cluster of RAFTSMAN_BINARY: units, an application of Spring Boot, applications of LTS (one on
-# LTS itself too), and the README's first job in an empty project with the installed packages. Writes nothing into the checkout, and does
-# nothing if nothing has changed here: the stories of sdk/conformance are what a new RAFTSMAN_BINARY is tried with.
+# LTS itself too), the README's first job in an empty project with the installed packages, and the commands of the Spring shop's README on a
+# temporary PostgreSQL server. Writes nothing into the checkout, and does nothing if nothing has changed here: the stories of
+# sdk/conformance are what a new RAFTSMAN_BINARY is tried with.
 set -euo pipefail
 cd "$(dirname "$0")"
 binary="$(realpath "$(command -v "${RAFTSMAN_BINARY:-raftsman}")")"
@@ -76,6 +77,13 @@ sed -n '/^```java$/,/^```$/{/^```/d;p}' ../../docs/guides/workflows.md > "$proje
 command="${command/FirstJob/NightlyClose}"
 said="$(cd "$project" && bash -ec "${command/mvn/mvn -B -Dstyle.color=never -Dmaven.repo.local=\"$CACHE/repository\"}" 9>&-)"
 [[ "$said" == *"total 600"* ]] || { echo "the workflow guide's program printed: $said"; exit 1; }
+
+# The commands of the Spring shop's README. Their build of the SDK reuses the classes in $out.
+MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dmaven.repo.local=$CACHE/repository -Draftsman.out=$out" \
+    env -u RAFTSMAN_ADDR ../../scripts/test/with-postgres.sh ./check-example.sh "$binary" > "$out/log" 2>&1 9>&- || {
+    tail -60 "$out/log"
+    exit 1
+}
 
 remember checked
 echo "Java SDK: ok"

@@ -1,0 +1,79 @@
+#!/usr/bin/env bash
+# Usage: with-postgres.sh check-example.sh RAFTSMAN
+#
+# Runs the commands of examples/spring-shop/README.md in a copy of the example, and checks that the order is shipped. The functions below
+# only move each server to a free loopback port. check.sh calls this, with MAVEN_OPTS that keep Maven's output outside the checkout.
+set -euo pipefail
+binary=$1
+sdk="$(realpath "$(dirname "$0")")"
+work="$(mktemp -d)"
+# shellcheck disable=SC2046 # Each process id is an argument.
+trap 'kill $(jobs -p) 2> /dev/null || true; wait; rm -rf "$work"' EXIT
+mkdir "$work/sdk" "$work/examples"
+ln -s "$sdk" "$work/sdk/java"
+cp -R "$sdk/../../examples/spring-shop" "$work/examples"
+cd "$work/examples/spring-shop"
+touch "$work/cluster" "$work/shop"
+createdb shop
+
+fail() {
+    tail -n 40 "$work/cluster" "$work/shop" >&2
+    echo "the Spring shop's README: $*" >&2
+    exit 1
+}
+
+await() {
+    local deadline=$((SECONDS + 120))
+    until "$@"; do
+        ((SECONDS < deadline)) || fail "timed out: $*"
+        sleep 0.1
+    done
+}
+
+address() {
+    await grep -q JobTrackers "$work/cluster"
+    awk '/JobTrackers/ { print $NF }' "$work/cluster"
+}
+
+mvn() { command mvn -q -B -Dstyle.color=never "$@"; }
+
+raftsman() {
+    [[ $1 != dev ]] || exec "$binary" "$@" --port 0 > "$work/cluster"
+    local cluster
+    cluster="$(address)" || return
+    "$binary" --addr "$cluster" "$@"
+}
+
+java() {
+    local cluster
+    cluster="$(address)"
+    RAFTSMAN_ADDR="$cluster" SERVER_ADDRESS=127.0.0.1 SERVER_PORT=0 exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC "$@" > "$work/shop"
+}
+
+# Fails like a refused connection until the shop listens.
+curl() {
+    kill -0 $! 2> /dev/null || fail "the shop has exited"
+    local port
+    port="$(sed -n 's/.*Tomcat started on port \([0-9]*\).*/\1/p' "$work/shop")"
+    [[ -n $port ]] || return 7
+    command curl --noproxy 127.0.0.1 "${@/localhost:8080/127.0.0.1:$port}"
+}
+
+# shellcheck disable=SC2016 # The backticks are Markdown fences.
+sed -n '/^```sh$/,/^```$/{/^```/d;p}' README.md | sed "s|//localhost/|//$PGHOST:$PGPORT/|" > "$work/commands"
+# shellcheck source=/dev/null
+. "$work/commands"
+
+is_shipped() { [[ "$(psql -At -d shop -c 'select count(*) from shop_shipment')" == 1 ]]; }
+is_listed() { [[ "$(raftsman job list -g spring-shop)" == *"$1"* ]]; }
+await is_shipped
+await is_listed order.fulfil
+await is_listed open-orders-report
+
+# The cluster stores the rejection of this row. A relay that repeats it with other options must keep the row, although it gets a mismatch.
+sql() { psql -At -d shop -c "$1"; }
+has_error() { [[ "$(sql 'select error from shop_outbox')" == *"$1"* ]]; }
+sql "insert into shop_outbox (job) values ('{\"kind\": \"echo\", \"gate\": {\"name\": \"missing\"}}')"
+await has_error GATE_NOT_FOUND
+sql "update shop_outbox set error = null, job = replace(job, 'echo', 'other')"
+await has_error IDEMPOTENCY_MISMATCH
