@@ -330,6 +330,16 @@ def test_a_request_id_gives_the_same_task_id_only_to_the_same_job() -> None:
         assert task_id("mail", 1, secret_params={"pin": "1234"}) == first, "a task id must not reveal a secret"
 
 
+def test_a_request_id_can_be_a_number_or_bytes() -> None:
+    """Released versions accepted both."""
+    request_ids: list[Any] = ["42", 42, b"42"]
+    with jobtracker(lambda _: ACCEPTED) as server, JobClient(server.address) as client:
+        for request_id in request_ids:
+            client.submit("k", request_id=request_id)
+        requests = [server.next() for _ in request_ids]
+    assert [(request.headers["Idempotency-Key"], request.body) for request in requests] == [("42", requests[0].body)] * 3
+
+
 def test_a_request_id_that_is_not_a_string_states_the_fix() -> None:
     with jobtracker(lambda _: ACCEPTED) as server, pytest.raises(TypeError, match="invalid request_id UUID.*use a string"):
         JobClient(server.address).submit("k", request_id=uuid.uuid4())  # type: ignore[call-overload]

@@ -56,7 +56,16 @@ def get(*parts: str, **parameters: Any) -> Request:
 
 def post(*parts: str, body: dict[str, Any], request_id: str | None = None) -> Request:
     """Returns a request that changes state, and is safe to retry."""
-    return Request("POST", path(*parts), body, mutates=True, request_id=request_id or uuid.uuid4().hex)
+    return Request("POST", path(*parts), body, mutates=True, request_id=request_id_text(request_id) or uuid.uuid4().hex)
+
+
+def request_id_text(request_id: str | int | bytes | None) -> str | None:
+    """Returns a request id as it appears in the header. Programs also pass numbers and bytes, which have always worked."""
+    if isinstance(request_id, bytes):
+        return request_id.decode("latin-1")
+    if isinstance(request_id, int):
+        return str(request_id) if request_id else None
+    return request_id
 
 
 def delete(*parts: str) -> Request:

@@ -15,7 +15,7 @@ from ..middleware import Middleware
 from ..options import Job, JobOptions, encode_options, merge_options, resolve_kind, write_payload
 from ..steps import Steps
 from ._levels import GATE_FIELDS, FeatureLevel
-from ._operation import Operation, post
+from ._operation import Operation, post, request_id_text
 
 if TYPE_CHECKING:
     from ..options import Kind
@@ -83,6 +83,11 @@ def resolve_job(job: Job, node_group: str, task_id: str) -> Job:
     )
 
 
+def resolve_with_default_id(job: Job, node_group: str, task_id: str) -> Job:
+    """Like `resolve_job`, for a task id that does not count as the caller's choice."""
+    return resolve_job(job, node_group, _GeneratedId(task_id))
+
+
 def encode_job(job: Job) -> dict[str, Any]:
     """Returns the API's `Job` for a resolved job."""
     kind, _ = _kind_and_defaults(job.kind)
@@ -108,13 +113,15 @@ def _resolve_with_task_id(given: Job, node_group: str, request_id: str | None, i
 
     A repeated submit must have the same task id, because the cluster rejects a request id that is reused for a different job.
     Another job must not, because it would be ignored if the request id has expired and the first job is still active.
+    The trace context is left out, because the cluster ignores it when it compares requests.
     """
-    job = resolve_job(given, node_group, _GeneratedId(uuid.uuid4().hex))
+    job = resolve_with_default_id(given, node_group, uuid.uuid4().hex)
     if request_id and isinstance(job.options["task_id"], _GeneratedId):
         content = ""
         with contextlib.suppress(Rejected, TypeError, ValueError):  # Middleware may yet correct the job.
-            content = json.dumps({**encode_job(job), "task_id": None, "secret_params": None}, sort_keys=True)
-        job.options["task_id"] = _GeneratedId(uuid.uuid5(_TASK_ID_NAMESPACE, f"{index} {request_id} {content}").hex)
+            content = json.dumps({**encode_job(job), "task_id": None, "secret_params": None, "trace": None}, sort_keys=True)
+        name = f"{index} {request_id_text(request_id)} {content}"
+        job.options["task_id"] = _GeneratedId(uuid.uuid5(_TASK_ID_NAMESPACE, name).hex)
     return job
 
 
