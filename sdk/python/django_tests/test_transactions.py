@@ -1,6 +1,7 @@
 """Submitting on commit and through the outbox."""
 
 import contextlib
+import json
 import socket
 import threading
 from datetime import timedelta
@@ -15,7 +16,7 @@ from django.utils import timezone
 
 from library.jobs import echo
 from library.middleware import tenant
-from raftsman import Gate, NotAllowed, NotApplied, UnreadableValue
+from raftsman import Gate, JobClient, NotAllowed, NotApplied, Rejected, UnreadableValue
 from raftsman.django import get_client, submit_on_commit, submit_via_outbox
 from raftsman.django._encoded_job import send_job
 from raftsman.django.models import OutboxJob
@@ -150,6 +151,52 @@ def test_submitted_row_keeps_its_key_when_a_later_attempt_is_denied(worker, uniq
     relay_pending()
     assert not OutboxJob.objects.exists()
     assert len(jobs(unique)) == 1
+
+
+def send_as_dying_relay(**changes):
+    """Sends another version of the only row under its key, and leaves the row as it is."""
+    row = OutboxJob.objects.get()
+    with contextlib.suppress(Rejected):
+        send_job({**json.loads(row.body), **changes}, row.idempotency_key)
+
+
+def relay_until_settled():
+    for _ in range(2):
+        OutboxJob.objects.update(due_at=timezone.now())
+        relay_pending()
+
+
+def test_mismatch_after_an_accepted_submit_creates_no_second_job(worker, unique):
+    submit_via_outbox(echo, owner=unique)
+    send_as_dying_relay(priority=5)
+    get_client().job(jobs(unique)[0].job_id).result(TIMEOUT)
+    relay_pending()
+    assert not OutboxJob.objects.exists()
+    assert len(jobs(unique)) == 1
+
+
+@pytest.mark.parametrize("reuses_task_id", [False, True])
+def test_mismatch_after_a_rejected_submit_loses_no_job(worker, unique, reuses_task_id):
+    options = {"task_id": unique} if reuses_task_id else {}
+    get_client().submit(echo, **options).result(TIMEOUT)
+    submit_via_outbox(echo, owner=unique, **options)
+    send_as_dying_relay(gate={"name": unique})
+    relay_until_settled()
+    assert not OutboxJob.objects.exists()
+    assert len(jobs(unique)) == 1
+
+
+def test_mismatch_keeps_the_row_and_its_key_if_the_lookup_is_denied(unique, monkeypatch):
+    def deny(*_):
+        raise NotAllowed("the token may not read", reason="PERMISSION_DENIED")
+
+    submit_via_outbox(echo, owner=unique)
+    send_as_dying_relay(priority=5)
+    monkeypatch.setattr(JobClient, "task", deny)
+    relay_pending()
+    row = OutboxJob.objects.get()
+    assert row.idempotency_key == str(row.id)
+    assert "may not read" in row.last_error
 
 
 def test_row_that_conflicts_with_an_active_job_is_deleted(unique):

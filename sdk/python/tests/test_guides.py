@@ -95,16 +95,26 @@ def test_a_relay_that_dies_before_the_delete_submits_one_job(raftsman_cluster: D
     assert (shipped, database.execute("SELECT * FROM outbox").fetchall()) == ([{"order_id": 7}], [])
 
 
-def test_a_row_that_is_repeated_with_another_trace_context_counts_as_submitted(raftsman_cluster: DevCluster, outbox: Any) -> None:
-    (guide, database), client = outbox, JobClient(node_group="outbox-trace")
-    guide["place_order"](database, 7, traceparent=f"00-{'1' * 32}-{'1' * 16}-01")
-    (row,) = database.execute("SELECT id, kind, payload, options FROM outbox").fetchall()
+def test_a_request_id_does_not_cover_the_trace_context(raftsman_cluster: DevCluster) -> None:
+    client = JobClient(node_group="key-trace")
+    first, second = (client.submit("k", request_id="key-trace", traceparent=f"00-{n * 32}-{n * 16}-01") for n in "12")
+    assert first.id == second.id
+
+
+@pytest.mark.parametrize("was_accepted", [True, False])
+def test_a_mismatch_deletes_a_row_only_if_its_job_exists(raftsman_cluster: DevCluster, outbox: Any, was_accepted: bool) -> None:
+    (guide, database), client, group = outbox, JobClient(), f"outbox-mismatch-{was_accepted}"
+    guide["place_order"](database, 7, node_group=group, **({"priority": 5} if was_accepted else {"gate": "missing"}))
+    for change in ("DELETE", "UPDATE"):
+        database.execute(f"CREATE TRIGGER no_{change} BEFORE {change} ON outbox BEGIN SELECT RAISE(ABORT, 'died'); END")
+    with pytest.raises(sqlite3.IntegrityError, match="died"):
+        guide["relay"](database, client)
+    database.executescript("DROP TRIGGER no_DELETE; DROP TRIGGER no_UPDATE")
+    database.execute("UPDATE outbox SET options = json_remove(options, '$.priority', '$.gate')")
     guide["relay"](database, client)
-    with database:
-        other_trace = row[3].replace("1111", "2222")
-        database.execute("INSERT INTO outbox (id, kind, payload, options) VALUES (?, ?, ?, ?)", (*row[:3], other_trace))
+    assert database.execute("UPDATE outbox SET error = NULL").rowcount == (0 if was_accepted else 1)
     guide["relay"](database, client)
-    assert (len(list(client.jobs(node_group="outbox-trace"))), database.execute("SELECT * FROM outbox").fetchall()) == (1, [])
+    assert (len(list(client.jobs(node_group=group))), database.execute("SELECT * FROM outbox").fetchall()) == (1, [])
 
 
 def test_a_row_with_a_stored_rejection_is_submitted_after_the_fix(raftsman_cluster: DevCluster, outbox: Any) -> None:

@@ -6,6 +6,7 @@ transaction, and every attempt to send the job has the same body, as an idempote
 
 from __future__ import annotations
 
+import uuid
 from typing import Any
 
 from .._api import _submit
@@ -15,9 +16,13 @@ from ..options import Job
 from ._project import get_client
 
 
-def encode_job(job: Job) -> dict[str, Any]:
-    """Returns the request body that the project's client would send for the job, without contacting the cluster."""
+def encode_job(job: Job, key: uuid.UUID) -> dict[str, Any]:
+    """Returns the request body that the project's client would send, without contacting the cluster.
+
+    `key` is the default task id, so that a relay can find the job of a row.
+    """
     submitter = get_client()._submitter._replace(level=_UncheckedLevel())
+    job = _submit.resolve_with_default_id(job, submitter.node_group, key.hex)
     return perform(_submit.submit(submitter, job, None), lambda request: request.body or {})
 
 

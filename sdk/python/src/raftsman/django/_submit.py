@@ -26,10 +26,11 @@ def submit_on_commit(
     A rollback submits nothing. The job is lost if the process dies or the cluster is unreachable just after the commit; use
     `submit_via_outbox` to prevent that. With `robust`, a failed submit is logged instead of raised after the commit.
     """
-    body = encode_job(Job(kind, payload, **options))
+    key = uuid.uuid4()
+    body = encode_job(Job(kind, payload, **options), key)
 
     def submit_job() -> None:
-        send_job(body, uuid.uuid4().hex)
+        send_job(body, key.hex)
 
     transaction.on_commit(submit_job, using=using, robust=robust)
 
@@ -39,7 +40,8 @@ def submit_via_outbox(
 ) -> uuid.UUID:
     """Stores a job in the outbox table of the database `using`, as part of the current transaction, and returns the row's id.
 
-    A relay submits the job once if the transaction commits. This call does not contact the cluster.
+    A relay submits the job once if the transaction commits. This call does not contact the cluster. The id's `hex` is the default
+    task id.
     """
     row_id = uuid.uuid4()
     insert_outbox_row(row_id, Job(kind, payload, **options), using or DEFAULT_DB_ALIAS)
@@ -52,5 +54,5 @@ def insert_outbox_row(row_id: uuid.UUID, job: Job, database: str) -> None:
 
     if database not in get_settings().outbox_databases:
         raise ImproperlyConfigured(f"no relay reads the outbox of database {database!r}; add it to RAFTSMAN['OUTBOX_DATABASES']")
-    body = encode_job(job)
+    body = encode_job(job, row_id)
     OutboxJob.objects.using(database).create(id=row_id, kind=body["kind"], body=json.dumps(body))

@@ -19,7 +19,7 @@ class OutboxJob(models.Model):
     #: When a relay may submit the row. A rejection postpones it.
     due_at = models.DateTimeField(default=timezone.now, db_index=True)
     rejections = models.PositiveIntegerField(default=0)
-    #: How many idempotency keys the cluster has stored a rejection for.
+    #: How many idempotency keys the row has used up without creating its job.
     rejected_keys = models.PositiveIntegerField(default=0)
     last_error = models.TextField(blank=True, default="")
 

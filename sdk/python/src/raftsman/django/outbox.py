@@ -13,15 +13,16 @@ import threading
 import time
 from collections.abc import Iterator
 from datetime import timedelta
+from typing import Any
 
 from django import db
 from django.db import transaction
 from django.utils import timezone
 
 from .._support._throttled_log import ThrottledLog
-from ..errors import NotApplied, OutcomeUnknown, RaftsmanError, Rejected
+from ..errors import NotApplied, NotFound, OutcomeUnknown, RaftsmanError, Rejected
 from ._encoded_job import send_job
-from ._project import get_settings
+from ._project import get_client, get_settings
 from .models import OutboxJob
 
 logger = logging.getLogger("raftsman")
@@ -34,11 +35,9 @@ _BACKOFF_EXPONENT_MAX = 8
 _FAILURE_DELAY = 1.0
 #: How long a shutdown waits for the current batch, in seconds. Abandoning a batch is safe.
 _STOP_TIMEOUT = 2.0
-#: Rejections which mean that the job exists: the row was submitted before it was edited, or `on_conflict="REJECT"` applies.
-_DUPLICATE_REASONS = ("IDEMPOTENCY_MISMATCH", "JOB_EXISTS")
-#: Rejections that the cluster stores under the key, which proves that the key has created no job. Any other rejection, such as
-#: one for an expired token, may follow an accepted submit, so the key must not change.
-_STORED_REASONS = ("GATE_NOT_FOUND", "GATE_CONFLICT", "CALENDAR_NOT_FOUND")
+#: Rejections after which the key can never create the row's job: the cluster has stored a rejection or another request under it.
+#: Any other rejection, such as one for an expired token, may follow an accepted submit, so the key must not change.
+_SPENT_KEY_REASONS = ("GATE_NOT_FOUND", "GATE_CONFLICT", "CALENDAR_NOT_FOUND", "IDEMPOTENCY_MISMATCH")
 
 
 def relay_pending() -> int:
@@ -118,19 +117,39 @@ def _relay_batch(database: str) -> int:
 def _submit_row(row: OutboxJob, database: str) -> bool:
     """Returns whether the cluster has the job. A rejected row is postponed, so that it does not block the others."""
     try:
-        send_job(json.loads(row.body), row.idempotency_key)
+        _send_row(row)
     except (Rejected, json.JSONDecodeError) as error:
         reason = error.reason if isinstance(error, Rejected) else ""
-        if reason in _DUPLICATE_REASONS:
-            logger.warning("deleting outbox row %s because its job already exists (%s)", row, reason)
-            return True
         delay = 2 ** min(row.rejections + 1, _BACKOFF_EXPONENT_MAX)
         logger.error("outbox row %s was rejected, retrying in %d s; fix the cause or delete the row: %s", row, delay, error)
-        OutboxJob.objects.using(database).filter(id=row.id).update(
+        OutboxJob.objects.using(database).filter(id=row.id, rejected_keys=row.rejected_keys).update(
             rejections=row.rejections + 1,
-            rejected_keys=row.rejected_keys + (reason in _STORED_REASONS),
+            rejected_keys=row.rejected_keys + (reason in _SPENT_KEY_REASONS),
             last_error=str(error),
             due_at=timezone.now() + timedelta(seconds=delay),
         )
+        return False
+    return True
+
+
+def _send_row(row: OutboxJob) -> None:
+    """Raises `Rejected` unless the cluster has the row's job."""
+    body = json.loads(row.body)
+    try:
+        send_job(body, row.idempotency_key)
+    except Rejected as error:
+        # A mismatch shows only that another version of the row was sent, which the cluster may have rejected.
+        if not (error.reason == "JOB_EXISTS" or (error.reason == "IDEMPOTENCY_MISMATCH" and _has_job(row, body))):
+            raise
+        logger.warning("deleting outbox row %s because its job already exists (%s)", row, error.reason)
+
+
+def _has_job(row: OutboxJob, body: dict[str, Any]) -> bool:
+    """Only a task id that is made from the row's id is proof. One that the application chose may belong to an earlier job."""
+    if not body.get("task_id", "").startswith(row.id.hex):
+        return False
+    try:
+        get_client().task(body["task_id"], body.get("node_group"))
+    except NotFound:
         return False
     return True
