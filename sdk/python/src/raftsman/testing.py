@@ -15,6 +15,7 @@ from ._api import _submit
 from ._api._transport import Request, Transport
 from ._encoding import _serialization
 from ._encoding._time_format import now, parse_timestamp
+from ._runtime import _django
 from ._runtime._execution import Execution, StopCause
 from ._runtime._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, result_type
 from ._runtime._job_log import JobLogBuffer, JobLogHandler
@@ -83,7 +84,7 @@ def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unp
     as retries, timeouts and gates, have no effect.
     """
     harness = _Harness(tracker, job, payload, **options)
-    with _capture_logs():
+    with _capture_logs(), _django.keep_connections():
         if harness.function.is_async:
             asyncio.run(harness.execution.run_async(harness.finish))
         else:
@@ -94,7 +95,7 @@ def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unp
 async def run_job_async(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unpack[_RunOptions]) -> JobRun:
     """Like `run_job`, for async tests. An async job runs on the current event loop, and any other in a thread."""
     harness = _Harness(tracker, job, payload, **options)
-    with _capture_logs():
+    with _capture_logs(), _django.keep_connections():
         if harness.function.is_async:
             await asyncio.ensure_future(harness.execution.run_async(harness.finish))
         else:

@@ -1,33 +1,67 @@
 """Closes Django's stale database connections around each job, as Django does around each request.
 
 Connections belong to threads, and worker threads are reused, so a dropped connection would otherwise fail every later job.
+The same applies to the active language and time zone, which are restored after each job.
 Nothing here imports Django or has any effect unless the application has configured it.
 """
 
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import importlib
 import logging
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 logger = logging.getLogger("raftsman")
 
 #: One entry for each async job that is running.
 _async_jobs: set[object] = set()
+_is_in_test = contextvars.ContextVar("raftsman_is_in_test", default=False)
 
 
 def close_stale_connections() -> None:
-    """Closes this thread's connections that are broken or older than `CONN_MAX_AGE`."""
+    """Closes this thread's connections that are broken or older than `CONN_MAX_AGE`, and clears the query log of `DEBUG`."""
     database = _database()
     if database is None:
         return
     try:
+        database.reset_queries()
         database.close_old_connections()
     except Exception:
         logger.warning("closing stale Django database connections failed", exc_info=True)
+
+
+@contextlib.contextmanager
+def keep_connections() -> Iterator[None]:
+    """Leaves the connections alone during a unit test, because closing one would end the test's transaction."""
+    token = _is_in_test.set(True)
+    try:
+        yield
+    finally:
+        _is_in_test.reset(token)
+
+
+@contextlib.contextmanager
+def restore_locale() -> Iterator[None]:
+    """Undoes a synchronous job's `translation.activate` and `timezone.activate`. An async job has its own context."""
+    saved = []
+    for name, getter in (("translation", "get_language"), ("timezone", "get_current_timezone")):
+        module = sys.modules.get(f"django.utils.{name}")
+        if module and _is_configured():
+            with contextlib.suppress(Exception):  # For example, TIME_ZONE may be None.
+                saved.append((module, getattr(module, getter), getattr(module, getter)()))
+    try:
+        yield
+    finally:
+        for module, read, value in saved:
+            with contextlib.suppress(Exception):
+                if read() != value:
+                    module.deactivate()
+                if read() != value:  # It was not the default.
+                    module.activate(value)
 
 
 @contextlib.asynccontextmanager
@@ -55,5 +89,9 @@ async def around_async_job() -> AsyncIterator[None]:
 
 def _database() -> Any:
     """The module `django.db`, if the application uses it."""
-    database, settings = sys.modules.get("django.db"), getattr(sys.modules.get("django.conf"), "settings", None)
-    return database if hasattr(database, "close_old_connections") and getattr(settings, "configured", False) else None
+    database = sys.modules.get("django.db")
+    return database if hasattr(database, "close_old_connections") and _is_configured() and not _is_in_test.get() else None
+
+
+def _is_configured() -> bool:
+    return bool(getattr(getattr(sys.modules.get("django.conf"), "settings", None), "configured", False))

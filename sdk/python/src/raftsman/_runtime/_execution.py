@@ -69,16 +69,17 @@ class Execution:
     def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         """Runs a synchronous function in the current thread."""
         start_time = now()
-        self._thread = threading.get_ident()
         token = current.set(self.job)
-        try:
-            outcome = self._call()
-        except (Stopped, Killed) as error:  # The stop request arrived just after the function returned.
-            outcome = self._failure_outcome(error)
-        try:
-            self._detach_thread()
-        except (Stopped, Killed):
-            self._detach_thread()
+        with _django.restore_locale():
+            self._thread = threading.get_ident()
+            try:
+                outcome = self._call()
+            except (Stopped, Killed) as error:  # The stop request arrived just after the function returned.
+                outcome = self._failure_outcome(error)
+            try:
+                self._detach_thread()
+            except (Stopped, Killed):
+                self._detach_thread()
         _django.close_stale_connections()
         current.reset(token)
         on_finished(self, self._result_message(outcome, start_time))
