@@ -113,17 +113,19 @@ def test_a_job_passes_its_trace_context_on(raftsman_cluster: DevCluster) -> None
 
     @tracker.job("inner")
     def inner(ctx: JobContext) -> dict[str, str]:
-        return {name: value for name, value in {**ctx.trace, **ctx.params}.items() if value}
+        params = {name: value.upper() for name, value in ctx.params.items()}  # The job's result must not contain the secret.
+        return {name: value for name, value in {**ctx.trace, **params}.items() if value}
 
     @tracker.job("outer")
     def outer() -> list[Any]:
         jobs = [client.submit(inner), client.submit(inner, traceparent="", secret_params={"key": "s3cret"})]
+        results = [job.result(TIMEOUT) for job in jobs]
         assert "s3cret" not in str(jobs[1].info().all)
-        return [job.result(TIMEOUT) for job in jobs]
+        return results
 
     with tracker:
         results = client.submit(outer, traceparent=TRACEPARENT, tracestate="a=1").result(TIMEOUT)
-    assert results == [{"traceparent": TRACEPARENT, "tracestate": "a=1"}, {"key": "s3cret"}]
+    assert results == [{"traceparent": TRACEPARENT, "tracestate": "a=1"}, {"key": "S3CRET"}]
 
 
 def test_opentelemetry_spans_form_one_trace(raftsman_cluster: DevCluster) -> None:
