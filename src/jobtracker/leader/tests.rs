@@ -20,7 +20,10 @@ use crate::domain::{
 };
 use crate::jobtracker::dispatch::DispatchConfig;
 use crate::jobtracker::session_messages::{ExecutionResult, FromTracker, Hello, LogLines, ToTracker};
-use crate::state_machine::schema::command::{Cancel, JobRef, RaiseLevel, RequestKey, SetLimits, Submit};
+use crate::state_machine::schema::command::{
+    Cancel, Complete, Completion, JobRef, RaiseLevel, Reclaim, ReclaimReason, RequestKey, Return, SetLimits,
+    Submit,
+};
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::limits::Limits;
 use crate::state_machine::{BaseError, BaseStore, Command, RawRow, Reply, StateMachine};
@@ -256,6 +259,32 @@ fn full_tasktracker_gets_work_again_after_its_first_result() {
     term.receive(stream, success(running[0]));
     term.commit();
     assert_eq!(pushed(&mut inbox).len(), 1);
+}
+
+#[test]
+fn slot_that_is_freed_without_a_message_of_its_session_is_filled() {
+    let mut term = Term::begin();
+    let (_, mut inbox) = term.hello(&[]);
+    term.commit();
+    term.submit_all(["a", "b", "c", "d", "e"]);
+    let running = pushed(&mut inbox);
+    term.propose(Command::Reclaim(Reclaim { executions: vec![running[0]], reason: ReclaimReason::TimedOut }));
+    let third = pushed(&mut inbox);
+    assert_eq!(third.len(), 1, "after a timeout");
+
+    let FromTracker::Completed { mut results, .. } = success(third[0]) else { unreachable!() };
+    let result = Completion {
+        execution: third[0],
+        run: Default::default(),
+        outcome: results.remove(0).outcome,
+        resent: false,
+    };
+    term.propose(Command::Complete(Complete { results: vec![result] }));
+    assert_eq!(pushed(&mut inbox).len(), 1, "after a result without a session");
+
+    term.cancel("b");
+    term.propose(Command::Return(Return { executions: vec![running[1]], started: true }));
+    assert_eq!(pushed(&mut inbox).len(), 1, "after the return of a cancelled run");
 }
 
 #[test]

@@ -6,11 +6,11 @@ use std::time::Instant;
 
 use super::LeaderState;
 use super::proposal::{BuiltEntry, InFlightEntry, Origin};
-use crate::domain::{Action, JobSpec, Kind, NodeGroup, SessionId, Timestamp};
+use crate::domain::{Action, ExecutionId, JobSpec, Kind, NodeGroup, SessionId, Timestamp};
 use crate::jobtracker::dispatch::{Event, Intent, ReadyCounts, RoutedDemand};
 use crate::jobtracker::leader::admission::controller::AdmissionQueue;
 use crate::state_machine::query::next_children::NextChildren;
-use crate::state_machine::schema::command::{Complete, Dispatch, DispatchOnly, RunClass};
+use crate::state_machine::schema::command::{Complete, Dispatch, DispatchOnly, Reclaim, Return, RunClass};
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::row::JobRow;
 use crate::state_machine::{BaseError, Command, LogEntry, StateMachine};
@@ -51,10 +51,32 @@ impl LeaderState {
         if taken.is_empty() {
             return None;
         }
+        let freed_groups = self.groups_freed_by(&taken);
         let (commands, origins): (_, Vec<Origin>) = taken.into_iter().unzip();
         let received =
             origins.iter().filter_map(Origin::received).min().unwrap_or_else(tokio::time::Instant::now);
-        Some((LogEntry { at, commands }, InFlightEntry { origins, received, expected }))
+        Some((LogEntry { at, commands }, InFlightEntry { origins, received, expected, freed_groups }))
+    }
+
+    /// Returns the groups in which the commands free slots without a session's message, as a reclaim after a timeout or a
+    /// result without a session does. If the run ends there, nothing else prompts a dispatch.
+    fn groups_freed_by(&self, taken: &[(Command, Origin)]) -> BTreeSet<NodeGroup> {
+        let mut ended: Vec<&ExecutionId> = Vec::new();
+        for (command, _) in taken.iter().filter(|(_, origin)| !matches!(origin, Origin::Completed { .. })) {
+            let command = command.innermost();
+            if let Command::Reclaim(Reclaim { executions, .. }) | Command::Return(Return { executions, .. }) =
+                command
+            {
+                ended.extend(executions);
+            } else if let Command::Complete(complete) = command {
+                ended.extend(complete.results.iter().map(|result| &result.execution));
+            }
+        }
+        let machine = self.machine.read();
+        let indexes = machine.tables().indexes();
+        let sessions =
+            ended.into_iter().filter_map(|execution| indexes.session(indexes.execution(*execution)?.1));
+        sessions.map(|(group, _)| group.clone()).collect()
     }
 
     /// Queues the node groups' statistics once a minute. They are not urgent, so they have the lowest

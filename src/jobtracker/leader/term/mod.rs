@@ -270,6 +270,7 @@ impl LeaderState {
             self.release_in_flight(now, &origin);
             self.handle_reply(now, origin, index, reply)?;
         }
+        self.dirty.extend(proposed.freed_groups);
         for effect in effects {
             self.handle_effect(now, effect)?;
         }

@@ -1,6 +1,8 @@
 //! The messages to the leader's loop, and the bookkeeping that routes each command's result back to its
 //! origin.
 
+use std::collections::BTreeSet;
+
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -153,6 +155,8 @@ pub(in crate::jobtracker::leader) struct InFlightEntry {
     pub(in crate::jobtracker::leader) received: Instant,
     /// The runs that the entry will make ready, so that later entries take them into account.
     pub(super) expected: Vec<(NodeGroup, Kind, usize)>,
+    /// The groups that need a dispatch after the entry, because it frees slots that no origin accounts for.
+    pub(super) freed_groups: BTreeSet<NodeGroup>,
 }
 
 impl InFlightEntry {
