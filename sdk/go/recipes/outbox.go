@@ -29,6 +29,7 @@ func Enqueue(ctx context.Context, tx *sql.Tx, payload []byte) error {
 }
 
 // RelayOne submits and deletes the oldest row, and reports whether there was one. Several relays may run at once.
+// The defaults must name the node group.
 func RelayOne(ctx context.Context, db *sql.DB, client *raftsman.Client, kind string, defaults raftsman.Options) (bool, error) {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
@@ -44,13 +45,17 @@ func RelayOne(ctx context.Context, db *sql.DB, client *raftsman.Client, kind str
 	} else if err != nil {
 		return false, err
 	}
+	row.TaskID = row.IdempotencyKey
 	// A row without a trace context must not inherit that of the relay.
 	_, err = client.SubmitRequest(raftsman.WithTrace(ctx, raftsman.TraceContext{}), raftsman.NewRequest(kind, payload, defaults, row))
 	failure := &raftsman.Error{}
 	errors.As(err, &failure)
+	// An earlier relay submitted this row with other defaults, but that submit may have been rejected.
+	if failure.Reason == "IDEMPOTENCY_MISMATCH" {
+		_, err = client.Task(ctx, defaults.NodeGroup, row.TaskID)
+	}
 	switch {
-	// A mismatch means that an earlier relay submitted this row with other defaults.
-	case err == nil, failure.Reason == "IDEMPOTENCY_MISMATCH":
+	case err == nil:
 		_, err = tx.ExecContext(ctx, `DELETE FROM outbox WHERE id = $1`, row.IdempotencyKey)
 	// A rejected row must not block the later ones. It keeps its key, in case an earlier submit was accepted.
 	case errors.Is(err, raftsman.ErrInvalid), failure.Reason == "PERMISSION_DENIED":

@@ -56,6 +56,7 @@ func testOutbox(t *testing.T, cluster *raftsmantest.Cluster) {
 		}
 	}
 	drain := func(defaults raftsman.Options) {
+		defaults.NodeGroup = "default"
 		for must(RelayOne(ctx, db, client, "echo", defaults)) {
 		}
 	}
@@ -68,7 +69,9 @@ func testOutbox(t *testing.T, cluster *raftsmantest.Cluster) {
 	errDied := errors.New("the relay died")
 	dying := cluster.Client(t, func(next raftsman.SubmitFunc) raftsman.SubmitFunc {
 		return func(ctx context.Context, batch *raftsman.Batch) ([]raftsman.SubmitResult, error) {
-			must(client.Job(must(next(ctx, batch))[0].JobID).Wait(ctx))
+			if results, err := next(ctx, batch); err == nil && results[0].JobID != "" {
+				must(client.Job(results[0].JobID).Wait(ctx))
+			}
 			return nil, errDied
 		}
 	})
@@ -106,6 +109,15 @@ func testOutbox(t *testing.T, cluster *raftsmantest.Cluster) {
 		drain(gated)
 		expect("after the gate was created", 4+i, 0)
 	}
+
+	// A mismatch does not lose a row whose first submit was rejected.
+	enqueue(`{"id":5}`, (*sql.Tx).Commit)
+	if _, err := RelayOne(ctx, db, dying, "echo", raftsman.Options{Gate: &raftsman.Gate{Name: "missing"}}); err != errDied {
+		t.Fatal(err)
+	}
+	drain(raftsman.Options{})
+	expect("after a mismatch without a job", 5, 1)
+	must(db.Exec(`DELETE FROM outbox`))
 
 	// A job has the trace context of its transaction, and never that of the relay.
 	var submitted raftsman.TraceContext
