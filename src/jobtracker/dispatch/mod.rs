@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 pub use assignment::ReadyCounts;
 pub(crate) use routes::RoutedDemand;
+pub(crate) use tasktrackers::Load;
 pub use tasktrackers::{Attachment, Roster};
 pub use timeouts::{OverdueAction, RunTimeouts};
 
@@ -134,7 +135,12 @@ impl Dispatcher {
             Event::Returned { session } => self.roster.set_backoff(session, Some(now + RETURN_BACKOFF)),
             Event::Synced { session, executing, slots } => self.roster.sync(session, executing, slots),
             Event::LeaderResumed => self.roster.restart_silence_timers(now),
-            Event::Ready { groups } => return self.assign(groups),
+            Event::Ready { groups } => {
+                return groups
+                    .into_iter()
+                    .flat_map(|(group, ready)| self.assign(&group, ready, |_| None))
+                    .collect();
+            }
             Event::Tick => return self.tick(now),
         }
         Vec::new()
@@ -162,14 +168,16 @@ impl Dispatcher {
         &self.roster
     }
 
-    fn assign(&mut self, groups: BTreeMap<NodeGroup, ReadyCounts>) -> Vec<Intent> {
-        let mut intents = Vec::new();
-        for (group, ready) in groups {
-            for (session, runs_max) in assignment::assign(&mut self.roster, &group, ready) {
-                intents.push(Intent::Dispatch { session, runs_max });
-            }
-        }
-        intents
+    /// Assigns a group's plain ready runs and reserves the slots. `load_of` replaces [`Event::Synced`], and is called only
+    /// for the sessions that may receive a run.
+    pub(crate) fn assign(
+        &mut self,
+        group: &NodeGroup,
+        ready: ReadyCounts,
+        load_of: impl Fn(SessionId) -> Option<Load>,
+    ) -> Vec<Intent> {
+        let assigned = assignment::assign(&mut self.roster, group, ready, load_of).into_iter();
+        assigned.map(|(session, runs_max)| Intent::Dispatch { session, runs_max }).collect()
     }
 
     fn tick(&mut self, now: Instant) -> Vec<Intent> {

@@ -20,10 +20,14 @@ pub(crate) struct RoutedDemand {
 }
 
 impl RoutedDemand {
+    /// Whether the group has routed or gated runs that could start.
+    pub(crate) fn exists(indexes: &Indexes, group: &NodeGroup) -> bool {
+        indexes.ready(group).is_some_and(|ready| ready.has_routes())
+            || indexes.gates().has_startable_runs(group)
+    }
+
     pub(crate) fn of(roster: &Roster, indexes: &Indexes, group: &NodeGroup) -> RoutedDemand {
-        if !indexes.ready(group).is_some_and(|ready| ready.has_routes())
-            && !indexes.gates().has_startable_runs(group)
-        {
+        if !RoutedDemand::exists(indexes, group) {
             return RoutedDemand::default();
         }
         let (mut order, mut reserved) = (Vec::new(), BTreeMap::new());

@@ -43,13 +43,18 @@ pub(super) struct Tracker {
 impl Tracker {
     /// The number of free slots.
     pub(super) fn free(&self) -> u32 {
+        self.free_with(Load { executing: self.executing, slots: self.slots })
+    }
+
+    /// The number of free slots, given a newer load than the stored one.
+    pub(super) fn free_with(&self, load: Load) -> u32 {
         let takes_work = self.accepting && self.backoff_until.is_none();
         if !takes_work || self.attached.is_none() {
             return 0;
         }
-        let executing = self.executing.saturating_sub(self.freeing);
+        let executing = load.executing.saturating_sub(self.freeing);
         let taken = u32::try_from(executing).unwrap_or(u32::MAX).saturating_add(self.reserved);
-        self.slots.saturating_sub(taken)
+        load.slots.saturating_sub(taken)
     }
 
     pub(super) fn kinds(&self) -> Option<&BTreeSet<Kind>> {
@@ -57,10 +62,26 @@ impl Tracker {
     }
 }
 
+/// A session's number of executions and its concurrency, according to the tables.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Load {
+    pub(crate) executing: usize,
+    pub(crate) slots: u32,
+}
+
+#[derive(Debug, Default)]
+struct Group {
+    sessions: BTreeSet<SessionId>,
+    /// The same sessions, least recently used first.
+    by_use: BTreeSet<(u64, SessionId)>,
+    /// The sum of the sessions' reserved slots.
+    reserved: u32,
+}
+
 #[derive(Debug, Default)]
 pub struct Roster {
     trackers: BTreeMap<SessionId, Tracker>,
-    groups: BTreeMap<NodeGroup, BTreeSet<SessionId>>,
+    groups: BTreeMap<NodeGroup, Group>,
     /// When each session last sent a message, the longest silence first.
     mark_seen: BTreeSet<(Instant, SessionId)>,
     /// When the backoff of each session ends.
@@ -85,7 +106,7 @@ impl Roster {
 
     /// The slots of the group that are reserved by proposals in flight.
     pub fn reserved(&self, group: &NodeGroup) -> u32 {
-        self.of_group(group).map(|(_, tracker)| tracker.reserved).sum()
+        self.groups.get(group).map_or(0, |group| group.reserved)
     }
 
     /// Returns the group's TaskTrackers that have free slots, with the number of slots and the accepted
@@ -130,8 +151,26 @@ impl Roster {
     }
 
     pub(super) fn of_group(&self, group: &NodeGroup) -> impl Iterator<Item = (SessionId, &Tracker)> {
-        let sessions = self.groups.get(group).into_iter().flatten();
+        let sessions = self.groups.get(group).into_iter().flat_map(|group| &group.sessions);
         sessions.filter_map(|session| self.trackers.get(session).map(|tracker| (*session, tracker)))
+    }
+
+    /// Iterates over the group's attached TaskTrackers and their kinds, least recently used first.
+    pub(super) fn by_use(
+        &self,
+        group: &NodeGroup,
+    ) -> impl Iterator<Item = (SessionId, &Tracker, &BTreeSet<Kind>)> {
+        let sessions = self.groups.get(group).into_iter().flat_map(|group| &group.by_use);
+        sessions.filter_map(|(_, session)| {
+            let tracker = self.trackers.get(session)?;
+            Some((*session, tracker, tracker.kinds()?))
+        })
+    }
+
+    fn add_to_group(&mut self, group: &NodeGroup, session: SessionId, last_used: u64) {
+        let group = self.groups.entry(group.clone()).or_default();
+        group.sessions.insert(session);
+        group.by_use.insert((last_used, session));
     }
 
     pub(super) fn attach(
@@ -145,7 +184,7 @@ impl Roster {
             .trackers
             .get(&session)
             .map_or((0, 0, 0), |known| (known.reserved, known.freeing, known.last_used));
-        self.groups.entry(attached.node_group.clone()).or_default().insert(session);
+        self.add_to_group(&attached.node_group, session, last_used);
         self.remove_timers(session);
         self.mark_seen.insert((now, session));
         let (node_group, slots) = (attached.node_group.clone(), attached.capacity);
@@ -178,7 +217,7 @@ impl Roster {
             return;
         }
         self.mark_seen.insert((now, session));
-        self.groups.entry(node_group.clone()).or_default().insert(session);
+        self.add_to_group(&node_group, session, 0);
         let (attached, accepting, executing, reserved) = (None, false, 0, 0);
         let (freeing, last_used, backoff_until, slots) = (0, 0, None, 0);
         let tracker = Tracker {
@@ -207,9 +246,11 @@ impl Roster {
     pub(super) fn remove(&mut self, session: SessionId) {
         self.remove_timers(session);
         let Some(tracker) = self.trackers.remove(&session) else { return };
-        if let Some(sessions) = self.groups.get_mut(&tracker.node_group) {
-            sessions.remove(&session);
-            if sessions.is_empty() {
+        if let Some(group) = self.groups.get_mut(&tracker.node_group) {
+            group.sessions.remove(&session);
+            group.by_use.remove(&(tracker.last_used, session));
+            group.reserved -= tracker.reserved;
+            if group.sessions.is_empty() {
                 self.groups.remove(&tracker.node_group);
             }
         }
@@ -257,8 +298,12 @@ impl Roster {
 
     /// Records that a `Dispatch` that reserved `reserved` slots started `started` executions.
     pub(super) fn started(&mut self, session: SessionId, reserved: u32, started: usize) {
-        if let Some(tracker) = self.trackers.get_mut(&session) {
-            tracker.reserved = tracker.reserved.saturating_sub(reserved);
+        if let Some(tracker) = self.trackers.get_mut(&session)
+            && let Some(group) = self.groups.get_mut(&tracker.node_group)
+        {
+            let released = reserved.min(tracker.reserved);
+            tracker.reserved -= released;
+            group.reserved -= released;
             tracker.executing += started;
         }
     }
@@ -290,9 +335,14 @@ impl Roster {
     /// Reserves slots for a `Dispatch` that is about to be proposed.
     pub(super) fn reserve(&mut self, session: SessionId, slots: u32) {
         self.uses += 1;
-        if let Some(tracker) = self.trackers.get_mut(&session) {
+        if let Some(tracker) = self.trackers.get_mut(&session)
+            && let Some(group) = self.groups.get_mut(&tracker.node_group)
+        {
             tracker.reserved += slots;
+            group.reserved += slots;
+            group.by_use.remove(&(tracker.last_used, session));
             tracker.last_used = self.uses;
+            group.by_use.insert((tracker.last_used, session));
         }
     }
 

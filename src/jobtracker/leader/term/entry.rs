@@ -7,13 +7,13 @@ use std::time::Instant;
 use super::LeaderState;
 use super::proposal::{BuiltEntry, InFlightEntry, Origin};
 use crate::domain::{Action, ExecutionId, JobSpec, Kind, NodeGroup, SessionId, Timestamp};
-use crate::jobtracker::dispatch::{Event, Intent, ReadyCounts, RoutedDemand};
+use crate::jobtracker::dispatch::{Event, Intent, Load, ReadyCounts, RoutedDemand};
 use crate::jobtracker::leader::admission::controller::AdmissionQueue;
 use crate::state_machine::query::next_children::NextChildren;
 use crate::state_machine::schema::command::{Complete, Dispatch, DispatchOnly, Reclaim, Return, RunClass};
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::row::JobRow;
-use crate::state_machine::{BaseError, Command, LogEntry, StateMachine};
+use crate::state_machine::{BaseError, Command, Indexes, LogEntry, StateMachine};
 
 /// When many runs become due together, only this many are dispatched in the same entry as the tick, and the
 /// rest in the next entry. Each one may need a disk read, which blocks the leader's loop.
@@ -176,21 +176,25 @@ impl LeaderState {
         self.settle_quarantine();
         let mut suspects = Vec::new();
         let mut with_suspects = BTreeSet::new();
-        let mut groups = BTreeMap::new();
+        let mut plain = Vec::new();
         let mut routed = Vec::new();
         {
             let machine = Arc::clone(&self.machine);
             let machine = machine.read();
-            dirty.iter().for_each(|group| self.count_executing(now, &machine, group));
-            for group in dirty {
-                let (roster, indexes) = (self.dispatcher.roster(), machine.tables().indexes());
-                // A paused group becomes dirty again when it is resumed.
-                if roster.free(&group) == 0 || indexes.is_paused(&group) {
-                    continue;
+            let indexes = machine.tables().indexes();
+            // A paused group becomes dirty again when it is resumed.
+            for group in dirty.into_iter().filter(|group| !indexes.is_paused(group)) {
+                let with_suspect = indexes.ready(&group).filter(|it| it.has_suspects());
+                // Only these runs need the load of every TaskTracker in the group.
+                if with_suspect.is_some() || RoutedDemand::exists(indexes, &group) {
+                    self.count_executing(now, &machine, &group);
+                    if self.dispatcher.roster().free(&group) == 0 {
+                        continue;
+                    }
                 }
-                let demand = RoutedDemand::of(roster, indexes, &group);
+                let demand = RoutedDemand::of(self.dispatcher.roster(), indexes, &group);
                 let mut ready = self.estimate_ready(&machine, &group, &demand);
-                if let Some(queue) = indexes.ready(&group).filter(|it| it.has_suspects()) {
+                if let Some(queue) = with_suspect {
                     if machine.feature_level() < level::EXTENSIONS {
                         suspects.extend(self.dispatch_around_suspects(&machine, &group, queue));
                         continue;
@@ -205,10 +209,13 @@ impl LeaderState {
                     with_suspects.extend(self.dispatcher.roster().sessions(&group));
                 }
                 routed.extend(self.dispatcher.assign_routed(demand));
-                groups.insert(group, ready);
+                let quarantining = self.quarantining.get(&group).copied();
+                plain.extend(
+                    self.dispatcher
+                        .assign(&group, ready, |session| Some(load(indexes, session, quarantining))),
+                );
             }
         }
-        let intents = self.dispatcher.step(now, Event::Ready { groups });
         let dispatch = |intent| match intent {
             Intent::Dispatch { session, runs_max } => {
                 let origin = Origin::Dispatch { session, requested: runs_max };
@@ -224,7 +231,7 @@ impl LeaderState {
             | Intent::Reclaim { .. }
             | Intent::Redispatch { .. } => None,
         };
-        suspects.into_iter().chain(intents.into_iter().chain(routed).filter_map(dispatch)).collect()
+        suspects.into_iter().chain(plain.into_iter().chain(routed).filter_map(dispatch)).collect()
     }
 
     /// Refreshes the dispatcher's execution counts from the tables, which may be ahead of the replies that
@@ -232,12 +239,8 @@ impl LeaderState {
     fn count_executing(&mut self, now: Instant, machine: &StateMachine, group: &NodeGroup) {
         let sessions: Vec<SessionId> = self.dispatcher.roster().sessions(group).collect();
         for session in sessions {
-            let indexes = machine.tables().indexes();
-            let executing = indexes.executing_on(session);
-            // A TaskTracker that runs a suspected poison job receives no other runs.
-            let is_quarantined =
-                indexes.has_suspect(session) || self.quarantining.get(group) == Some(&session);
-            let slots = if is_quarantined { 0 } else { indexes.slots(session) };
+            let Load { executing, slots } =
+                load(machine.tables().indexes(), session, self.quarantining.get(group).copied());
             self.dispatcher.step(now, Event::Synced { session, executing, slots });
         }
     }
@@ -276,5 +279,15 @@ impl LeaderState {
         if ready.is_empty() {
             self.expected.remove(group);
         }
+    }
+}
+
+/// Reads a session's load from the tables. `quarantining` is the session of its group to which a suspected poison job is being
+/// dispatched. A TaskTracker that runs such a job receives no other runs.
+fn load(indexes: &Indexes, session: SessionId, quarantining: Option<SessionId>) -> Load {
+    let is_quarantined = indexes.has_suspect(session) || quarantining == Some(session);
+    Load {
+        executing: indexes.executing_on(session),
+        slots: if is_quarantined { 0 } else { indexes.slots(session) },
     }
 }
