@@ -27,7 +27,7 @@ pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
     // Half of the budget is left for runs, even if a million key rows expire at once.
     budget -= gates::expire_timers(change, budget / 2)?;
     let early = Millis::from_secs(u64::from(planted::is(Bug::RipensEarly)));
-    let due: Vec<Waiter> = change.indexes().due(change.now() + early).take(budget).collect();
+    let due = change.indexes().due_within(change.now() + early, budget, change.feature_level());
     let runs = due.iter().filter_map(|waiter| if let Waiter::Run(run) = waiter { Some(*run) } else { None });
     change.prefetch_runs(runs)?;
     for waiter in due {

@@ -21,6 +21,7 @@ use crate::domain::{ExecutionId, Identity, JobId, Millis, NodeGroup, RunId, Sess
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::collections::id_map::IdMap;
 use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::level;
 use crate::state_machine::schema::row::{
     ActiveRun, ActiveState, FeedbackRow, FeedbackState, PeriodicRow, Recurrence, Row,
 };
@@ -149,7 +150,7 @@ impl Indexes {
     /// The earliest time at which a `Tick` would change something. It is [`Timestamp::ZERO`] while workflows have work
     /// left, so it is no measure of lateness.
     pub fn next_due(&self) -> Option<Timestamp> {
-        let becomes_due = self.waiting.after(None).next().map(|(at, _, _)| at);
+        let becomes_due = self.waiting.first().map(|(at, _, _)| at);
         let expires = self.start_by.first().map(|(start_by, _)| *start_by + Millis::new(1));
         let advances = self.workflows.next_due(&self.paused);
         let gates = self.gates.next_due(&self.paused);
@@ -186,6 +187,14 @@ impl Indexes {
     /// Returns the runs and occurrences that are due at `now`, in order.
     pub fn due(&self, now: Timestamp) -> impl Iterator<Item = Waiter> {
         self.waiting.after(None).take_while(move |(at, _, _)| *at <= now).map(|(_, _, waiter)| waiter)
+    }
+
+    /// Returns the runs and occurrences that a `Tick` at `now` processes within `budget`, at the given feature level.
+    pub(crate) fn due_within(&self, now: Timestamp, budget: usize, feature_level: u32) -> Vec<Waiter> {
+        if feature_level < level::FAIR_TIMERS {
+            return self.due(now).take(budget).collect();
+        }
+        self.waiting.due_in_turns(now, budget).into_iter().map(|(_, _, waiter)| waiter).collect()
     }
 
     pub fn waiting(&self) -> usize {
@@ -544,7 +553,7 @@ impl Indexes {
     fn insert_active(&mut self, run: RunId, active: &ActiveRun) {
         match &active.state {
             ActiveState::Waiting { until } => {
-                self.waiting.insert((*until, active.priority, Waiter::Run(run)));
+                self.waiting.insert(&active.node_group, (*until, active.priority, Waiter::Run(run)));
                 self.count_waiting(&active.node_group, 1);
             }
             ActiveState::Ready { .. } => {
@@ -567,13 +576,13 @@ impl Indexes {
         }
     }
 
-    /// Inserts the first runs of many jobs at once. The caller must also call [`Indexes::count_waiting`] for
-    /// their groups.
-    pub(crate) fn insert_first_runs(&mut self, runs: Vec<FirstRun>) {
-        self.waiting.insert_first_runs(runs);
+    /// Inserts the first runs of many jobs of a group at once.
+    pub(crate) fn insert_first_runs(&mut self, group: &NodeGroup, runs: Vec<FirstRun>) {
+        self.count_waiting(group, runs.len());
+        self.waiting.insert_first_runs(group, runs);
     }
 
-    pub(crate) fn count_waiting(&mut self, group: &NodeGroup, runs: usize) {
+    fn count_waiting(&mut self, group: &NodeGroup, runs: usize) {
         self.count(group, |of| of.waiting += runs as u64);
         *self.waiting_runs.entry(group.clone()).or_default() += runs;
     }
@@ -581,7 +590,7 @@ impl Indexes {
     fn remove_active(&mut self, run: RunId, active: &ActiveRun) {
         match &active.state {
             ActiveState::Waiting { until } => {
-                self.waiting.remove((*until, active.priority, Waiter::Run(run)));
+                self.waiting.remove(&active.node_group, (*until, active.priority, Waiter::Run(run)));
                 self.count(&active.node_group, |of| of.waiting -= 1);
                 if let Some(count) = self.waiting_runs.get_mut(&active.node_group) {
                     *count -= 1;
@@ -664,7 +673,7 @@ impl Indexes {
         self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) += 1);
         self.calendars.insert_job(job, row);
         if let Some(at) = row.due_at() {
-            self.waiting.insert((at, 0, Waiter::Occurrence(job)));
+            self.waiting.insert(&row.node_group, (at, 0, Waiter::Occurrence(job)));
         }
         if row.needs_plan() {
             self.needs_plan.insert(job);
@@ -675,7 +684,7 @@ impl Indexes {
         self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) -= 1);
         self.calendars.remove_job(job, row);
         if let Some(at) = row.due_at() {
-            self.waiting.remove((at, 0, Waiter::Occurrence(job)));
+            self.waiting.remove(&row.node_group, (at, 0, Waiter::Occurrence(job)));
         }
         self.needs_plan.remove(&job);
     }

@@ -18,7 +18,7 @@
 //! | 7 | Extension blocks in commands and rows; `Guarded`: scope checks; the alarm `token_expiry`; `Dismiss`, the dead-run table and queued retries; unchanged and audited replacements |
 //! | 8 | `ApplyJobs` and `PruneJobs`: job sets; the description, owner, tags and notification policy of a job; revision history; run summaries; `TriggerWith`; `SetJobAlarms` and the alarms about jobs; `SetTarget` |
 //! | 9 | Workflows, `Emit` and `RetrySteps`; shards and broadcasts; labels and sticky keys |
-//! | 10 | `ChangeGate`: gates; debounce; `SetCalendar`: business calendars; the start, end and spread of periodic jobs |
+//! | 10 | `ChangeGate`: gates; debounce; `SetCalendar`: business calendars; the start, end and spread of periodic jobs; node groups take turns in a `Tick` |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -42,5 +42,7 @@ pub const JOB_SETS: u32 = 8;
 pub const WORKFLOWS: u32 = 9;
 /// Gates, calendars and the other job fields of flow control may be in the log and the tables.
 pub const GATES: u32 = 10;
+/// If more timers are due than one `Tick` processes, the node groups take turns.
+pub const FAIR_TIMERS: u32 = GATES;
 /// The highest level that this release supports.
 pub const NEWEST: u32 = 10;

@@ -23,6 +23,8 @@ const READ_ROWS: usize = 1024;
 const READ_AHEAD: usize = 16;
 
 type RowBatch = Vec<(Key, Row)>;
+/// The waiting first runs of each node group.
+type FirstRuns = BTreeMap<NodeGroup, Vec<FirstRun>>;
 
 /// Builds the indexes from the rows on disk, which reflect the log entries up to `last`.
 pub(crate) fn indexes(base: &dyn BaseStore, last: u64) -> Result<Indexes, BaseError> {
@@ -37,43 +39,37 @@ pub(crate) fn indexes(base: &dyn BaseStore, last: u64) -> Result<Indexes, BaseEr
         for (key, row) in rows.into_iter().flatten() {
             indexes.update(&key, None, Some(&row));
         }
-        let mut first_runs = Vec::new();
+        let mut first_runs = FirstRuns::new();
         for reader in readers {
-            let (runs, by_group) = reader.join().expect("a reader thread does not panic")?;
-            first_runs.extend(runs);
-            by_group.iter().for_each(|(group, runs)| indexes.count_waiting(group, *runs));
+            for (group, runs) in reader.join().expect("a reader thread does not panic")? {
+                first_runs.entry(group).or_default().extend(runs);
+            }
         }
-        indexes.insert_first_runs(first_runs);
+        first_runs.into_iter().for_each(|(group, runs)| indexes.insert_first_runs(&group, runs));
         Ok(indexes)
     })
 }
 
 /// Reads a part of the rows on its own thread.
 struct Reader {
-    /// The waiting first runs, and their number per node group.
-    first_runs: Vec<FirstRun>,
-    by_group: BTreeMap<NodeGroup, usize>,
+    first_runs: FirstRuns,
     others: RowBatch,
     sender: SyncSender<RowBatch>,
 }
 
 impl Reader {
     fn new(sender: SyncSender<RowBatch>) -> Reader {
-        Reader { first_runs: Vec::new(), by_group: BTreeMap::new(), others: Vec::new(), sender }
+        Reader { first_runs: FirstRuns::new(), others: Vec::new(), sender }
     }
 
-    fn read(
-        mut self,
-        base: &dyn BaseStore,
-        ranges: Vec<(Key, Key)>,
-    ) -> Result<(Vec<FirstRun>, BTreeMap<NodeGroup, usize>), BaseError> {
+    fn read(mut self, base: &dyn BaseStore, ranges: Vec<(Key, Key)>) -> Result<FirstRuns, BaseError> {
         for (from, to) in ranges {
             base.for_each(&from.to_bytes(), &to.to_bytes(), &mut |key, row| self.row(key, row))?;
         }
         self.send_others();
         // Sort in parallel with the other reader. Merging two sorted halves is fast.
-        self.first_runs.sort_unstable();
-        Ok((self.first_runs, self.by_group))
+        self.first_runs.values_mut().for_each(|runs| runs.sort_unstable());
+        Ok(self.first_runs)
     }
 
     fn row(&mut self, key: &[u8], bytes: &[u8]) -> Result<(), BaseError> {
@@ -82,8 +78,7 @@ impl Reader {
             && !codec::has_extensions(bytes)
             && let Ok((group, priority, ActiveState::Waiting { until })) = codec::decode_active_head(bytes)
         {
-            self.first_runs.push((until, priority, job));
-            *self.by_group.entry(group).or_default() += 1;
+            self.first_runs.entry(group).or_default().push((until, priority, job));
             return Ok(());
         }
         let row = decode(&key, Bytes::copy_from_slice(bytes))?;

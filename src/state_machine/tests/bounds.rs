@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::memory_base::MemoryBase;
 use super::script::{self, Names};
 use crate::domain::{AlarmRule, AlarmSubject};
+use crate::state_machine::schema::level;
 use crate::state_machine::schema::limits::{ALARM_SUBJECTS_MAX, DUE_PER_ENTRY_MAX, EXPIRE_MAX};
 use crate::state_machine::{Effect, Key, StateMachine};
 
@@ -198,4 +199,19 @@ fn tick_processes_a_bounded_number_of_due_jobs() {
     let ready = harness.machine.tables().indexes().ready(&"trade".parse().unwrap()).map(|ready| ready.len());
     assert_eq!(ready, Some(2 * jobs));
     harness.check();
+}
+
+#[test]
+fn burst_of_timers_delays_another_group_only_below_the_level_of_turns() {
+    for (level, is_ready) in [(level::FAIR_TIMERS - 1, false), (level::FAIR_TIMERS, true)] {
+        let mut harness = Harness::new();
+        harness.play(&format!("at 1 level {level}"));
+        let burst: Vec<String> = (0..DUE_PER_ENTRY_MAX).map(|n| format!("t{n} burst at=1000")).collect();
+        harness.play(&format!("at 1 submit {} , t quiet at=1001", burst.join(" , ")));
+        harness.play("at 1001 tick");
+        assert_eq!(harness.machine.tables().indexes().ready(&"quiet".parse().unwrap()).is_some(), is_ready);
+        harness.play("at 1001 tick");
+        assert_eq!(harness.machine.tables().indexes().waiting(), 0);
+        harness.check();
+    }
 }

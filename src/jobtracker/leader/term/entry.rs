@@ -164,8 +164,8 @@ impl LeaderState {
     fn due_jobs(&self, at: Timestamp) -> Result<Vec<Arc<JobRow>>, BaseError> {
         let machine = self.machine.read();
         let tables = machine.tables();
-        let due = tables.indexes().due(at).take(PREDICTED_DUE_MAX);
-        due.filter_map(|waiter| tables.job_row(waiter.job()).transpose()).collect()
+        let due = tables.indexes().due_within(at, PREDICTED_DUE_MAX, machine.feature_level());
+        due.into_iter().filter_map(|waiter| tables.job_row(waiter.job()).transpose()).collect()
     }
 
     fn dispatches(&mut self, now: Instant) -> Vec<(Command, Origin)> {
