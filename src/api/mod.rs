@@ -27,8 +27,12 @@ pub(crate) mod rest;
 pub(crate) mod services;
 pub(crate) mod streams;
 
+use std::sync::Arc;
+
 use axum::Router;
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic_reflection::server::Builder;
@@ -112,31 +116,22 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
     .add_service(AuditServiceServer::new(services::audit::AuditHandler(tracker.clone())))
     .add_service(services::grpc_health::service(tracker.clone()))
     .add_service(reflection());
-    let calls = routes
-        .into_axum_router()
-        .layer(axum::middleware::map_response(common::decode_errors::add_error_reason))
-        .layer(from_fn_with_state(tracker.clone(), auth::middleware::authorize))
-        .layer(from_fn_with_state(tracker.clone(), services::cluster::init::guard))
-        .layer(axum::middleware::map_request(common::request_limits::limit_messages))
-        .layer(from_fn(common::require_grpc::require_grpc));
-    let hosts = allowed_hosts(&tracker);
-    let call_metrics = CallMetrics::new();
-    let over_http = transcoding::routes(call_metrics.instrument(calls.clone(), Transport::Http))
+    let (grpc, call_metrics) = (routes.into_axum_router(), CallMetrics::new());
+    let calls = |transport: Transport| {
+        grpc.clone()
+            .layer(from_fn_with_state((tracker.clone(), Arc::clone(&call_metrics), transport), serve_call))
+    };
+    let over_http = transcoding::routes(calls(Transport::Http))
         .route_layer(axum::middleware::map_response_with_state(tracker.clone(), rest::leader_hint::add));
-    let all = call_metrics
-        .instrument(calls, Transport::Grpc)
-        .merge(over_http)
-        .merge(rest::probes::routes(tracker.clone(), call_metrics));
+    let all =
+        calls(Transport::Grpc).merge(over_http).merge(rest::probes::routes(tracker.clone(), call_metrics));
     let all = all
         .merge(rest::lts_commands::routes(tracker.clone()))
         .merge(rest::console_login::routes(tracker.clone()));
     let pages = auth::middleware::require(&tracker, Requirement::Token, transcoding::docs_routes());
     let all = all.merge(pages).merge(console::routes()).fallback(rest::fallback::not_found);
-    let router = http_guard::guarded(
-        all.layer(from_fn_with_state(tracker.clone(), auth::middleware::authenticate)),
-        hosts,
-    );
-    let router = router.layer(from_fn_with_state(tracker, common::request_limits::receive));
+    let hosts = Arc::new(allowed_hosts(&tracker));
+    let router = all.layer(from_fn_with_state((tracker, hosts), serve_request));
     let incoming = listener::accept(port.listener, port.tls, permits, limits.head_timeout);
     let counted = Router::new().fallback_service(TrackedService(router));
     Server::builder()
@@ -148,6 +143,38 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
         .max_frame_size(FRAME_BYTES)
         .add_routes(Routes::from(counted))
         .serve_with_incoming_shutdown(incoming, stopping.cancelled_owned())
+        .await
+}
+
+/// Runs the checks of every request to the port, outermost first. They share one layer, because each layer of a router costs
+/// several allocations and clones per request.
+async fn serve_request(
+    State((tracker, hosts)): State<(JobTracker, Arc<AllowedHosts>)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (tracker, hosts) = (&tracker, &*hosts);
+    let authenticate =
+        move |request| auth::middleware::authenticate(tracker, request, move |request| next.run(request));
+    let check_origin = move |request| http_guard::guard(hosts, request, authenticate);
+    common::request_limits::receive(tracker, request, check_origin).await
+}
+
+/// Runs the checks of every call to a gRPC service, whether it arrived as gRPC or as JSON. They share one layer too.
+async fn serve_call(
+    State((tracker, metrics, transport)): State<(JobTracker, Arc<CallMetrics>, Transport)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let tracker = &tracker;
+    let authorize = move |request| async move {
+        common::decode_errors::add_error_reason(auth::middleware::authorize(tracker, request, next).await)
+    };
+    let guard_init = move |request| {
+        services::cluster::init::guard(tracker, common::request_limits::limit_messages(request), authorize)
+    };
+    metrics
+        .count(transport, request, move |request| common::require_grpc::require_grpc(request, guard_init))
         .await
 }
 

@@ -136,7 +136,8 @@ pub(super) async fn serve(
 }
 
 async fn with_body_timeout(request: Request, next: Next) -> Response {
-    let response = http_guard::run_with_body_timeout(request, next, BODY_TIMEOUT, |_| ()).await;
+    let response =
+        http_guard::run_with_body_timeout(request, |request| next.run(request), BODY_TIMEOUT, |_| ()).await;
     response.unwrap_or_else(|timeout| (StatusCode::REQUEST_TIMEOUT, format!("{timeout}\n")).into_response())
 }
 

@@ -33,10 +33,10 @@ pub(crate) const COOKIE_NAME: &str = "raftsman-token";
 
 /// Identifies the caller. Adds either the [`Caller`] or the reason why authentication failed to the request's
 /// extensions.
-pub(crate) async fn authenticate(
-    State(tracker): State<JobTracker>,
+pub(crate) async fn authenticate<F: Future<Output = Response>>(
+    tracker: &JobTracker,
     mut request: Request,
-    next: Next,
+    next: impl FnOnce(Request) -> F,
 ) -> Response {
     let token = presented_token(request.headers());
     let authenticated = match token {
@@ -57,7 +57,7 @@ pub(crate) async fn authenticate(
         Ok(caller) => drop(request.extensions_mut().insert(caller)),
         Err(why) => drop(request.extensions_mut().insert(why)),
     }
-    context.run(next.run(request)).await
+    context.run(next(request)).await
 }
 
 /// Returns the token from the `Authorization` header, or otherwise from the console's cookie.
@@ -104,23 +104,24 @@ fn check_requirement(request: &Request, requirement: Requirement) -> Result<Opti
 }
 
 /// Passes a call on to its service if the caller is authorized to make it.
-pub(crate) async fn authorize(State(tracker): State<JobTracker>, request: Request, next: Next) -> Response {
-    match check_call(&tracker, request).await {
+pub(crate) async fn authorize(tracker: &JobTracker, request: Request, next: Next) -> Response {
+    match check_call(tracker, request).await {
         Ok(request) => {
             let validity = request.extensions().get::<Caller>().and_then(|caller| caller.validity.clone());
             match validity.zip(permissions::shape_of(request.uri().path())) {
                 Some((validity, shape)) => {
-                    token_revocation::while_valid(&tracker, validity, shape, request, next).await
+                    token_revocation::while_valid(tracker, validity, shape, request, next).await
                 }
                 None => next.run(request).await,
             }
         }
-        Err((request, rpc_error)) => error_response(&tracker, &request, &rpc_error),
+        Err((request, rpc_error)) => error_response(tracker, &request, &rpc_error),
     }
 }
 
 async fn check_call(tracker: &JobTracker, request: Request) -> Result<Request, (Request, RpcError)> {
-    let path = request.uri().path().to_owned();
+    let uri = request.uri().clone();
+    let path = uri.path();
     let call = path.strip_prefix("/raftsman.v1.").and_then(|call| call.split_once('/'));
     let requirement = match call {
         Some((service, method)) => permissions::requirement_of(service, method),

@@ -11,10 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
-use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use tokio::time::Instant;
 use tonic::Code;
@@ -104,9 +102,22 @@ impl CallMetrics {
         Arc::new(CallMetrics(calls.map(|call| (path(call), Default::default())).collect()))
     }
 
-    /// Wraps `services` so that their calls are counted under the given protocol.
-    pub(crate) fn instrument(self: &Arc<CallMetrics>, services: Router, transport: Transport) -> Router {
-        services.layer(from_fn_with_state((Arc::clone(self), transport), count))
+    /// Runs a call and counts it under the given protocol.
+    pub(crate) async fn count<F: Future<Output = Response>>(
+        &self,
+        transport: Transport,
+        request: Request,
+        next: impl FnOnce(Request) -> F,
+    ) -> Response {
+        let Some(counts) = self.0.get(request.uri().path()) else { return next(request).await };
+        let mut call = InFlightCall {
+            counts: &counts[transport as usize],
+            began: Instant::now(),
+            code: Code::Cancelled,
+        };
+        let response = next(request).await;
+        call.code = code(&response);
+        response
     }
 
     /// Renders the metrics in the Prometheus text format.
@@ -171,19 +182,6 @@ impl Drop for InFlightCall<'_> {
     fn drop(&mut self) {
         self.counts.add(self.code, self.began.elapsed());
     }
-}
-
-async fn count(
-    State((metrics, transport)): State<(Arc<CallMetrics>, Transport)>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let Some(counts) = metrics.0.get(request.uri().path()) else { return next.run(request).await };
-    let mut call =
-        InFlightCall { counts: &counts[transport as usize], began: Instant::now(), code: Code::Cancelled };
-    let response = next.run(request).await;
-    call.code = code(&response);
-    response
 }
 
 /// Reads the status code from the response headers, which carry it for a rejected call. A stream is counted

@@ -12,7 +12,7 @@ use crate::protocol::{Reason, RpcError};
 
 /// Adds a reason to an error that tonic produced. Handlers' errors, which have details, and all other
 /// responses are unchanged.
-pub(crate) async fn add_error_reason(response: Response<Body>) -> Response<Body> {
+pub(crate) fn add_error_reason(response: Response<Body>) -> Response<Body> {
     let from_handler = response.headers().contains_key("grpc-status-details-bin");
     let status = response.headers().contains_key("grpc-status") && !from_handler;
     let status = status.then(|| Status::from_header_map(response.headers())).flatten();
@@ -46,30 +46,29 @@ pub(crate) fn translate(status: &Status) -> Option<RpcError> {
 mod tests {
     use super::*;
 
-    async fn pass_through(status: Status) -> Status {
-        let response = add_error_reason(status.into_http()).await;
+    fn pass_through(status: Status) -> Status {
+        let response = add_error_reason(status.into_http());
         Status::from_header_map(response.headers()).expect("the response still carries a status")
     }
 
-    #[tokio::test]
-    async fn undecodable_request_is_a_client_error_and_not_applied() {
-        let status =
-            pass_through(Status::internal("failed to decode Protobuf message: buffer underflow")).await;
+    #[test]
+    fn undecodable_request_is_a_client_error_and_not_applied() {
+        let status = pass_through(Status::internal("failed to decode Protobuf message: buffer underflow"));
         let rpc_error = RpcError::from(status);
         assert_eq!(rpc_error.reason, Reason::InvalidArgument);
         assert_eq!(rpc_error.certainty, crate::protocol::Certainty::NotApplied);
         assert!(rpc_error.message.contains("buffer underflow"), "{rpc_error}");
         assert_eq!(
-            RpcError::from(pass_through(Status::out_of_range("5 MiB")).await).reason,
+            RpcError::from(pass_through(Status::out_of_range("5 MiB"))).reason,
             Reason::RequestTooLarge
         );
-        assert_eq!(RpcError::from(pass_through(Status::unimplemented("")).await).reason, Reason::Unsupported);
+        assert_eq!(RpcError::from(pass_through(Status::unimplemented(""))).reason, Reason::Unsupported);
     }
 
-    #[tokio::test]
-    async fn handler_errors_are_unchanged() {
-        let status = pass_through(RpcError::unknown(Reason::Internal, "the disk fails").into()).await;
+    #[test]
+    fn handler_errors_are_unchanged() {
+        let status = pass_through(RpcError::unknown(Reason::Internal, "the disk fails").into());
         assert_eq!(RpcError::from(status), RpcError::unknown(Reason::Internal, "the disk fails"));
-        assert_eq!(pass_through(Status::not_found("no such service")).await.code(), Code::NotFound);
+        assert_eq!(pass_through(Status::not_found("no such service")).code(), Code::NotFound);
     }
 }

@@ -4,8 +4,7 @@
 //! Bodies are only wrapped here, not read, so authorization runs before the first byte is read.
 
 use axum::body::{Body, BodyDataStream, Bytes};
-use axum::extract::{Request, State};
-use axum::middleware::Next;
+use axum::extract::Request;
 use axum::response::Response;
 use bytes::BytesMut;
 use futures_util::{StreamExt as _, stream};
@@ -27,7 +26,11 @@ const FRAME_HEADER_BYTES: usize = 5;
 pub(crate) struct DirectLoopback;
 
 /// Resolves the client's address and makes the body time out.
-pub(crate) async fn receive(State(tracker): State<JobTracker>, request: Request, next: Next) -> Response {
+pub(crate) async fn receive<F: Future<Output = Response>>(
+    tracker: &JobTracker,
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
     let options = tracker.options();
     let (mut head, body) = request.into_parts();
     if let Some(origin) = head.extensions.get_mut::<ConnectionInfo>() {
@@ -41,7 +44,7 @@ pub(crate) async fn receive(State(tracker): State<JobTracker>, request: Request,
     let is_grpc = is_grpc(request.headers());
     // A stream is idle between its messages; sessions have their own timeouts.
     if is_grpc && CallLimits::of(request.uri().path()).is_stream {
-        return next.run(http_guard::drain_when_dropped(request, options.body_timeout)).await;
+        return next(http_guard::drain_when_dropped(request, options.body_timeout)).await;
     }
     let origin = request.extensions().get::<ConnectionInfo>().cloned();
     let mut upload: Option<UploadGuard> = None;
@@ -58,7 +61,7 @@ pub(crate) async fn receive(State(tracker): State<JobTracker>, request: Request,
 }
 
 /// Makes the body of a gRPC call yield only messages that are within the call's limits.
-pub(crate) async fn limit_messages(request: Request) -> Request {
+pub(crate) fn limit_messages(request: Request) -> Request {
     let limits = CallLimits::of(request.uri().path());
     request.map(|body| {
         let frames = Frames { chunks: body.into_data_stream(), buffer: BytesMut::new(), limits };

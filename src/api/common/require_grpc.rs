@@ -3,7 +3,6 @@
 use axum::extract::Request;
 use axum::http::header::{ALLOW, CONTENT_TYPE};
 use axum::http::{HeaderMap, Method, StatusCode};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
@@ -13,7 +12,10 @@ pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
 
 /// Rejects non-gRPC requests to gRPC paths. tonic would treat a request with any method and content type as a
 /// call, and web pages can send `text/plain` to any host without a CORS preflight.
-pub(crate) async fn require_grpc(request: Request, next: Next) -> Response {
+pub(crate) async fn require_grpc<F: Future<Output = Response>>(
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
     if request.method() != Method::POST {
         return (
             StatusCode::METHOD_NOT_ALLOWED,
@@ -26,5 +28,5 @@ pub(crate) async fn require_grpc(request: Request, next: Next) -> Response {
         let text = "this path accepts only gRPC calls, which use content-type application/grpc\n";
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     }
-    next.run(request).await
+    next(request).await
 }

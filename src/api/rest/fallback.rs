@@ -17,7 +17,7 @@ const NOT_FOUND_TEXT: &str = "no route matches this path. The HTTP API is at /v1
 
 pub(crate) async fn not_found(request: Request) -> Response {
     if is_grpc(request.headers()) {
-        return decode_errors::add_error_reason(Status::unimplemented("").into_http::<Body>()).await;
+        return decode_errors::add_error_reason(Status::unimplemented("").into_http::<Body>());
     }
     if console::is_browser_navigation(&request) {
         return console::page(request.uri().path(), request.headers());

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody as _};
 use axum::extract::Request;
-use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::{Stream, StreamExt as _};
 use tokio::time::{Instant, Sleep};
@@ -35,14 +34,14 @@ pub(crate) struct BodyTimeout(Duration);
 ///
 /// # Errors
 /// Fails if the body timed out. The handler's own response is then discarded.
-pub(crate) async fn run_with_body_timeout(
+pub(crate) async fn run_with_body_timeout<F: Future<Output = Response>>(
     request: Request,
-    next: Next,
+    next: impl FnOnce(Request) -> F,
     timeout: Duration,
     on_wait: impl FnMut(Instant) + Send + 'static,
 ) -> Result<Response, BodyTimeout> {
     if request.body().is_end_stream() {
-        return Ok(next.run(request).await);
+        return Ok(next(request).await);
     }
     let timed_out = Arc::new(AtomicBool::new(false));
     let request = DrainingBody::wrap(request, timeout).map(|chunks| {
@@ -55,7 +54,7 @@ pub(crate) async fn run_with_body_timeout(
             timed_out: Arc::clone(&timed_out),
         })
     });
-    let response = next.run(request).await;
+    let response = next(request).await;
     if timed_out.load(Ordering::Relaxed) { Err(BodyTimeout(timeout)) } else { Ok(response) }
 }
 

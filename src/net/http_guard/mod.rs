@@ -28,14 +28,22 @@ pub(crate) use hosts::AllowedHosts;
 /// Puts all current routes of `router`, including its fallback, behind the origin check. Handlers receive the
 /// request's [`OriginAccess`] as an extension.
 pub(crate) fn guarded(router: Router, hosts: AllowedHosts) -> Router {
-    router.layer(from_fn_with_state(Arc::new(hosts), guard))
+    let check = |State(hosts): State<Arc<AllowedHosts>>, request: Request, next: Next| async move {
+        guard(&hosts, request, |request| next.run(request)).await
+    };
+    router.layer(from_fn_with_state(Arc::new(hosts), check))
 }
 
-async fn guard(State(hosts): State<Arc<AllowedHosts>>, mut request: Request, next: Next) -> Response {
-    match csrf::check_origin(request.method(), request.uri(), request.headers(), &hosts) {
+/// Applies the origin check of [`guarded`] to one request.
+pub(crate) async fn guard<F: Future<Output = Response>>(
+    hosts: &AllowedHosts,
+    mut request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
+    match csrf::check_origin(request.method(), request.uri(), request.headers(), hosts) {
         Ok(access) => {
             request.extensions_mut().insert(access);
-            next.run(request).await
+            next(request).await
         }
         Err(rejection) => {
             tracing::debug!(path = request.uri().path(), refused = %rejection, "rejected a browser request");

@@ -11,9 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::State;
 use axum::http::Extensions;
-use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -50,17 +48,17 @@ enum InitError {
 
 /// Rejects a caller that may not initialise the cluster, before the request body is read. Other calls pass,
 /// but wait while the cluster is being created.
-pub(crate) async fn guard(
-    State(tracker): State<JobTracker>,
+pub(crate) async fn guard<F: Future<Output = Response>>(
+    tracker: &JobTracker,
     request: axum::extract::Request,
-    next: Next,
+    next: impl FnOnce(axum::extract::Request) -> F,
 ) -> Response {
     if request.uri().path() != "/raftsman.v1.ClusterService/Init" {
-        creation_wait::wait(&tracker).await;
-    } else if let Err(status) = check_caller(&tracker, request.extensions()) {
+        creation_wait::wait(tracker).await;
+    } else if let Err(status) = check_caller(tracker, request.extensions()) {
         return status.into_http();
     }
-    next.run(request).await
+    next(request).await
 }
 
 /// Serves a call that [`guard`] has admitted. It returns when the cluster has its initial feature level, even
