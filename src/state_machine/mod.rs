@@ -292,6 +292,15 @@ impl StateMachine {
         self.tables.meta.feature_level
     }
 
+    /// Whether applying the entry may read many rows, however small the entry is.
+    pub fn reads_many_rows(&self, entry: &LogEntry) -> bool {
+        const FEW_TIMERS: usize = 32;
+        let has = |wanted: fn(&Command) -> bool| entry.commands.iter().any(wanted);
+        has(|command| matches!(command, Command::Expire | Command::Purge(_)))
+            || has(|command| matches!(command, Command::Tick))
+                && self.tables.indexes().due(entry.at).nth(FEW_TIMERS).is_some()
+    }
+
     /// The replica digest. It is equal on all replicas at the same log index.
     pub fn digest(&self) -> u64 {
         self.tables.meta.digest

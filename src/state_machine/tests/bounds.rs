@@ -215,3 +215,19 @@ fn burst_of_timers_delays_another_group_only_below_the_level_of_turns() {
         harness.check();
     }
 }
+
+#[test]
+fn tick_counts_as_slow_only_if_many_timers_are_due() {
+    let mut harness = Harness::new();
+    let burst: Vec<String> = (0..100).map(|n| format!("t{n} trade at=2000")).collect();
+    harness.play(&format!("at 1 submit first trade at=1000 , {}", burst.join(" , ")));
+    for (line, is_slow) in [
+        ("at 1000 tick", false),
+        ("at 2000 tick", true),
+        ("at 2000 submit t trade", false),
+        ("at 1 expire", true),
+    ] {
+        let entry = script::entry(line, &harness.names, harness.machine.tables().meta().limits);
+        assert_eq!(harness.machine.reads_many_rows(&entry), is_slow, "{line}");
+    }
+}

@@ -262,7 +262,7 @@ impl StateStore {
             (self.inner.on_level)(level)?;
         }
         failpoint!("state::before_apply");
-        let applied = if is_slow_to_apply(entry) {
+        let applied = if is_slow_to_apply(entry, &shared.machine) {
             blocking_in_place(|| self.apply_now(entry))
         } else {
             self.apply_now(entry)
@@ -321,10 +321,9 @@ fn raised_level(entry: &Entry) -> Option<u32> {
 }
 
 /// Returns whether applying the entry may take long enough to delay heartbeats on the same thread.
-fn is_slow_to_apply(entry: &Entry) -> bool {
+fn is_slow_to_apply(entry: &Entry, machine: &RwLock<StateMachine>) -> bool {
     let Payload::Normal(proposal) = &entry.payload else { return false };
-    let is_purge = |command: &Command| matches!(command, Command::Expire | Command::Purge(_));
-    proposal.bytes().len() > SLOW_ENTRY_BYTES || proposal.entry().commands.iter().any(is_purge)
+    proposal.bytes().len() > SLOW_ENTRY_BYTES || machine.read().reads_many_rows(proposal.entry())
 }
 
 /// Advances past a blank or membership entry. The very first entry has index 0, at which a new state machine
