@@ -39,7 +39,7 @@ unexport MAKEFLAGS
 .PHONY: proto package
 .PHONY: test-console test-sdk test-examples test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long simulation test-damage failpoints planted soak fuzz fuzz-http
-.PHONY: bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long
+.PHONY: bench bench-e2e bench-aged bench-failover bench-scale bench-realistic bench-peers bench-python bench-long
 .PHONY: claim fault-binaries simulation-binary planted-tests hurt
 .DEFAULT_GOAL := help
 
@@ -211,9 +211,16 @@ bench-failover: setup ## measure the downtime after 50 killed, 20 frozen and 50 
 bench-scale: setup ## measure a million waiting runs and cron jobs, with 100,000 due at once (ARGS="--waiting 10000000")
 	$(ROCKS) $(BENCH) --features server --bench scale -- $(ARGS)
 
+bench-realistic: build ## measure typical jobs, retention, large payloads, fleets and timers (ARGS="--baseline OLD --only typical")
+	benches/realistic/run.py $(RAFTSMAN) $(ARGS)
+
 bench-peers: setup ## run the same workload on RabbitMQ, NATS, etcd, PostgreSQL and BullMQ, interleaved (ARGS="--only raftsman,rabbitmq")
 	scripts/test/setup-peers.sh
 	$(ROCKS) cargo run --release --locked --manifest-path benches/peers/Cargo.toml -- $(ARGS)
+
+bench-python: build ## compare the Python SDK with Celery, DBOS, Restate and Temporal (ARGS="--only raftsman,celery")
+	benches/python_peers/setup.sh
+	benches/python_peers/run.py $(RAFTSMAN) $(ARGS)
 
 bench-long: setup ## run millions of jobs, 10,000 TaskTrackers, and 30 min with a leader killed every minute
 	$(ROCKS) $(BENCH) --features server --bench scale

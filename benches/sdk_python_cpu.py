@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Compares the throughput of CPU-bound Python jobs in threads and in child processes.
 
-The script starts a one-node cluster (RAFTSMAN_BINARY) and runs the worker command with each pool in alternating rounds. It reports the
-median of each pool, and exits with status 1 if processes are less than `--ratio-min` times as fast. The output ends with one line of JSON.
+The script starts a one-node cluster and runs the worker command with each pool in alternating rounds. It reports the median of each
+pool, and exits with status 1 if processes are less than `--ratio-min` times as fast. The output ends with one line of JSON.
 """
 
 from __future__ import annotations
@@ -16,12 +16,15 @@ import sys
 import time
 from pathlib import Path
 
-SDK = Path(__file__).resolve().parent.parent / "sdk/python/src"
 sys.dont_write_bytecode = True
+
+from python_harness import SDK
+from python_harness.arguments import executable
+from python_harness.cluster import ClusterOptions, running_cluster
+
 sys.path.insert(0, str(SDK))
 
 from raftsman import Job, JobClient, Rejected, TaskTracker
-from raftsman.dev import DevCluster
 
 TIMEOUT = 600
 tracker = TaskTracker("bench")
@@ -47,11 +50,11 @@ def run_jobs(client: JobClient, count: int, iterations: int) -> float:
     return count / (time.monotonic() - start)
 
 
-def measure(client: JobClient, pool: str, options: argparse.Namespace) -> float:
+def measure(client: JobClient, addresses: str, pool: str, options: argparse.Namespace) -> float:
     """Starts a worker, warms it up and returns its throughput."""
     command = [sys.executable, "-B", "-m", "raftsman", "worker", f"{Path(__file__).stem}:tracker", "--log-level", "WARNING"]
     command += ["--pool", pool, "--concurrency", str(options.concurrency)]
-    environment = {**os.environ, "PYTHONPATH": str(SDK), "PYTHONDONTWRITEBYTECODE": "1"}
+    environment = {**os.environ, "PYTHONPATH": str(SDK), "PYTHONDONTWRITEBYTECODE": "1", "RAFTSMAN_ADDR": addresses}
     with subprocess.Popen(command, cwd=Path(__file__).parent, env=environment) as worker:
         try:
             run_jobs(client, options.concurrency, options.iterations)
@@ -62,6 +65,7 @@ def measure(client: JobClient, pool: str, options: argparse.Namespace) -> float:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("raftsman", type=executable, help="the raftsman binary")
     parser.add_argument("--jobs", type=int, default=40, help="jobs in each round")
     parser.add_argument("--iterations", type=int, default=3_000_000, help="loop iterations in each job")
     parser.add_argument("--concurrency", type=int, default=2)
@@ -69,10 +73,13 @@ def main() -> int:
     parser.add_argument("--ratio-min", type=float, default=1.7)
     options = parser.parse_args()
     rates: dict[str, list[float]] = {"threads": [], "processes": []}
-    with DevCluster() as cluster, cluster.client() as client:
+    # Settings for another cluster, such as its token, must not apply to this one.
+    for name in [name for name in os.environ if name.startswith("RAFTSMAN_")]:
+        del os.environ[name]
+    with running_cluster(options.raftsman, ClusterOptions(nodes=1)) as cluster, JobClient(cluster.addresses) as client:
         for _ in range(options.rounds):
             for pool, values in rates.items():
-                values.append(measure(client, pool, options))
+                values.append(measure(client, cluster.addresses, pool, options))
                 print(f"{pool}: {values[-1]:.2f} jobs/s", flush=True)
     threads, processes = (statistics.median(values) for values in rates.values())
     figures = {"threads_jobs_per_second": threads, "processes_jobs_per_second": processes, "ratio": processes / threads}

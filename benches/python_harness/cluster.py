@@ -1,0 +1,114 @@
+"""A cluster of JobTracker processes on loopback, with real data directories.
+
+The host's configuration file and the caller's RAFTSMAN_ variables do not apply, so every setting has its default unless it is given.
+"""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from .ports import HOST, PORTS_DEFAULT, free_ports
+from .processes import Processes, output
+
+
+@dataclass(frozen=True)
+class ClusterOptions:
+    nodes: int = 3
+    #: `KEY=VALUE` for every node.
+    settings: Sequence[str] = ()
+    #: The round trip between nodes. Unless it is 0, a proxy delays their traffic. Clients are not delayed.
+    round_trip_ms: float = 0
+    ports: range = PORTS_DEFAULT
+
+
+@dataclass(frozen=True)
+class Node:
+    name: str
+    client_port: int
+    peer_port: int
+    #: The port at which the other nodes reach this one: the proxy's, or else `peer_port`.
+    advertised_port: int
+
+    @property
+    def address(self) -> str:
+        return f"{HOST}:{self.client_port}"
+
+
+class Cluster:
+    """Keeps its data and logs in `folder`. Most benchmarks need only `running_cluster`."""
+
+    def __init__(self, binary: Path, folder: Path, options: ClusterOptions) -> None:
+        self.binary, self.folder, self.options = binary, folder, options
+        ports = free_ports(3 * options.nodes, options.ports)
+        clients, peers, proxies = ports[0::3], ports[1::3], ports[2::3]
+        advertised = proxies if options.round_trip_ms else peers
+        self.nodes = [Node(f"n{n}", clients[n], peers[n], advertised[n]) for n in range(options.nodes)]
+        self.processes = Processes(folder)
+        #: The JobTrackers' processes, in the order of `nodes`.
+        self.jobtrackers: list[subprocess.Popen[bytes]] = []
+        self._environment = {name: value for name, value in os.environ.items() if not name.startswith("RAFTSMAN_")}
+        self._config = folder / "empty.toml"
+        folder.mkdir(exist_ok=True)
+        self._config.touch()
+
+    @property
+    def addresses(self) -> str:
+        """The client addresses, in the form that the SDKs take."""
+        return ",".join(node.address for node in self.nodes)
+
+    def start(self) -> None:
+        """Starts the processes without waiting for them."""
+        if self.options.round_trip_ms:
+            routes = [f"{node.advertised_port}:{node.peer_port}" for node in self.nodes]
+            proxy = Path(__file__).with_name("delay_proxy.py")
+            self.processes.spawn("proxy", sys.executable, proxy, HOST, self.options.round_trip_ms, *routes)
+        join = ",".join(f"{HOST}:{node.advertised_port}" for node in self.nodes)
+        for node in self.nodes:
+            command = [self.binary, "jobtracker", *self.node_arguments(node), "--join", join]
+            self.jobtrackers.append(self.processes.spawn(node.name, *command, env=self._environment))
+
+    def initialize(self) -> None:
+        """Waits for the started nodes, and forms a new cluster of them."""
+        for node in self.nodes:
+            self.processes.wait_for_port(node.client_port)
+            self.processes.wait_for_port(node.advertised_port)
+        self.processes.retry(lambda: output(self.binary, "cluster", "init", "--addr", self.nodes[0].address, env=self._environment))
+
+    def stop(self) -> None:
+        # SIGKILL also ends a node that a benchmark has frozen.
+        self.processes.stop(signal.SIGKILL)
+        self.jobtrackers.clear()
+
+    def command(self, *words: object) -> Any:
+        """Runs a `raftsman` command against this cluster, and returns its JSON output."""
+        # Every release accepts --patience, which is the older name of --request-timeout.
+        options = ("--addr", self.addresses, "--patience", "120s", "--output", "json")
+        return json.loads(output(self.binary, *options, *words, timeout_seconds=None, env=self._environment))
+
+    def node_arguments(self, node: Node) -> list[str]:
+        """The arguments that `raftsman jobtracker` and `raftsman snapshot restore` have in common."""
+        arguments = ["--config", str(self._config), "--node-name", node.name, "--data-dir", str(self.folder / node.name)]
+        arguments += ["--listen-client", node.address, "--listen-peer", f"{HOST}:{node.peer_port}"]
+        arguments += ["--advertise", f"{HOST}:{node.advertised_port}"]
+        return arguments + [word for setting in self.options.settings for word in ("--set", setting)]
+
+
+@contextlib.contextmanager
+def running_cluster(binary: Path, options: ClusterOptions) -> Iterator[Cluster]:
+    """Runs a new cluster in a temporary folder."""
+    with tempfile.TemporaryDirectory(prefix="raftsman-bench-") as folder:
+        cluster = Cluster(binary, Path(folder), options)
+        try:
+            cluster.start()
+            cluster.initialize()
+            yield cluster
+        finally:
+            cluster.stop()

@@ -1,0 +1,47 @@
+"""Reads from Linux how much CPU time and disk processes have used."""
+
+import contextlib
+import os
+import time
+from collections import defaultdict
+from collections.abc import Iterable
+from pathlib import Path
+
+TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+
+
+def cpu_seconds(pid: int) -> float:
+    """User and system time of one process. Its CPU clock counts nanoseconds, whereas /proc counts ticks of 10 ms."""
+    # This is the id that clock_getcpuclockid(3) returns. Python has no binding for that function.
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+def tree_cpu_seconds(pids: Iterable[int]) -> float:
+    """User and system time of the processes and all their descendants, including those that have exited."""
+    ticks, children = {}, defaultdict(list)
+    for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            # After the name, field 1 is the parent, and 11 to 14 are utime, stime, cutime and cstime.
+            fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+            ticks[pid] = sum(map(int, fields[11:15]))
+            children[int(fields[1])].append(pid)
+
+    def total(pid: int) -> int:
+        return ticks.get(pid, 0) + sum(map(total, children[pid]))
+
+    return sum(map(total, pids)) / TICKS_PER_SECOND
+
+
+def host_cpu_seconds() -> float:
+    """The time that all cores spent on processes or lost to the hypervisor."""
+    user, nice, system, _idle, _iowait, _irq, _softirq, steal = map(int, Path("/proc/stat").read_bytes().split()[1:9])
+    return (user + nice + system + steal) / TICKS_PER_SECOND
+
+
+def written_bytes(pid: int) -> int:
+    """Bytes that a process has sent to storage. It is 0 on tmpfs, and if the kernel does not account for I/O."""
+    try:
+        lines = Path(f"/proc/{pid}/io").read_text("ascii").splitlines()
+    except OSError:
+        return 0
+    return int(dict(line.split(": ") for line in lines)["write_bytes"])

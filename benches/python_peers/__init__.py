@@ -1,0 +1,1 @@
+"""Raftsman, Celery, DBOS, Restate and Temporal, each through its own Python SDK. `run.py` is the command."""

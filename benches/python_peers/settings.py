@@ -1,0 +1,62 @@
+"""The parameters of the comparison. Changing one makes new figures incomparable with published ones."""
+
+import json
+from dataclasses import asdict, dataclass
+
+SLOTS = 16
+PRODUCERS = 16
+#: The jobs of one producer that may be submitted but not yet started.
+WINDOW = 16
+STEPS = 10
+PAYLOAD_BYTES = 2048
+RESULT_TIMEOUT_SECONDS = 90
+#: Throughput is last, because its aftermath would disturb the others.
+WORKLOADS = ("latency", "chain", "fan-out", "throughput")
+#: Servers listen on the first 50 ports. In a private namespace, Linux assigns the others.
+SERVER_PORTS, ALL_PORTS = 50, 500
+#: The client writes lines of JSON to this file in its folder.
+RESULTS_FILE = "results.jsonl"
+
+
+@dataclass(frozen=True)
+class Options:
+    """The command line's choices. `run.py --help` describes them."""
+
+    binary: str
+    sdk: str
+    workloads: list[str]
+    jobs: int
+    seconds: float
+    chains: int
+    fan_outs: int
+    children: int
+    celery_pool: str
+    redis_fsync: str
+    dbos_poll: float
+    temporal_job: str
+    port: int
+
+    @property
+    def server_ports(self) -> range:
+        return range(self.port, self.port + SERVER_PORTS)
+
+
+@dataclass(frozen=True)
+class Settings:
+    """What the client and the worker of one system need to know. They receive it as a JSON argument."""
+
+    system: str
+    folder: str
+    #: Free ports for the system's servers.
+    ports: list[int]
+    #: The namespaces of `run.py`, by which a client recognises that it has its own.
+    host_namespaces: list[str]
+    options: Options
+
+    def to_json(self) -> str:
+        return json.dumps(asdict(self))
+
+    @staticmethod
+    def from_json(text: str) -> "Settings":
+        fields = json.loads(text)
+        return Settings(**fields | {"options": Options(**fields["options"])})

@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Installs the systems of the Python comparison under RAFTSMAN_PEERS. It starts nothing, and changes nothing outside that folder
+# except the package managers' caches. It needs Linux and Python 3.11 or later; the servers also need micromamba and npm.
+# A failed installation is reported, and the benchmark then skips that system.
+set -euo pipefail
+
+# installation.py looks in the same place.
+folder=${RAFTSMAN_PEERS:-$HOME/.cache/raftsman/peers}/python
+mkdir -p "$folder"
+folder=$(cd "$folder" && pwd)
+export SCARF_ANALYTICS=false DO_NOT_TRACK=1 PIP_DISABLE_PIP_VERSION_CHECK=1
+
+failed() { echo "could not install $1; the benchmark skips $2" >&2; }
+from_pypi() { "$folder/venv/bin/pip" install --quiet "$@"; }
+
+[ -x "$folder/venv/bin/python" ] || python3 -m venv "$folder/venv"
+from_pypi 'celery[redis]==5.7.0' hiredis || failed "Celery from PyPI" Celery
+from_pypi dbos==3.9.0 || failed "DBOS from PyPI" DBOS
+from_pypi 'restate-sdk[client,serve]==1.5.5' || failed "Restate's SDK from PyPI" Restate
+from_pypi temporalio==1.38.0 || failed "Temporal's SDK from PyPI" Temporal
+
+[ -x "$folder/conda/bin/temporal" ] ||
+    micromamba create --yes --quiet --prefix "$folder/conda" --override-channels --channel conda-forge \
+        redis-server=8.8.0 postgresql=18.6 temporalio-cli=1.7.0 ||
+    failed "the servers from conda-forge with micromamba" "Celery, DBOS and Temporal"
+
+# --ignore-scripts keeps the package's install-time analytics (Scarf) from running.
+npm install --prefix "$folder/npm" --ignore-scripts --no-audit --no-fund --no-update-notifier --silent \
+    @restatedev/restate-server@1.8.1 ||
+    failed "Restate's server from npm" Restate
+
+echo "the peers are in $folder"

@@ -1,0 +1,87 @@
+"""The interface between the workloads and a system."""
+
+import asyncio
+import signal
+import sys
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Coroutine
+from pathlib import Path
+from typing import Any, TypeVar
+
+from python_harness.processes import Processes
+
+from ..settings import Settings
+
+T = TypeVar("T")
+
+
+class System(ABC):
+    """The servers, the worker and the client of one system.
+
+    Client methods are coroutines, so that the same workloads drive every SDK. With a blocking SDK they block and never suspend, and
+    they run without an event loop.
+    """
+
+    #: Producers are threads if the SDK blocks, and otherwise asyncio tasks.
+    blocking = True
+    stop_signal = signal.SIGTERM
+
+    def __init__(self, settings: Settings) -> None:
+        self.settings, self.options, self.folder = settings, settings.options, Path(settings.folder)
+        self.servers, self.workers = Processes(self.folder), Processes(self.folder)
+
+    @abstractmethod
+    def versions(self) -> str:
+        """Describes the software and the options that affect the results."""
+
+    @abstractmethod
+    def start(self) -> None:
+        """Starts the servers and the worker."""
+
+    @abstractmethod
+    def run_worker(self) -> None:
+        """Runs in the worker's process until `stop_signal` arrives."""
+
+    @abstractmethod
+    async def connect(self) -> None:
+        """Creates the client."""
+
+    @abstractmethod
+    async def submit(self, job: dict[str, Any]) -> Any:
+        """Submits one job, and returns the handle that `result` takes."""
+
+    @abstractmethod
+    async def result(self, handle: Any) -> Any:
+        """Waits for a job's result."""
+
+    @abstractmethod
+    async def chain(self, first: int) -> Any:
+        """Runs a workflow whose steps each pass their result to the next, and returns the last result."""
+
+    @abstractmethod
+    async def fan_out(self, first: int, count: int) -> Any:
+        """Runs a workflow with one child for each number, and returns the sum of their results."""
+
+    def start_worker(self) -> None:
+        self.workers.spawn("worker", sys.executable, "-m", "python_peers.worker", self.settings.to_json())
+
+    def stop(self) -> None:
+        self.workers.stop(self.stop_signal)
+        self.servers.stop(self.stop_signal)
+
+    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        if not self.blocking:
+            return asyncio.run(coroutine)
+        try:
+            coroutine.send(None)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        raise AssertionError("a blocking system's coroutine must not suspend")
+
+    async def sleep(self, seconds: float) -> None:
+        if self.blocking:
+            time.sleep(seconds)  # noqa: ASYNC251 (there is no event loop)
+        else:
+            await asyncio.sleep(seconds)

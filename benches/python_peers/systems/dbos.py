@@ -1,0 +1,87 @@
+"""DBOS on one PostgreSQL with default settings. A job is a workflow without steps, which is its cheapest unit."""
+
+import os
+import signal
+from importlib.metadata import version
+from typing import Any
+
+from dbos import DBOS, DBOSClient
+from python_harness.ports import HOST
+from python_harness.processes import output
+
+from ..installation import AS_POSTGRES_USER, CONDA, POSTGRES_UID
+from ..job import work
+from ..settings import PRODUCERS, SLOTS, STEPS
+from .base import System
+
+
+class Dbos(System):
+    #: PostgreSQL's fast shutdown.
+    stop_signal = signal.SIGINT
+
+    @property
+    def url(self) -> str:
+        return f"postgresql://bench@{HOST}:{self.settings.ports[0]}/bench"
+
+    def versions(self) -> str:
+        postgres = output(CONDA / "postgres", "--version").split()[-1]
+        return f"dbos {version('dbos')} (polling every {self.options.dbos_poll * 1000:g} ms), PostgreSQL {postgres}"
+
+    def start(self) -> None:
+        data, address = self.folder / "postgres", ("-h", HOST, "-p", self.settings.ports[0])
+        data.mkdir()
+        if AS_POSTGRES_USER:
+            os.chown(data, POSTGRES_UID, POSTGRES_UID)
+        output(CONDA / "initdb", "-D", data, "-U", "bench", "-A", "trust", "-E", "UTF8", "--locale=C", **AS_POSTGRES_USER)
+        self.servers.spawn("postgres", CONDA / "postgres", "-D", data, *address, "-k", "", **AS_POSTGRES_USER)
+        self.servers.retry(lambda: output(CONDA / "createdb", *address, "-U", "bench", "bench"))
+        self.start_worker()
+        self.workers.retry((self.folder / "launched").stat)
+
+    def run_worker(self) -> None:
+        poll_seconds = self.options.dbos_poll
+        DBOS(config={"name": "bench", "system_database_url": self.url, "log_level": "WARNING", "enable_otlp": False})
+
+        @DBOS.workflow(name="job")
+        def job(given: Any) -> Any:
+            return work(given)
+
+        @DBOS.step()
+        def step(number: int) -> Any:
+            return work(number)
+
+        @DBOS.workflow(name="chain")
+        def chain(number: int) -> int:
+            for _ in range(STEPS):
+                number = step(number)
+            return number
+
+        @DBOS.workflow(name="fan_out")
+        def fan_out(first: int, count: int) -> Any:
+            handles = [DBOS.enqueue_workflow("jobs", job, number) for number in range(first, first + count)]
+            return sum(handle.get_result(polling_interval_sec=poll_seconds) for handle in handles)
+
+        DBOS.launch()
+        # There is one queue, because each costs a poller. The parent of a fan-out takes one of the slots.
+        DBOS.register_queue("jobs", worker_concurrency=SLOTS, polling_interval_sec=poll_seconds)
+        (self.folder / "launched").touch()
+        signal.signal(self.stop_signal, signal.SIG_DFL)
+        signal.pause()
+
+    async def connect(self) -> None:
+        self.client = DBOSClient(system_database_url=self.url, system_database_pool_size=PRODUCERS)
+
+    async def submit(self, job: dict[str, Any]) -> Any:
+        return self._enqueue("job", job)
+
+    async def result(self, handle: Any) -> Any:
+        return handle.get_result(polling_interval_sec=self.options.dbos_poll)
+
+    async def chain(self, first: int) -> Any:
+        return await self.result(self._enqueue("chain", first))
+
+    async def fan_out(self, first: int, count: int) -> Any:
+        return await self.result(self._enqueue("fan_out", first, count))
+
+    def _enqueue(self, workflow: str, *arguments: object) -> Any:
+        return self.client.enqueue({"queue_name": "jobs", "workflow_name": workflow}, *arguments)

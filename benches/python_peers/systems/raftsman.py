@@ -1,0 +1,63 @@
+"""Raftsman with three nodes and default settings."""
+
+from pathlib import Path
+from typing import Any
+
+import raftsman
+from python_harness.cluster import Cluster, ClusterOptions
+from python_harness.processes import output
+
+from ..job import work
+from ..settings import RESULT_TIMEOUT_SECONDS, SLOTS, STEPS
+from .base import System
+
+
+class Raftsman(System):
+    @property
+    def addresses_file(self) -> Path:
+        """It passes the cluster's addresses to the worker."""
+        return self.folder / "addresses"
+
+    def versions(self) -> str:
+        return f"{output(self.options.binary, '--version')}, 3 nodes"
+
+    def start(self) -> None:
+        cluster = Cluster(Path(self.options.binary), self.folder, ClusterOptions(ports=self.options.server_ports))
+        self.servers = cluster.processes
+        cluster.start()
+        cluster.initialize()
+        self.addresses_file.write_text(cluster.addresses)
+        self.start_worker()
+
+    def run_worker(self) -> None:
+        tracker = raftsman.TaskTracker(slots=SLOTS, access=raftsman.Access(addresses=self.addresses_file.read_text()))
+        tracker.job("work")(work)
+
+        @tracker.job("numbers")
+        def numbers(ctx: raftsman.JobContext, span: dict[str, int]) -> None:
+            ctx.emit(range(span["first"], span["first"] + span["count"]))
+
+        @tracker.job("total")
+        def total(ctx: raftsman.JobContext) -> int:
+            return sum(child.result(int) for child in ctx.inputs("work"))
+
+        tracker.run()
+
+    async def connect(self) -> None:
+        self.client = raftsman.JobClient(self.addresses_file.read_text())
+
+    async def submit(self, job: dict[str, Any]) -> Any:
+        return self.client.submit("work", job)
+
+    async def result(self, handle: Any) -> Any:
+        return handle.result(RESULT_TIMEOUT_SECONDS)
+
+    async def chain(self, first: int) -> Any:
+        steps = raftsman.Steps().add("work", name="s0")
+        for number in range(1, STEPS):
+            steps = steps.add("work", name=f"s{number}", payload_from=f"s{number - 1}")
+        return await self.result(self.client.submit(steps, first))
+
+    async def fan_out(self, first: int, count: int) -> Any:
+        steps = raftsman.Steps().then("numbers").each("work").then("total")
+        return await self.result(self.client.submit(steps, {"first": first, "count": count}))

@@ -1,0 +1,1 @@
+"""The methods of measurement, one per file. `workloads.py` gives them their parameters."""
