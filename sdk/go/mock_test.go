@@ -4,11 +4,13 @@ package raftsman_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -47,6 +49,32 @@ func TestEveryCallHonoursItsContext(t *testing.T) {
 		err := receive(t, done)
 		equal(t, errors.Is(err, context.Canceled) && errors.As(err, &failure), true)
 		equal(t, failure.MaybeDone, name == "submit" || name == "schedule")
+	}
+}
+
+func TestGeneratedTaskIDsAndKeysAscend(t *testing.T) {
+	t.Parallel()
+	const submits = 50
+	ids := make(chan string, 2*submits)
+	client := raftsman.New(serve(t, func(response http.ResponseWriter, request *http.Request) {
+		var job struct {
+			TaskID string `json:"task_id"`
+		}
+		check(json.NewDecoder(request.Body).Decode(&job))
+		ids <- job.TaskID
+		ids <- request.Header.Get("Idempotency-Key")
+		fmt.Fprint(response, `{}`)
+	}))
+	layout := regexp.MustCompile(`^[0-9a-f]{12}7[0-9a-f]{3}[89ab][0-9a-f]{15}$`)
+	previous := fmt.Sprintf("%012x", time.Now().UnixMilli())
+	for i := 0; i < submits; i++ {
+		must(echo.Submit(testContext(t), client, ""))
+		for _, id := range []string{receive(t, ids), receive(t, ids)} {
+			if !layout.MatchString(id) || id <= previous {
+				t.Fatalf("%s is not a UUIDv7 that sorts after %s", id, previous)
+			}
+			previous = id
+		}
 	}
 }
 

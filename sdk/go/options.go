@@ -11,7 +11,7 @@ const NoDuration time.Duration = -1
 // Options are the settings of a job. A field with its zero value is unset: it takes the definition's default, or otherwise the
 // cluster's. A field that is set replaces the default as a whole, even if it is a map, a slice or a pointer to a struct.
 type Options struct {
-	// TaskID is the application's name for the job, which is unique among the active jobs of its node group. Default: a generated id.
+	// TaskID is the application's name for the job, which is unique among the active jobs of its node group. Default: a time-ordered id.
 	TaskID string
 	// NodeGroup selects the TaskTrackers that may run the job. Default: [Config.NodeGroup].
 	NodeGroup string

@@ -107,7 +107,7 @@ func (c *Client) applyDefaults(batch *Batch) error {
 			// A repeated submit must be identical, or the cluster rejects it with IDEMPOTENCY_MISMATCH.
 			request.TaskID = fmt.Sprintf("%.16x", sha256.Sum256([]byte(fmt.Sprintf("%d/%s", i, batch.IdempotencyKey))))
 		default:
-			request.TaskID = randomID()
+			request.TaskID = orderedID()
 		}
 		request.NodeGroup = firstOf(request.NodeGroup, c.nodeGroup)
 	}

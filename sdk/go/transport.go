@@ -48,7 +48,7 @@ type transport struct {
 type call struct {
 	method, path   string
 	body           any
-	key            string        // The idempotency key. Default: a random one.
+	key            string        // The idempotency key. Default: a generated one.
 	attemptTimeout time.Duration // Default: attemptTimeout.
 }
 
@@ -65,7 +65,7 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 			return time.Time{}, err
 		}
 	}
-	request.key = firstOf(request.key, randomID())
+	request.key = firstOf(request.key, orderedID())
 	count := len(t.access.addresses)
 	maybeDone, backoff, setupFailures := false, backoffMin, 0
 	for attempts := 1; ; attempts++ {

@@ -3,7 +3,6 @@ package raftsman
 import (
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"fmt"
 	"log/slog"
 	mathrand "math/rand"
@@ -36,12 +35,28 @@ func firstOf[T comparable](values ...T) T {
 	return zero
 }
 
-func randomID() string {
-	var id [16]byte
-	if _, err := rand.Read(id[:]); err != nil {
+// latestStamp holds the milliseconds and the 12-bit counter of the latest orderedID. It grows even if the clock is set back.
+var latestStamp atomic.Int64
+
+// orderedID returns a UUIDv7 as 32 hexadecimal digits, which sorts after all earlier ones of this process. The cluster deletes expired
+// task ids and idempotency keys much faster if they are ordered by time.
+func orderedID() string {
+	random := randomBytes(8)
+	random[0] = random[0]&0x3f | 0x80 // The UUID variant.
+	for {
+		latest := latestStamp.Load()
+		if stamp := max(latest+1, time.Now().UnixMilli()<<12); latestStamp.CompareAndSwap(latest, stamp) {
+			return fmt.Sprintf("%012x7%03x%x", stamp>>12, stamp&0xfff, random)
+		}
+	}
+}
+
+func randomBytes(count int) []byte {
+	random := make([]byte, count)
+	if _, err := rand.Read(random); err != nil {
 		panic(fmt.Sprintf("raftsman: the system has no source of randomness: %v", err))
 	}
-	return hex.EncodeToString(id[:])
+	return random
 }
 
 func newWho(nodeGroup, identity string) Who {
@@ -50,7 +65,7 @@ func newWho(nodeGroup, identity string) Who {
 
 func generateIdentity() string {
 	host, _ := os.Hostname()
-	return fmt.Sprintf("%.40s-%d-%.4s", host, os.Getpid(), randomID())
+	return fmt.Sprintf("%.40s-%d-%x", host, os.Getpid(), randomBytes(2))
 }
 
 // sleep reports whether the delay passed before ctx ended.

@@ -7,7 +7,7 @@ import type { Duration } from "./time.js";
 export interface JobOptions {
   /** The node group whose workers may run the job. Defaults to the client's node group. */
   nodeGroup?: string;
-  /** Your own id for the job, unique among the active jobs of its node group. By default, one is generated. */
+  /** Your own id for the job, unique among the active jobs of its node group. By default, a time-ordered UUID is generated. */
   taskId?: string;
   /** The behaviour if an active job has the same task id: keep that job (the default), replace it, or fail the call. */
   onConflict?: "IGNORE" | "REPLACE" | "REJECT";

@@ -60,6 +60,7 @@ export async function listen(server: Server): Promise<string> {
 
 /** The members of a request body that tests look at. */
 export interface Body {
+  task_id?: string;
   poll_number?: number;
   results?: { action: string; error: string }[];
   executions?: string[];

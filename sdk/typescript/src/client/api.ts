@@ -1,10 +1,10 @@
 /** The requests of a client: reads, idempotent changes and paged lists. */
 
-import { randomUUID } from "node:crypto";
 import * as is from "../checks/values.js";
 import { type Fields, query, toRecord } from "../http/json.js";
 import { type Feature, FeatureLevel } from "../http/levels.js";
 import type { Request, Transport } from "../http/transport.js";
+import { orderedId } from "../ids.js";
 import { type Duration, milliseconds } from "../time.js";
 import type { Page } from "./records.js";
 
@@ -59,7 +59,7 @@ export class Api {
 
   /** Sends a POST, or a DELETE if there is no body. It first checks that the cluster supports `feature`. */
   async change<T>(path: string, body: Fields | undefined, options: ChangeOptions, feature?: Feature): Promise<T> {
-    const { requestId = randomUUID() } = options;
+    const { requestId = orderedId() } = options;
     await this.#level.require(feature, this.limits(options));
     return this.#call({ method: body ? "POST" : "DELETE", path, body, requestId, ...this.limits(options) });
   }

@@ -1,6 +1,6 @@
 /** Passes jobs through the submit middleware, encodes them and sends them. */
 
-import { createHash, randomUUID } from "node:crypto";
+import { createHash } from "node:crypto";
 import { JOB_CHECKS } from "../checks/jobs.js";
 import { checkOptions } from "../checks/values.js";
 import type { AnyJobDefinition } from "../definition.js";
@@ -8,6 +8,7 @@ import { encodeOptions } from "../encode.js";
 import { CallError, invalidArgument, messageOf } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
 import { featureOf } from "../http/levels.js";
+import { orderedId } from "../ids.js";
 import type { Submission, SubmitMiddleware, SubmitResult } from "../middleware.js";
 import { type JobOptions, withDefaults } from "../options.js";
 import { abortable } from "../time.js";
@@ -70,7 +71,7 @@ export class Submitter {
   ): Promise<SubmitResult> {
     const { definition, payload } = job;
     // A repeated request must have the same body, so the default task id is derived from the request id.
-    const taskId = seed ? createHash("sha256").update(seed).digest("hex").slice(0, 32) : randomUUID();
+    const taskId = seed ? createHash("sha256").update(seed).digest("hex").slice(0, 32) : orderedId();
     const dispatch = async (depth: number, submission: Submission): Promise<SubmitResult> => {
       const middleware = this.middleware[depth];
       if (middleware) return middleware(submission, (changed) => dispatch(depth + 1, changed));

@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { CallError } from "../errors.js";
 import { bytes, parseResponse } from "../http/json.js";
+import { orderedId } from "../ids.js";
 
 /** A job for the untyped {@link Client}, with the field names and defaults of the HTTP API. */
 export interface Job {
@@ -84,7 +85,7 @@ export class Client {
   // biome-ignore lint/suspicious/noExplicitAny: The type of the response depends on the route.
   async call(method: string, path: string, ask?: object, timeout = Infinity): Promise<{ answer: any; sent: number }> {
     const until = Date.now() + timeout;
-    const headers: Record<string, string> = { "content-type": "application/json", "idempotency-key": crypto.randomUUID() };
+    const headers: Record<string, string> = { "content-type": "application/json", "idempotency-key": orderedId() };
     if (this.token) headers.authorization = `Bearer ${this.token}`;
     const request = { method, headers, body: ask && JSON.stringify(ask) };
     let maybeDone = false;

@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.OrderedIds;
 import java.io.Closeable;
 import java.io.IOException;
 import java.time.Duration;
@@ -77,7 +78,7 @@ final class ApiClient implements Closeable {
 
     private Request mutatingRequest(String method, String path, String json) {
         return new Request(
-                method, path, Ids.random(), () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(requestTimeout));
+                method, path, OrderedIds.next(), () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(requestTimeout));
     }
 
     /** A request with its timeouts. */

@@ -6,18 +6,12 @@ import java.net.InetAddress;
 import java.net.URLEncoder;
 import java.net.UnknownHostException;
 import java.security.SecureRandom;
-import java.util.UUID;
 
 /** Generates and encodes identifiers. */
 final class Ids {
     private static final int NAME_MAX = 64;
 
     private Ids() {}
-
-    /** Returns a random unique id. */
-    static String random() {
-        return UUID.randomUUID().toString();
-    }
 
     /**
      * Returns a random incarnation id, which distinguishes restarts with the same identity. It is never 0 and is small

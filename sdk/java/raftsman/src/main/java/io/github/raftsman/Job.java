@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.OrderedIds;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.time.Instant;
@@ -112,7 +113,7 @@ public final class Job {
 
     /**
      * Sets the task id, your own name for the job. It is unique among the active jobs of a node group; see
-     * {@link #onConflict}. Default: a random id.
+     * {@link #onConflict}. Default: a generated, time-ordered UUID.
      *
      * @param taskId 1 to 64 printable characters, or null for the default
      * @return a modified copy
@@ -1049,7 +1050,7 @@ public final class Job {
 
     /** Returns a copy with defaults for the task id, node group and submit node group where they are unset. */
     Job withDefaults(String submitNodeGroup) {
-        Job filled = spec.containsKey("task_id") ? this : taskId(Ids.random());
+        Job filled = spec.containsKey("task_id") ? this : taskId(OrderedIds.next());
         if (!spec.containsKey("node_group")) {
             filled = filled.nodeGroup(DEFAULT_GROUP);
         }

@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.OrderedIds;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -174,8 +175,8 @@ public final class JobClient implements AutoCloseable {
 
     private SubmittedJob send(Job job, String requestId) {
         checkSubmit(job);
-        String key = requestId == null ? Ids.random() : requestId;
-        // A random task id would make each repetition a different request.
+        String key = requestId == null ? OrderedIds.next() : requestId;
+        // A generated task id would make each repetition a different request.
         Job named = requestId != null && job.taskId() == null ? job.taskId(requestId) : job;
         return toSubmittedJob(api.post("/v1/jobs", named.withDefaults(nodeGroup).json(), key), null);
     }
@@ -201,7 +202,7 @@ public final class JobClient implements AutoCloseable {
      * @throws RaftsmanException if the first request fails as a whole
      */
     public List<SubmittedJob> submitAll(Collection<Job> jobs) {
-        return submitAll(jobs, Ids.random());
+        return submitAll(jobs, OrderedIds.next());
     }
 
     /**

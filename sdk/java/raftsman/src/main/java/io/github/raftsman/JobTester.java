@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.OrderedIds;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -118,7 +119,7 @@ public final class JobTester {
         Map<String, Object> params = new LinkedHashMap<>(job.params());
         params.putAll(Json.object(job.json(), "secret_params"));
         Map<String, Object> push = new LinkedHashMap<>(job.json());
-        push.putIfAbsent("task_id", Ids.random());
+        push.putIfAbsent("task_id", OrderedIds.next());
         push.put("node_group", worker.nodeGroup);
         push.put("params", params);
         push.put("job_id", "1.0");

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDate;
+import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -16,7 +17,7 @@ import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 @EnabledIfSystemProperty(named = "test.cluster", matches = ".+")
 @Timeout(60)
 class GateClusterTest {
-    private final String group = "gated-" + Ids.random().substring(0, 8);
+    private final String group = "gated-" + UUID.randomUUID();
     private final JobClient client = JobClient.connect(System.getProperty("test.cluster"));
     private final Job echo = Job.of("echo").nodeGroup(group);
 

@@ -11,9 +11,11 @@ import io.github.raftsman.FakeJobTracker.Response;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Deque;
 import java.util.List;
+import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -56,6 +58,27 @@ class JobClientTest {
                     return next.status == 0 ? null : next;
                 }
             });
+        }
+    }
+
+    @Test
+    void generatedTaskIdsAndKeysAscend() {
+        respondWith(SUBMIT, ACCEPTED);
+        long startMs = System.currentTimeMillis();
+        client.submit(Job.of("k"));
+        RecordedRequest submit = (one.requests.isEmpty() ? other : one).requests.remove();
+        List<String> ids = new ArrayList<>(Arrays.asList(submit.key, Json.text(submit.body, "task_id", "")));
+        ids.sort(null);
+        for (int i = 0; i < 10_000; i++) {
+            ids.add(Json.text(Job.of("k").withDefaults(null).json(), "task_id", ""));
+        }
+        String previous = "";
+        for (String id : ids) {
+            UUID uuid = UUID.fromString(id);
+            assertEquals(Arrays.asList(id, 7, 2), Arrays.asList(uuid.toString(), uuid.version(), uuid.variant()));
+            assertTrue(uuid.getMostSignificantBits() >>> 16 >= startMs, id);
+            assertTrue(id.compareTo(previous) > 0, id + " follows " + previous);
+            previous = id;
         }
     }
 

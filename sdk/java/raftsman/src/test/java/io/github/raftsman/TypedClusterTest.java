@@ -20,7 +20,7 @@ import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 @EnabledIfSystemProperty(named = "test.cluster", matches = ".+")
 @Timeout(60)
 class TypedClusterTest {
-    private final String group = "typed-" + Ids.random().substring(0, 8);
+    private final String group = "typed-" + UUID.randomUUID();
     private final JobClient client = JobClient.connect(System.getProperty("test.cluster"));
     private final TaskTracker.Builder worker = TaskTracker.builder(group)
             .addresses(System.getProperty("test.cluster"))

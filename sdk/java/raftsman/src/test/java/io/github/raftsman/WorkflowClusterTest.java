@@ -10,6 +10,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
+import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -20,7 +21,7 @@ import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 @EnabledIfSystemProperty(named = "test.cluster", matches = ".+")
 @Timeout(60)
 class WorkflowClusterTest {
-    private final String group = "flows-" + Ids.random().substring(0, 8);
+    private final String group = "flows-" + UUID.randomUUID();
     private JobClient client;
     private TaskTracker tracker;
 

@@ -19,11 +19,11 @@ import io.github.raftsman.Outcome;
 import io.github.raftsman.RaftsmanException;
 import io.github.raftsman.SubmittedJob;
 import io.github.raftsman.UnavailableException;
+import io.github.raftsman.internal.OrderedIds;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
-import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 
 /** Implements LTS's JobClient on top of the Raftsman SDK. Internal; not an API for applications. */
@@ -73,7 +73,7 @@ public final class ClusterClient implements AutoCloseable {
 
     /** Submits jobs and returns a response that lists the failed ones. */
     public Response submit(List<Job> jobs) {
-        return submit(client, new SavedJobs.Submit(UUID.randomUUID().toString(), System.currentTimeMillis(), jobs)).response;
+        return submit(client, new SavedJobs.Submit(OrderedIds.next(), System.currentTimeMillis(), jobs)).response;
     }
 
     SubmitResult submit(JobClient sdkClient, SavedJobs.Submit submit) {

@@ -7,6 +7,7 @@ import com.github.ltsopensource.core.logger.LoggerFactory;
 import com.github.ltsopensource.jobclient.domain.Response;
 import com.github.ltsopensource.jobclient.domain.ResponseCode;
 import io.github.raftsman.JobClient;
+import io.github.raftsman.internal.OrderedIds;
 import io.github.raftsman.internal.PrivateFiles;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -25,7 +26,6 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
@@ -81,7 +81,7 @@ public final class SavedJobs implements AutoCloseable {
         Response combined = new Response();
         combined.setSuccess(true);
         for (List<Job> groupJobs : byGroup.values()) {
-            Response response = submit(new Submit(UUID.randomUUID().toString(), now, groupJobs));
+            Response response = submit(new Submit(OrderedIds.next(), now, groupJobs));
             // Use the code of the first failure or, if there is none, the code of a saved request.
             if (combined.isSuccess() && response.getCode() != null) {
                 combined.setSuccess(response.isSuccess());
@@ -271,7 +271,7 @@ public final class SavedJobs implements AutoCloseable {
          * because the cluster would replay their rejection for the old id.
          */
         Submit remaining(ClusterClient.SubmitResult result) {
-            return result.isOutcomeUnknown ? this : new Submit(UUID.randomUUID().toString(), submitTime, result.response.getFailedJobs());
+            return result.isOutcomeUnknown ? this : new Submit(OrderedIds.next(), submitTime, result.response.getFailedJobs());
         }
 
         /** Returns the jobs' node groups. Only files from earlier versions have more than one. */
