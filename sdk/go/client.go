@@ -67,10 +67,7 @@ func NewClient(config Config) (*Client, error) {
 		return nil, err
 	}
 	return &Client{
-		transport: &transport{
-			access: access, http: access.httpClient(), logger: config.Logger,
-			unreachableUntil: make([]atomic.Int64, len(access.addresses)),
-		},
+		transport:      newTransport(access, config.Logger),
 		nodeGroup:      firstOf(config.NodeGroup, "default"),
 		requestTimeout: firstOf(config.RequestTimeout, defaultRequestTimeout),
 		middleware:     slices.Clone(config.Middleware),
@@ -93,6 +90,7 @@ func New(addresses string) *Client {
 // Close closes idle connections. The client reconnects if it is used again.
 func (c *Client) Close() {
 	if c.transport != nil {
+		c.transport.elections.Stop()
 		c.transport.http.CloseIdleConnections()
 	}
 }

@@ -78,6 +78,41 @@ func TestGeneratedTaskIDsAndKeysAscend(t *testing.T) {
 	}
 }
 
+// After a timeout, the submit would go to the follower, which is next in the list and rejects it.
+func TestWaitingRequestMovesToTheNewLeader(t *testing.T) {
+	t.Parallel()
+	keys := make(chan string, 2)
+	frozen := serve(t, func(_ http.ResponseWriter, request *http.Request) {
+		_, _ = io.Copy(io.Discard, request.Body)
+		keys <- request.Header.Get("Idempotency-Key")
+		<-request.Context().Done()
+	})
+	leader := serve(t, func(response http.ResponseWriter, request *http.Request) {
+		keys <- request.Header.Get("Idempotency-Key")
+		fmt.Fprint(response, `{"job_id":"7.0"}`)
+	})
+	follower := serve(t, func(response http.ResponseWriter, request *http.Request) {
+		if request.URL.Path != "/v1/leadership" || request.Header.Get("Authorization") != "Bearer secret" {
+			response.WriteHeader(http.StatusBadRequest)
+			return
+		}
+		response.Header().Set("x-raftsman-leader", "any")
+		for i, address := range []string{frozen, leader} {
+			const event = "data: {\"available\":{\"leader\":{\"client_address\":%q},\"term\":%d}}\n\n"
+			fmt.Fprintf(response, event, strings.TrimPrefix(address, "http://"), i+1)
+		}
+		response.(http.Flusher).Flush()
+		// The server's cleanup waits for this handler, so the test also shows that Close ends the subscription.
+		<-request.Context().Done()
+	})
+	client := must(raftsman.NewClient(raftsman.Config{Addresses: frozen + "," + follower + "," + leader, Token: "secret"}))
+	defer client.Close()
+	job, err := echo.Submit(testContext(t), client, "")
+	equal(t, err, nil)
+	equal(t, job.ID, "7.0")
+	equal(t, receive(t, keys), receive(t, keys))
+}
+
 func TestRequestTimeoutEndsTheRetries(t *testing.T) {
 	t.Parallel()
 	address := serve(t, func(response http.ResponseWriter, _ *http.Request) { response.WriteHeader(http.StatusBadGateway) })

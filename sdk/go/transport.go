@@ -17,6 +17,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/raftsman/raftsman/sdk/go/internal/election"
 )
 
 const (
@@ -38,10 +40,21 @@ type transport struct {
 	http             *http.Client
 	current          atomic.Int32
 	unreachableUntil []atomic.Int64
+	elections        election.Watch
 	warnings         throttledLog
 	logger           *slog.Logger
 	// retriesSetupErrors treats a TLS problem like an outage, as the first release did.
 	retriesSetupErrors bool
+}
+
+// errAbandoned ends an attempt that should be repeated on a new leader.
+var errAbandoned = errors.New("another JobTracker is the leader")
+
+func newTransport(access *access, logger *slog.Logger) *transport {
+	count := len(access.addresses)
+	t := &transport{access: access, http: access.httpClient(), logger: logger, unreachableUntil: make([]atomic.Int64, count)}
+	t.elections = election.Watch{Count: count, Current: &t.current, Subscribe: t.subscribe, FindLeader: t.findLeader}
+	return t
 }
 
 // call describes one API request.
@@ -69,13 +82,21 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 	count := len(t.access.addresses)
 	maybeDone, backoff, setupFailures := false, backoffMin, 0
 	for attempts := 1; ; attempts++ {
-		index, sent := t.current.Load(), time.Now()
-		failure := t.attempt(ctx, int(index), request, body, response)
+		attemptCtx, abandon := context.WithCancelCause(ctx)
+		index, end := t.elections.Begin(func() { abandon(errAbandoned) })
+		sent := time.Now()
+		failure := t.attempt(attemptCtx, index, request, body, response)
+		end()
+		abandon(nil)
 		if failure == nil {
 			return sent, nil
 		}
 		maybeDone = request.method != http.MethodGet && (maybeDone || failure.MaybeDone)
 		failure.MaybeDone = maybeDone
+		if failure.Retryable && context.Cause(attemptCtx) == errAbandoned {
+			attempts--
+			continue
+		}
 		if !t.retriesSetupErrors && errors.As(failure, new(setupError)) {
 			setupFailures++
 			failure.Retryable = setupFailures < count
@@ -83,7 +104,7 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 		if !failure.Retryable || ctx.Err() != nil {
 			return sent, failure
 		}
-		t.current.CompareAndSwap(index, (index+1)%int32(count))
+		t.current.CompareAndSwap(int32(index), int32((index+1)%count))
 		wait := failure.retryAfter
 		if attempts%count == 0 {
 			if backoff == backoffMax {
@@ -121,11 +142,8 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 	if request.method != http.MethodGet {
 		message.Header.Set("Idempotency-Key", request.key)
 	}
-	if token := t.access.currentToken(); token != "" {
-		message.Header.Set("Authorization", "Bearer "+token)
-	}
 	var text []byte
-	response, err := t.http.Do(message)
+	response, err := t.do(message)
 	if err == nil {
 		defer response.Body.Close()
 		text, err = io.ReadAll(io.LimitReader(response.Body, responseBytesMax))
@@ -151,17 +169,36 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 	if err := json.Unmarshal(text, result); err != nil {
 		return &Error{Reason: "INTERNAL", Message: fmt.Sprintf("invalid response from %s: %v", address.Host, err), MaybeDone: true}
 	}
-	t.preferLeader(response.Header.Get("x-raftsman-leader"))
+	// Going to the leader saves the forwarding of later requests.
+	if leader, ok := t.findLeader(response.Header.Get(election.LeaderHeader)); ok && parent.Err() == nil {
+		t.current.Store(int32(leader))
+	}
 	return nil
 }
 
-// preferLeader saves the forwarding of later requests, if the leader has one of the configured addresses.
-func (t *transport) preferLeader(leader string) {
+func (t *transport) subscribe(ctx context.Context, index int) (*http.Response, error) {
+	message, err := http.NewRequestWithContext(ctx, http.MethodGet, t.access.addresses[index].String()+apiPath("leadership"), nil)
+	if err != nil {
+		return nil, err
+	}
+	return t.do(message)
+}
+
+func (t *transport) do(message *http.Request) (*http.Response, error) {
+	if token := t.access.currentToken(); token != "" {
+		message.Header.Set("Authorization", "Bearer "+token)
+	}
+	return t.http.Do(message)
+}
+
+// findLeader returns the index of the configured address that equals an advertised one, unless that JobTracker was unreachable.
+func (t *transport) findLeader(leader string) (int, bool) {
 	for index, address := range t.access.addresses {
-		if address.Host == leader && time.Now().Unix() >= t.unreachableUntil[index].Load() {
-			t.current.Store(int32(index))
+		if address.Host == leader && (index == int(t.current.Load()) || time.Now().Unix() >= t.unreachableUntil[index].Load()) {
+			return index, true
 		}
 	}
+	return 0, false
 }
 
 func rejection(response *http.Response, text []byte) *Error {

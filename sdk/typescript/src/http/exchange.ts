@@ -16,7 +16,18 @@ export interface Exchange {
   requestId?: string;
   timeoutMs: number;
   signal: AbortSignal;
+  stream?: EventStream;
 }
+
+/** Reads a successful response line by line. `timeoutMs` then limits only the wait for its headers. It does not keep Node alive. */
+export interface EventStream {
+  readTimeoutMs: number;
+  /** An exception ends the exchange. */
+  onLine(line: string, headers: http.IncomingHttpHeaders): void;
+}
+
+/** Names the leader in a follower's responses. */
+export const LEADER_HEADER = "x-raftsman-leader";
 
 export interface HttpResponse {
   status: number;
@@ -49,6 +60,7 @@ export function exchange({
   requestId,
   timeoutMs,
   signal,
+  stream,
 }: Exchange): Promise<HttpResponse> {
   const isTls = agent instanceof https.Agent;
   if (credentials.token && !isTls && !address.isLoopback) {
@@ -69,12 +81,17 @@ export function exchange({
     };
     request.on("error", fail);
     request.on("socket", (socket) => {
+      if (stream) socket.unref();
       wasSent = request.reusedSocket || !socket.connecting;
       if (!wasSent) socket.once(isTls ? "secureConnect" : "connect", () => (wasSent = true));
     });
     request.on("response", (response) => {
       const chunks: Buffer[] = [];
-      response.on("data", (chunk) => chunks.push(chunk));
+      if (stream && response.statusCode === 200) {
+        clearTimeout(timer);
+        request.setTimeout(stream.readTimeoutMs, () => fail(new Error("the stream is silent")));
+        readLines(response, stream, fail);
+      } else response.on("data", (chunk) => chunks.push(chunk));
       response.on("error", fail);
       response.on("end", () =>
         resolve({ status: response.statusCode ?? 0, headers: response.headers, text: Buffer.concat(chunks).toString() }),
@@ -82,12 +99,26 @@ export function exchange({
     });
     request.end(body);
     const timer = setTimeout(() => fail(new Error(`timed out after ${Math.round(timeoutMs)} ms`)), timeoutMs);
+    if (stream) timer.unref();
     const detach = onAbort(signal, () => fail(new Error("aborted")));
     cleanUp = () => {
       clearTimeout(timer);
       detach();
     };
   }).finally(() => cleanUp());
+}
+
+function readLines(response: http.IncomingMessage, stream: EventStream, fail: (error: Error) => void): void {
+  let unfinished = "";
+  response.setEncoding("utf8").on("data", (chunk: string) => {
+    const lines = (unfinished + chunk).split("\n");
+    unfinished = lines.pop() ?? "";
+    try {
+      for (const line of lines) stream.onLine(line, response.headers);
+    } catch (error) {
+      fail(error as Error);
+    }
+  });
 }
 
 /** Returns the body of a successful response, and throws the error of any other. */

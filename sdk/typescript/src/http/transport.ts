@@ -4,7 +4,8 @@ import * as https from "node:https";
 import { CallError, isDenied } from "../errors.js";
 import { onAbort, pause } from "../time.js";
 import { Access, type Address, type ConnectionOptions } from "./access.js";
-import { type Exchange, exchange, type HttpResponse, readResponse, SetupError } from "./exchange.js";
+import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
+import { type Exchange, exchange, type HttpResponse, LEADER_HEADER, readResponse, SetupError } from "./exchange.js";
 
 export interface Request {
   method: "GET" | "POST" | "DELETE";
@@ -44,11 +45,23 @@ export class Transport {
   readonly #secure = new https.Agent(AGENT_OPTIONS);
   readonly #calls = new Set<AbortController>();
   readonly #unreachableUntil = new Map<string, number>();
+  /** The attempts in flight, each with the index of its address. */
+  readonly #attempts = new Map<AbortController, number>();
+  readonly #elections: ElectionWatch;
   #current = 0;
   #isClosed = false;
 
   constructor(options: ConnectionOptions) {
     this.#access = new Access(options);
+    const { addresses } = this.#access;
+    this.#elections = new ElectionWatch({
+      count: addresses.length,
+      subscribe: (index, stream, signal) => {
+        const request = { method: "GET", path: "/v1/leadership", timeoutMs: SUBSCRIBE_TIMEOUT_MS, stream, signal };
+        return this.#send({ ...request, address: addresses[index] as Address, credentials: this.#access.credentials() });
+      },
+      onLeader: (event) => this.#onLeader(event),
+    });
   }
 
   /** Rejects with a `CallError`, or with the reason of the request's signal. */
@@ -69,6 +82,7 @@ export class Transport {
   close(): void {
     this.#isClosed = true;
     for (const call of this.#calls) call.abort(closedError(true));
+    this.#elections.stop();
     this.#plain.destroy();
     this.#secure.destroy();
   }
@@ -84,14 +98,19 @@ export class Transport {
       const index = this.#current;
       const sentAt = performance.now();
       const timeoutMs = Math.min(Math.max(deadline - sentAt, 1), request.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS);
+      const attempt = new AbortController();
       try {
-        const value = await this.#attempt({ address: addresses[index] as Address, method, path, body, requestId, timeoutMs, signal });
+        const value = await this.#watched(index, attempt, { method, path, body, requestId, timeoutMs, signal });
         return { value: value as T, sentAt };
       } catch (error) {
         signal.throwIfAborted();
         if (!(error instanceof CallError)) throw error;
         maybeDone ||= requestId !== undefined && error.maybeDone;
         error.maybeDone = maybeDone;
+        if (attempt.signal.aborted && error.retryable && performance.now() < deadline) {
+          attempts--;
+          continue;
+        }
         if (error instanceof SetupError ? ++setupFailures === addresses.length : !error.retryable) throw error;
         if (index === this.#current) this.#current = (index + 1) % addresses.length;
         const triedAll = attempts % addresses.length === 0;
@@ -107,6 +126,36 @@ export class Transport {
     }
   }
 
+  /** Makes an attempt that an election can abort through `attempt`. */
+  async #watched(index: number, attempt: AbortController, request: Omit<Exchange, "address" | "agent" | "credentials">): Promise<unknown> {
+    const detach = onAbort(request.signal, () => attempt.abort());
+    const timer = this.#elections.startTimer(index);
+    this.#attempts.set(attempt, index);
+    try {
+      return await this.#attempt({ ...request, address: this.#access.addresses[index] as Address, signal: attempt.signal });
+    } finally {
+      this.#attempts.delete(attempt);
+      clearTimeout(timer);
+      detach();
+    }
+  }
+
+  /** Moves the waiting attempts to the leader or, after an election, at least to the JobTracker that reported it. */
+  #onLeader({ leader, witness, isElection }: Parameters<Cluster["onLeader"]>[0]): void {
+    const target = this.#findLeader(leader) ?? (isElection ? witness : undefined);
+    if (target === undefined) return;
+    this.#current = target;
+    // After an election, even the new leader may still be waiting for a request that it forwarded to the old one.
+    for (const [attempt, index] of this.#attempts) if (isElection || index !== target) attempt.abort();
+  }
+
+  /** Returns the index of the configured address that equals an advertised one, unless that JobTracker was unreachable. */
+  #findLeader(leader: string): number | undefined {
+    const index = this.#access.addresses.findIndex((address) => address.name === leader);
+    const isReachable = index === this.#current || performance.now() >= (this.#unreachableUntil.get(leader) ?? 0);
+    return index >= 0 && isReachable ? index : undefined;
+  }
+
   async #attempt(attempt: Omit<Exchange, "agent" | "credentials">): Promise<unknown> {
     const credentials = this.#access.credentials();
     let response = await this.#send({ ...attempt, credentials });
@@ -115,9 +164,7 @@ export class Transport {
       if (rotated.token !== credentials.token) response = await this.#send({ ...attempt, credentials: rotated });
     }
     const value = readResponse(response);
-    const leader = String(response.headers["x-raftsman-leader"]);
-    const index = this.#access.addresses.findIndex((address) => address.name === leader);
-    if (index >= 0 && performance.now() >= (this.#unreachableUntil.get(leader) ?? 0)) this.#current = index;
+    this.#current = this.#findLeader(String(response.headers[LEADER_HEADER])) ?? this.#current;
     return value;
   }
 
@@ -127,7 +174,7 @@ export class Transport {
       return await exchange({ ...attempt, agent: mode === "off" ? this.#plain : this.#secure });
     } catch (error) {
       if (mode === "prefer" && error instanceof SetupError && error.isPlaintextPeer) return exchange({ ...attempt, agent: this.#plain });
-      if (!attempt.signal.aborted) this.#unreachableUntil.set(attempt.address.name, performance.now() + UNREACHABLE_MS);
+      if (!attempt.signal.aborted && !attempt.stream) this.#unreachableUntil.set(attempt.address.name, performance.now() + UNREACHABLE_MS);
       throw error;
     }
   }

@@ -10,8 +10,9 @@ import java.util.function.Supplier;
 /**
  * Sends HTTP API requests with retries and failover.
  *
- * <p>After a connection failure or status 429, 503 or 504, the request is retried on the next JobTracker. Every attempt
- * carries the same Idempotency-Key, so the cluster applies the request only once.
+ * <p>After a connection failure or status 429, 503 or 504, the request is retried on the next JobTracker. After an
+ * election, it is retried on the new leader. Every attempt carries the same Idempotency-Key, so the cluster applies the
+ * request only once.
  */
 final class ApiClient implements Closeable {
     /** How long to wait for a JobTracker's response before trying another one. A long poll adds its wait time. */
@@ -78,7 +79,12 @@ final class ApiClient implements Closeable {
 
     private Request mutatingRequest(String method, String path, String json) {
         return new Request(
-                method, path, OrderedIds.next(), () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(requestTimeout));
+                method,
+                path,
+                OrderedIds.next(),
+                () -> json,
+                READ_TIMEOUT,
+                MonotonicClock.deadlineAfter(requestTimeout));
     }
 
     /** A request with its timeouts. */
@@ -119,15 +125,17 @@ final class ApiClient implements Closeable {
     String send(Request request) {
         Backoff backoff = new Backoff(pool.count());
         boolean maybeDone = false;
+        Thread caller = Thread.currentThread();
         while (true) {
-            Address address = pool.current();
+            String body = request.body.get();
+            Attempt attempt = pool.begin(() -> !MonotonicClock.hasPassed(request.deadline) && !caller.isInterrupted());
+            Address address = attempt.address;
             RaftsmanException failure;
             Duration retryAfter = null;
             try {
-                String body = request.body.get();
                 request.sentAt = MonotonicClock.now();
                 HttpConnection.Response response =
-                        pool.send(address, request.method, request.path, request.key, body, request.readTimeout);
+                        pool.send(attempt, request.method, request.path, request.key, body, request.readTimeout);
                 if (response.status < 300) {
                     return response.body;
                 }
@@ -140,6 +148,9 @@ final class ApiClient implements Closeable {
                 retryAfter = error.retryAfter;
             } catch (IOException e) {
                 maybeDone |= request.key != null && !(e instanceof ConnectionPool.NotConnectedException);
+                if (attempt.isAbandoned()) {
+                    continue;
+                }
                 failure = unreachable(address, e, maybeDone);
             }
             pool.failOver(address);

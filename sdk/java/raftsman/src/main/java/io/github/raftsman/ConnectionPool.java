@@ -5,19 +5,28 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.time.Duration;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Deque;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.BooleanSupplier;
 
 /**
  * The configured JobTrackers and a pool of connections to the one that is currently in use. Any JobTracker can serve
- * any request.
+ * any request, but the leader is preferred.
  */
 final class ConnectionPool implements Closeable {
+    /** Names the leader in a follower's responses. */
+    static final String LEADER_HEADER = "x-raftsman-leader";
+
     private static final int IDLE_MAX = 32;
+    /** A leader that gave no response is not preferred for this long, because only its peers may be able to reach it. */
+    private static final Duration UNREACHABLE_FOR = Duration.ofMinutes(5);
 
     private final List<Address> addresses;
     private final Dialer dialer;
@@ -25,6 +34,10 @@ final class ConnectionPool implements Closeable {
             Collections.newSetFromMap(new ConcurrentHashMap<HttpConnection, Boolean>());
     /** Idle connections to the current JobTracker. */
     private final Deque<HttpConnection> idle = new ArrayDeque<>();
+
+    private final Set<Attempt> attempts = ConcurrentHashMap.newKeySet();
+    private final Map<Address, Long> unreachableUntil = new ConcurrentHashMap<>();
+    private final ElectionWatch elections = new ElectionWatch(this);
 
     private int current;
     private volatile boolean isClosed;
@@ -46,7 +59,7 @@ final class ConnectionPool implements Closeable {
     }
 
     /** Returns the JobTracker that is currently in use. */
-    synchronized Address current() {
+    private synchronized Address current() {
         return addresses.get(current);
     }
 
@@ -55,44 +68,133 @@ final class ConnectionPool implements Closeable {
         return addresses.get(index % addresses.size());
     }
 
+    /** Returns the other addresses, starting with the next one. */
+    List<Address> addressesAfter(Address address) {
+        List<Address> others = new ArrayList<>(addresses);
+        Collections.rotate(others, -addresses.indexOf(address));
+        return others.subList(1, others.size());
+    }
+
     /** Switches to the next JobTracker, unless another thread has already switched away from the failed one. */
     synchronized void failOver(Address failed) {
         if (addresses.get(current) == failed) {
-            current = (current + 1) % addresses.size();
-            for (HttpConnection connection : idle) {
-                open.remove(connection);
-                connection.close();
+            switchTo(at(current + 1));
+        }
+    }
+
+    /** Moves the waiting attempts to the leader. There may have been no election, but the leader is a safe choice. */
+    synchronized void onFirstLeader(String advertised) {
+        Address leader = findLeader(advertised);
+        if (leader != null) {
+            switchTo(leader);
+            attempts.stream().filter(attempt -> attempt.address != leader).forEach(Attempt::abandon);
+        }
+    }
+
+    /** Moves the waiting attempts to the new leader, or else to the JobTracker that reported it. */
+    synchronized void onElection(String advertised, Address witness) {
+        Address leader = findLeader(advertised);
+        switchTo(leader != null ? leader : witness);
+        // Even the new leader may still be waiting for a request that it forwarded to the old one.
+        attempts.forEach(Attempt::abandon);
+    }
+
+    /** Saves the forwarding of later requests. */
+    private synchronized void preferLeader(String advertised) {
+        Address leader = findLeader(advertised);
+        if (leader != null) {
+            switchTo(leader);
+        }
+    }
+
+    /** Returns the configured address that equals an advertised one, or null if requests should not go there. */
+    private Address findLeader(String advertised) {
+        for (Address address : addresses) {
+            if (address.toString().equals(advertised)) {
+                Long until = unreachableUntil.get(address);
+                return address == current() || until == null || MonotonicClock.hasPassed(until) ? address : null;
             }
+        }
+        return null;
+    }
+
+    private void switchTo(Address address) {
+        if (address != current()) {
+            current = addresses.indexOf(address);
+            idle.forEach(this::drop);
             idle.clear();
         }
     }
 
+    /**
+     * Starts an attempt at the current JobTracker. The caller must pass it to {@link #send}.
+     *
+     * @param canBeRepeated whether the caller would make another attempt if this one were abandoned now
+     */
+    synchronized Attempt begin(BooleanSupplier canBeRepeated) {
+        Attempt attempt = new Attempt(current(), canBeRepeated);
+        attempts.add(attempt);
+        return attempt;
+    }
+
     /** Makes one attempt at a request. If a pooled connection is stale, another connection is tried immediately. */
     HttpConnection.Response send(
-            Address address, String method, String path, String key, String body, Duration readTimeout)
+            Attempt attempt, String method, String path, String key, String body, Duration readTimeout)
             throws IOException {
-        HttpConnection connection = takeIdle(address);
+        Future<?> timer = count() > 1 ? elections.startTimer(attempt.address) : null;
+        try {
+            HttpConnection.Response response = sendOnAnyConnection(attempt, method, path, key, body, readTimeout);
+            String leader = response.headers.get(LEADER_HEADER);
+            if (leader != null && !attempt.isAbandoned()) {
+                preferLeader(leader);
+            }
+            return response;
+        } catch (IOException e) {
+            if (!attempt.isAbandoned()) {
+                unreachableUntil.put(attempt.address, MonotonicClock.deadlineAfter(UNREACHABLE_FOR));
+            }
+            throw e;
+        } finally {
+            attempts.remove(attempt);
+            if (timer != null) {
+                timer.cancel(false);
+            }
+        }
+    }
+
+    private HttpConnection.Response sendOnAnyConnection(
+            Attempt attempt, String method, String path, String key, String body, Duration readTimeout)
+            throws IOException {
+        IOException unanswered = null;
+        HttpConnection connection = takeIdle(attempt.address);
         while (connection != null) {
             try {
+                attempt.use(connection.tcpSocket);
                 HttpConnection.Response response = send(connection, method, path, key, body, readTimeout);
                 // On 401, try another connection, because the token may have been rotated since this one was opened.
                 if (response.status != 401) {
-                    release(address, connection);
+                    release(attempt, connection);
                     return response;
                 }
             } catch (java.net.SocketTimeoutException e) {
                 throw e;
             } catch (IOException e) {
-                if (isClosed) {
+                if (isClosed || attempt.isAbandoned()) {
                     throw e;
                 }
+                unanswered = e;
             }
             drop(connection);
-            connection = takeIdle(address);
+            connection = takeIdle(attempt.address);
         }
-        connection = connect(address);
+        try {
+            connection = connect(attempt);
+        } catch (NotConnectedException e) {
+            // The request may have arrived on the connection that broke.
+            throw unanswered == null ? e : new IOException(e.getMessage(), unanswered);
+        }
         HttpConnection.Response response = send(connection, method, path, key, body, readTimeout);
-        release(address, connection);
+        release(attempt, connection);
         return response;
     }
 
@@ -112,10 +214,11 @@ final class ConnectionPool implements Closeable {
     }
 
     /** Opens a streaming response on a dedicated connection. Closing the stream closes the connection. */
-    InputStream stream(Address address, String path, Duration readTimeout) throws IOException {
-        HttpConnection connection = connect(address);
+    InputStream stream(Attempt attempt, String path, Duration readTimeout, Map<String, String> headers)
+            throws IOException {
+        HttpConnection connection = connect(attempt);
         try {
-            InputStream in = connection.stream(path, readTimeout);
+            InputStream in = connection.stream(path, readTimeout, headers);
             return new java.io.FilterInputStream(in) {
                 @Override
                 public void close() {
@@ -137,10 +240,10 @@ final class ConnectionPool implements Closeable {
         }
     }
 
-    private HttpConnection connect(Address address) throws IOException {
+    private HttpConnection connect(Attempt attempt) throws IOException {
         HttpConnection connection;
         try {
-            connection = new HttpConnection(dialer.connect(address), address, dialer.token());
+            connection = new HttpConnection(dialer.connect(attempt), attempt.socket(), attempt.address, dialer.token());
         } catch (IOException e) {
             throw new NotConnectedException(e);
         }
@@ -156,8 +259,9 @@ final class ConnectionPool implements Closeable {
         return addresses.get(current) == address ? idle.pollLast() : null;
     }
 
-    private synchronized void release(Address address, HttpConnection connection) {
-        if (connection.isOpen() && !isClosed && addresses.get(current) == address && idle.size() < IDLE_MAX) {
+    private synchronized void release(Attempt attempt, HttpConnection connection) {
+        boolean isOpen = attempt.releaseSocket() && connection.isOpen();
+        if (isOpen && !isClosed && current() == attempt.address && idle.size() < IDLE_MAX) {
             idle.addLast(connection);
         } else {
             drop(connection);
@@ -178,6 +282,7 @@ final class ConnectionPool implements Closeable {
     @Override
     public void close() {
         isClosed = true;
+        elections.close();
         for (HttpConnection connection : open) {
             drop(connection);
         }

@@ -86,8 +86,9 @@ final class Dialer {
      *
      * @throws SettingException if the token would be sent in plaintext to another host; retrying cannot help
      */
-    Socket connect(Address address) throws IOException {
-        Socket plain = open(address);
+    Socket connect(Attempt attempt) throws IOException {
+        Address address = attempt.address;
+        Socket plain = open(attempt);
         if (mode != Access.TlsMode.OFF) {
             try {
                 return handshake(plain, address);
@@ -96,7 +97,7 @@ final class Dialer {
                 if (mode == Access.TlsMode.REQUIRE || !isPlaintextPeer(e)) {
                     throw new SSLException("TLS handshake with " + address + " failed: " + describe(e), e);
                 }
-                plain = open(address);
+                plain = open(attempt);
             } catch (IOException e) {
                 plain.close();
                 throw e;
@@ -111,11 +112,13 @@ final class Dialer {
         return plain;
     }
 
-    private static Socket open(Address address) throws IOException {
+    private static Socket open(Attempt attempt) throws IOException {
+        Address address = attempt.address;
         IOException failure = null;
         for (InetAddress ip : InetAddress.getAllByName(address.host)) {
             Socket socket = new Socket();
             try {
+                attempt.use(socket);
                 socket.setTcpNoDelay(true);
                 socket.connect(new InetSocketAddress(ip, address.port), CONNECT_TIMEOUT_MS);
                 return socket;

@@ -25,13 +25,17 @@ final class HttpConnection implements Closeable {
     /** Larger than any valid response, because lists are paginated. */
     private static final int BODY_BYTES_MAX = 256 << 20;
 
+    /** The TCP socket, which differs from {@link #socket} if the connection uses TLS. */
+    final Socket tcpSocket;
+
     private final Socket socket;
     private final InputStream in;
     private final String commonHeaders;
     private boolean isUsed;
     private boolean isUnusable;
 
-    HttpConnection(Socket socket, Address address, String token) throws IOException {
+    HttpConnection(Socket socket, Socket tcpSocket, Address address, String token) throws IOException {
+        this.tcpSocket = tcpSocket;
         this.socket = socket;
         this.in = new BufferedInputStream(socket.getInputStream(), 16 << 10);
         String authorization = token == null ? "" : "authorization: Bearer " + token + "\r\n";
@@ -79,11 +83,14 @@ final class HttpConnection implements Closeable {
         return new Response(status, headers, new String(content, StandardCharsets.UTF_8));
     }
 
-    /** Sends a GET request and returns its response body as a stream. The connection cannot be reused afterwards. */
-    InputStream stream(String path, Duration readTimeout) throws IOException {
+    /**
+     * Sends a GET request and returns its response body as a stream. The connection cannot be reused afterwards.
+     *
+     * @param headers receives the response headers
+     */
+    InputStream stream(String path, Duration readTimeout, Map<String, String> headers) throws IOException {
         isUnusable = true;
         writeRequest("GET", path, null, null, readTimeout);
-        Map<String, String> headers = new HashMap<>();
         int status = readHead(headers);
         if (status != 200) {
             throw new IOException("unexpected HTTP status " + status);

@@ -6,6 +6,7 @@ import java.io.InputStream;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.Map;
 
 /** Follows a JobTracker's leadership event stream, with failover, and notifies a {@link LeaderListener} of changes. */
@@ -35,7 +36,8 @@ final class LeaderWatch implements Subscription {
         while (!isClosed && !pool.isClosed()) {
             Address address = pool.at(failures);
             hasReceivedEvent = false;
-            try (InputStream in = pool.stream(address, "/v1/leadership", READ_TIMEOUT)) {
+            try (InputStream in =
+                    pool.stream(new Attempt(address, () -> false), "/v1/leadership", READ_TIMEOUT, new HashMap<>())) {
                 stream = in;
                 follow(in);
             } catch (IOException | RaftsmanException e) {

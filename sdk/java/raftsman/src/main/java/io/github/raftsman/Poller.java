@@ -109,14 +109,8 @@ final class Poller {
     /** Sends an extra poll, which ends the pending long poll so that the cluster learns of the drain immediately. */
     void wakeUp() {
         try {
-            api.pool()
-                    .send(
-                            api.pool().current(),
-                            "POST",
-                            "/v1/poll",
-                            null,
-                            body(lastPollNumber.incrementAndGet(), false),
-                            READ_TIMEOUT);
+            String body = body(lastPollNumber.incrementAndGet(), false);
+            api.pool().send(api.pool().begin(() -> false), "POST", "/v1/poll", null, body, READ_TIMEOUT);
         } catch (java.io.IOException e) {
             // The next regular poll reports the drain shortly afterwards.
             return;

@@ -67,6 +67,8 @@ final class FakeJobTracker implements AutoCloseable {
         final int status;
         final String body;
         final Map<String, String> headers = new HashMap<>();
+        /** If set, the response is an endless stream of these events. */
+        BlockingQueue<String> events;
 
         Response(int status, String body) {
             this.status = status;
@@ -137,9 +139,25 @@ final class FakeJobTracker implements AutoCloseable {
         }
         byte[] body = response.body.getBytes(StandardCharsets.UTF_8);
         response.headers.forEach((name, value) -> exchange.getResponseHeaders().add(name, value));
+        if (response.events != null) {
+            stream(exchange, response.events);
+            return;
+        }
         exchange.sendResponseHeaders(response.status, body.length == 0 ? -1 : body.length);
         exchange.getResponseBody().write(body);
         exchange.close();
+    }
+
+    private static void stream(HttpExchange exchange, BlockingQueue<String> events) throws IOException {
+        exchange.sendResponseHeaders(200, 0);
+        try {
+            while (true) {
+                exchange.getResponseBody().flush();
+                exchange.getResponseBody().write(("data: " + events.take() + "\n\n").getBytes(StandardCharsets.UTF_8));
+            }
+        } catch (InterruptedException closed) {
+            exchange.close();
+        }
     }
 
     private static String read(InputStream in) throws IOException {
