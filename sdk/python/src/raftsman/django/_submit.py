@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from django.core.exceptions import ImproperlyConfigured
 from django.db import DEFAULT_DB_ALIAS, transaction
 
+from .._support._ids import new_uuid
 from ..options import Job, JobOptions, Kind
 from ..steps import Steps
 from ._encoded_job import encode_job, send_job
@@ -26,7 +27,7 @@ def submit_on_commit(
     A rollback submits nothing. The job is lost if the process dies or the cluster is unreachable just after the commit; use
     `submit_via_outbox` to prevent that. With `robust`, a failed submit is logged instead of raised after the commit.
     """
-    key = uuid.uuid4()
+    key = new_uuid()
     body = encode_job(Job(kind, payload, **options), key)
 
     def submit_job() -> None:
@@ -43,7 +44,7 @@ def submit_via_outbox(
     A relay submits the job once if the transaction commits. This call does not contact the cluster. The id's `hex` is the default
     task id.
     """
-    row_id = uuid.uuid4()
+    row_id = new_uuid()
     insert_outbox_row(row_id, Job(kind, payload, **options), using or DEFAULT_DB_ALIAS)
     return row_id
 

@@ -17,6 +17,7 @@ from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 
+from .._support._ids import new_uuid
 from ..errors import NotFound
 from ..options import Job, JobOptions, check_option_names, merge_options
 from ._project import get_client
@@ -77,7 +78,7 @@ class RaftsmanBackend(BaseTaskBackend):
         self.validate_task(task)
         if errors := self.check():
             raise ImproperlyConfigured(" ".join(f"{error.msg} {error.hint}" for error in errors))
-        key = uuid.uuid4()
+        key = new_uuid()
         args, kwargs = normalize_json(args), normalize_json(kwargs)
         call = TaskCall(args, kwargs, task.queue_name, task.priority, task.run_after, timezone.now())
         result = call.ready_result(task, f"{key.hex}.{task.queue_name}")
