@@ -124,3 +124,5 @@ def test_decoded_field_has_the_exact_bytes_that_were_sent() -> None:
     )
     assert decode_field({"payload": {"binary_bytes": 1}, "payload_base64": "/w=="}, "payload") == b"\xff"
     assert decode_field({}, "payload") == b""
+    alone = [decode_field({"payload": value}, "payload") for value in (1e-7, [1e-7], {"a": 1e-7}, ["1e-07,"])]
+    assert alone == [b"1e-7", b"[1e-7]", b'{"a":1e-7}', b'["1e-07,"]']

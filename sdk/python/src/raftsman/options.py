@@ -173,7 +173,7 @@ def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
 def merge_options(defaults: JobOptions, options: Mapping[str, Any]) -> JobOptions:
     """@private Returns `options` with `defaults` for the missing ones. Defaults that contradict the options are left out."""
     merged: Any = dict(defaults)
-    for alternatives in _ALTERNATIVES:
+    for alternatives in _ALTERNATIVES if options else ():
         if chosen := [name for name in alternatives if name in options]:
             for name in alternatives.keys() - chosen:
                 for dependent in (name, *alternatives[name]):
@@ -207,9 +207,11 @@ def check_option_names(options: Iterable[str], known: type, subject: str) -> Non
 
 def encode_options(options: JobOptions) -> dict[str, Any]:
     """Converts options to fields of the API's `Job`. Options that were not given produce no field."""
-    check_option_names(options, JobOptions, "job")
     values: dict[str, Any] = dict(options)
     job = {name: values[name] for name in _PASS_THROUGH if name in values}
+    if len(job) == len(values) and "tags" not in job:  # Most jobs have no option that needs converting.
+        return job
+    check_option_names(options, JobOptions, "job")
     job.update(
         {name: format_duration(values[name]) for name in ("run_timeout", "start_deadline", "misfire_after") if name in values}
     )

@@ -150,8 +150,8 @@ def decode_field(message: dict[str, Any], field: str) -> bytes:
     value = message.get(field, "")
     if isinstance(value, str):
         return value.encode()
-    text = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
-    return (_TOKEN.sub(_normalize_number, text) if "e" in text else text).encode()
+    text = _encode_parsed(value)
+    return (_TOKEN.sub(_normalize_number, text) if _EXPONENT.search(text) else text).encode()
 
 
 def encode_field(field: str, data: bytes) -> dict[str, str]:
@@ -162,7 +162,10 @@ def encode_field(field: str, data: bytes) -> dict[str, str]:
         return {f"{field}_base64": base64.b64encode(data).decode()}
 
 
-_TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|-?[\d.]+e[+-]\d+')
+#: The end of a number with an exponent. Searching for it is much faster than visiting every token.
+_EXPONENT = re.compile(r"e[+-]\d+(?:[,\]}]|$)")
+_TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|-?[\d.]+e[+-]\d+')
+_encode_parsed = json.JSONEncoder(ensure_ascii=False, check_circular=False, separators=(",", ":")).encode
 
 
 def _normalize_number(match: re.Match[str]) -> str:

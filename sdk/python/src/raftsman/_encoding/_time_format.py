@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 import time
 from datetime import datetime, timedelta, timezone
@@ -47,4 +48,9 @@ def parse_timestamp(text: str | None) -> datetime | None:
 def now() -> str:
     """Returns the current time as an API timestamp."""
     seconds, nanoseconds = divmod(time.time_ns(), 10**9)
-    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds)) + f".{nanoseconds // 10**6:03}Z"
+    return f"{_format_second(seconds)}.{nanoseconds // 10**6:03}Z"
+
+
+@functools.lru_cache(maxsize=1)
+def _format_second(seconds: int) -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds))
