@@ -5,9 +5,10 @@ from __future__ import annotations
 import http.server
 import json
 import queue
+import select
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, Callable
 
 #: A response value that makes the mock close the connection without responding.
@@ -33,7 +34,12 @@ class JobTracker:
 
     def __init__(self, respond: Responder) -> None:
         self.requests: queue.SimpleQueue[Request] = queue.SimpleQueue()
-        tracker = self
+        #: The leadership events, of which a new subscriber gets the last. While there is none, subscriptions get no response.
+        self.events: list[dict[str, Any]] = []
+        #: The number of subscriptions so far, and of those that are open.
+        self.subscriptions = self.open_subscriptions = 0
+        self.is_stopped = False
+        tracker, lock = self, threading.Lock()
 
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
@@ -57,7 +63,31 @@ class JobTracker:
                 self.end_headers()
                 self.wfile.write(data)
 
-            do_GET = do_DELETE = do_POST
+            do_DELETE = do_POST
+
+            def do_GET(self) -> None:
+                if self.path != "/v1/leadership":
+                    self.do_POST()
+                    return
+                self.close_connection = True
+                with lock:
+                    tracker.subscriptions += 1
+                    tracker.open_subscriptions += 1
+                with suppress(OSError):
+                    self.stream_events()
+                with lock:
+                    tracker.open_subscriptions -= 1
+
+            def stream_events(self) -> None:
+                head = b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n"
+                position = max(len(tracker.events) - 1, 0)
+                while not tracker.is_stopped:
+                    for event in tracker.events[position:]:
+                        data = f":\n\ndata: {json.dumps(event)}\n\n".encode()
+                        self.wfile.write(b"%b%x\r\n%b\r\n" % (head, len(data), data))
+                        head, position = b"", position + 1
+                    if select.select([self.connection], [], [], 0.005)[0]:
+                        return
 
             def log_message(self, *_: Any) -> None:
                 pass
@@ -65,6 +95,10 @@ class JobTracker:
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.server.daemon_threads = True
         self.address = f"127.0.0.1:{self.server.server_port}"
+
+    def announce(self, leader: str, term: int) -> None:
+        """Reports a leader to the subscribers."""
+        self.events.append({"available": {"leader": {"client_address": leader}, "term": term}})
 
     def next(self, path: str = "") -> Request:
         """Returns the next request whose path starts with `path`."""
@@ -87,6 +121,7 @@ def jobtracker(respond: Responder) -> Iterator[JobTracker]:
     try:
         yield tracker
     finally:
+        tracker.is_stopped = True
         tracker.server.shutdown()
         tracker.server.server_close()
 

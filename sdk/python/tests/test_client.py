@@ -35,6 +35,10 @@ from raftsman._api import _access as access
 ACCEPTED = {"job_id": "42.0", "outcome": "ACCEPTED", "revision": 1}
 
 
+def accept_all(call: Request) -> Any:
+    return {"results": [ACCEPTED] * len(call.body["jobs"])} if "jobs" in call.body else ACCEPTED
+
+
 def test_requests_go_to_the_named_leader_unless_it_is_unknown_or_unreachable() -> None:
     served: list[str] = []
     hint = {"x-raftsman-leader": "elsewhere.invalid:5870"}
@@ -176,7 +180,7 @@ def test_async_client_runs_calls_concurrently() -> None:
             jobs = await asyncio.gather(*(client.submit("k") for _ in range(20)))
             return await asyncio.gather(*(job.result(5, returns=int) for job in jobs))
 
-    with jobtracker(lambda call: ended if "result" in call.path else ACCEPTED) as tracker:
+    with jobtracker(lambda call: ended if "result" in call.path else accept_all(call)) as tracker:
         assert asyncio.run(program(tracker.address)) == [7] * 20
 
 
@@ -256,7 +260,7 @@ def test_tls_requires_a_trusted_certificate(certificates: Path) -> None:
 
 
 def test_client_is_thread_safe() -> None:
-    with jobtracker(lambda _: ACCEPTED) as tracker:
+    with jobtracker(accept_all) as tracker:
         client, ids = JobClient(tracker.address), []
         threads = [threading.Thread(target=lambda: ids.append(client.submit("k").id)) for _ in range(50)]
         for thread in threads:

@@ -229,7 +229,7 @@ class JobClient(Generic[Typed]):
         return JobHandle(self, result["job_id"], result["outcome"], result["revision"], result.get("unchanged", False), function)
 
     def _perform(self, operation: Operation[T]) -> T:
-        return perform(operation, lambda request: self._transport.send(request, self.request_timeout).value)
+        return perform(operation, lambda request: self._transport.fetch(request, self.request_timeout))
 
     def _iterate(self, pages: Pages[T] | None) -> Iterator[T]:
         token = None

@@ -12,7 +12,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
 from ._api import _submit
-from ._api._transport import Request, Transport
+from ._api._request import Request
+from ._api._transport import Transport
 from ._encoding import _serialization
 from ._encoding._time_format import now, parse_timestamp
 from ._runtime import _django

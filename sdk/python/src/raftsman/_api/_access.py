@@ -13,6 +13,7 @@ import ssl
 import threading
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Callable
 
 from ..errors import Rejected, redact
 
@@ -90,13 +91,16 @@ class Dialer:
             raise ConnectionSetupError("the token contains invalid characters; only printable ASCII without spaces is allowed")
         return f"Bearer {token}"
 
-    def connect(self, address: str, *, has_token: bool) -> socket.socket:
+    def connect(self, address: str, shake_hands: Callable[[ssl.SSLSocket], None], *, has_token: bool) -> socket.socket:
         """Opens a connection. With `has_token`, a plain-text connection is allowed only to a loopback address."""
         connection = _open(address)
         try:
             if context := self.tls_context():
                 try:
-                    return context.wrap_socket(connection, server_hostname=split_address(address)[0])
+                    host = split_address(address)[0]
+                    connection = context.wrap_socket(connection, server_hostname=host, do_handshake_on_connect=False)
+                    shake_hands(connection)
+                    return connection
                 except ssl.SSLError as error:
                     connection.close()
                     self.check_fallback(address, error)

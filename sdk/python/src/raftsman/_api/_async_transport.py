@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import http.client
-import io
+import functools
 import ipaddress
 import os
 import socket
 import ssl
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Iterator
 from typing import Any, TypeVar
 
-from ..errors import NotApplied
+from ..errors import NotApplied, Rejected
 from ._access import CONNECT_TIMEOUT, ConnectionSetupError, Dialer, split_address
-from ._transport import AttemptFailed, HttpResponse, Request, Retries, Router
+from ._batching import AsyncBatcher
+from ._connection import SLOW_AFTER
+from ._http import RECEIVE_BYTES, HttpResponse, ResponseParser, encode_request
+from ._leader_watch import Attempt, LeaderWatch, News
+from ._request import Request
+from ._transport import AttemptFailed, LeaderChanged, Retries, Router
 
 T = TypeVar("T")
 
@@ -23,7 +27,6 @@ T = TypeVar("T")
 #: results have a separate limit of the same size, so that they cannot delay submits.
 _REQUESTS_MAX = 256
 _IDLE_MAX = 64
-_READ_ERRORS = (OSError, EOFError, ValueError, asyncio.LimitOverrunError, http.client.HTTPException)
 
 
 class AsyncTransport:
@@ -33,8 +36,19 @@ class AsyncTransport:
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], _Pool] = {}
 
     async def call(self, router: Router, request: Request, timeout: float) -> dict[str, Any]:
-        """Like `Transport.send`. Cancelling it closes the connection of the request in flight."""
+        """Like `Transport.fetch`. Cancelling it closes the connection of the request in flight."""
         pool = self._pool()
+        if request.batch_group is None:
+            return await self._call_alone(pool, router, request, timeout)
+        batcher = pool.batchers.get(router) or pool.batchers.setdefault(router, AsyncBatcher())
+        return await batcher.submit(request, timeout, functools.partial(self._call_alone, pool, router))
+
+    async def close(self) -> None:
+        """Closes the idle connections of the running event loop."""
+        self._pool().close_idle()
+        await asyncio.sleep(0)  # The loop closes the sockets in its next iteration.
+
+    async def _call_alone(self, pool: _Pool, router: Router, request: Request, timeout: float) -> dict[str, Any]:
         permits = pool.permits if request.time_left is None else pool.wait_permits
         try:
             await _acquire(permits, request.time_left)
@@ -47,17 +61,15 @@ class AsyncTransport:
             while True:
                 address, attempt_timeout = retries.next_attempt()
                 try:
-                    return await pool.attempt(router, address, request, body, attempt_timeout)
+                    return await pool.attempt(router, address, request, body, attempt_timeout, news=retries.news)
+                except Rejected as error:
+                    raise retries.final_error(error) from None
                 except (ConnectionSetupError, AttemptFailed) as error:
-                    delay = retries.delay_after(error)
-                await asyncio.sleep(delay)
+                    pauses = retries.pauses_after(error)
+                for pause in pauses:
+                    await asyncio.sleep(pause)
         finally:
             permits.release()
-
-    async def close(self) -> None:
-        """Closes the idle connections of the running event loop."""
-        self._pool().close_idle()
-        await asyncio.sleep(0)  # The loop closes the sockets in its next iteration.
 
     def _pool(self) -> _Pool:
         key = (os.getpid(), asyncio.get_running_loop())
@@ -72,23 +84,31 @@ class AsyncTransport:
 class _Pool:
     def __init__(self) -> None:
         self.permits, self.wait_permits = asyncio.Semaphore(_REQUESTS_MAX), asyncio.Semaphore(_REQUESTS_MAX)
+        #: A client has a second router while it follows a test cluster.
+        self.batchers: dict[Router, AsyncBatcher] = {}
         self._idle: list[_Connection] = []
 
-    async def attempt(self, router: Router, address: str, request: Request, body: bytes | None, timeout: float) -> dict[str, Any]:
+    async def attempt(
+        self, router: Router, address: str, request: Request, body: bytes | None, timeout: float, *, news: News
+    ) -> dict[str, Any]:
         reused = self._take_idle(router.dialer, address)
         connection = reused or _Connection(router.dialer, address)
+        exchange = asyncio.ensure_future(connection.send_request(request, body))
         try:
-            response = await _with_timeout(connection.send_request(request, body), timeout)
+            with _watched(router.watch, connection, news, exchange):
+                response = await _with_timeout(exchange, timeout)
         except BaseException as error:
             connection.close()
-            if not isinstance(error, _READ_ERRORS):
+            if not isinstance(error, (OSError, ValueError)):
                 raise
+            if connection.is_interrupted:
+                raise LeaderChanged(address, was_sent=connection.was_sent) from None
             raise router.no_response(address, error, was_sent=connection.was_sent) from None
         self._idle.append(connection)
         if response.status == 401:
             self.close_idle()  # The token may have been rotated. Each new connection reads it again.
             if reused:
-                return await self.attempt(router, address, request, body, timeout)
+                return await self.attempt(router, address, request, body, timeout, news=news)
         if len(self._idle) > _IDLE_MAX:
             self._idle.pop(0).close()
         return router.parse(response)
@@ -112,6 +132,7 @@ class _Connection:
 
     def __init__(self, dialer: Dialer, address: str) -> None:
         self.dialer, self.address, self.was_sent = dialer, address, False
+        self.is_interrupted = False
         self._authorization: str | None = None
         self._transport: asyncio.Transport | None = None
         self._reader = asyncio.StreamReader()
@@ -119,13 +140,17 @@ class _Connection:
     async def send_request(self, request: Request, body: bytes | None) -> HttpResponse:
         self.was_sent = False
         transport = self._transport or await self._connect()
-        headers = {"Host": self.address, **request.headers(self._authorization)}
-        if body is not None:
-            headers["Content-Length"] = str(len(body))
-        lines = [f"{request.method} {request.target} HTTP/1.1", *(f"{name}: {value}" for name, value in headers.items())]
+        headers = request.headers()
+        if self._authorization:
+            headers["Authorization"] = self._authorization
         self.was_sent = True
-        transport.write("\r\n".join([*lines, "", ""]).encode("latin-1") + (body or b""))
-        return await self._read_response()
+        transport.write(encode_request(request.method, request.target, self.address, headers, body))
+        parser = ResponseParser()
+        while not parser.feed(await self._reader.read(RECEIVE_BYTES)):
+            pass
+        if not parser.can_reuse_connection:
+            self.close()
+        return parser.response()
 
     def is_alive(self) -> bool:
         is_open = self._transport is not None and not self._transport.is_closing()
@@ -164,33 +189,30 @@ class _Connection:
             raise
         return self._transport
 
-    async def _read_response(self) -> HttpResponse:
-        status = 100
-        while status < 200:
-            status_line, _, fields = (await self._reader.readuntil(b"\r\n\r\n")).partition(b"\r\n")
-            version, _, rest = status_line.partition(b" ")
-            status = int(rest[:3])
-        headers = http.client.parse_headers(io.BytesIO(fields))
-        will_close = version != b"HTTP/1.1" or "close" in headers.get("connection", "").lower()
-        if status in (204, 304):
-            data = b""
-        elif "chunked" in headers.get("transfer-encoding", "").lower():
-            data = await self._read_chunks()
-        elif "content-length" in headers:
-            data = await self._reader.readexactly(int(headers["content-length"]))
-        else:
-            data, will_close = await self._reader.read(), True
-        if will_close:
-            self.close()
-        return HttpResponse(status, data.decode("utf-8", "replace"), headers)
 
-    async def _read_chunks(self) -> bytes:
-        chunks = []
-        while size := int((await self._reader.readuntil(b"\r\n")).partition(b";")[0], 16):
-            chunks.append((await self._reader.readexactly(size + 2))[:-2])
-        while await self._reader.readuntil(b"\r\n") != b"\r\n":  # Skips the trailers.
-            pass
-        return b"".join(chunks)
+@contextlib.contextmanager
+def _watched(watch: LeaderWatch | None, connection: _Connection, news: News, exchange: asyncio.Future[Any]) -> Iterator[None]:
+    """Cancels a slow exchange if the leader changes."""
+    if watch is None:
+        yield
+        return
+    loop = asyncio.get_running_loop()
+
+    def cancel() -> None:
+        if not connection.is_interrupted:
+            connection.is_interrupted = exchange.cancel()
+
+    def interrupt() -> None:
+        with contextlib.suppress(RuntimeError):  # The loop may have been closed with this call unfinished.
+            loop.call_soon_threadsafe(cancel)
+
+    attempt = Attempt(connection.address, news.changes, interrupt)
+    timer = loop.call_later(SLOW_AFTER, watch.add, attempt)
+    try:
+        yield
+    finally:
+        timer.cancel()
+        watch.remove(attempt)
 
 
 async def _connect_socket(host: str, port: int) -> socket.socket:
@@ -233,9 +255,9 @@ async def _acquire(permits: asyncio.Semaphore, timeout: float | None) -> None:
         raise
 
 
-async def _with_timeout(coroutine: Coroutine[Any, Any, T], timeout: float) -> T:
+async def _with_timeout(awaitable: Awaitable[T], timeout: float) -> T:
     """Raises `TimeoutError`. Before Python 3.12, `asyncio.wait_for` can swallow a cancellation, so it is not used."""
-    task = asyncio.ensure_future(coroutine)
+    task = asyncio.ensure_future(awaitable)
     task.add_done_callback(lambda _: task.cancelled() or task.exception())  # An unread error would be logged.
     try:
         await asyncio.wait([task], timeout=None if timeout == float("inf") else timeout)

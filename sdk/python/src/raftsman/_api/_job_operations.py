@@ -17,7 +17,7 @@ from ..progress import Backfill, Child, Explanation, StepStatus
 from ..steps import StepRef, step_name, step_names
 from ._levels import FeatureLevel
 from ._operation import Operation, Pages, get, post
-from ._transport import ATTEMPT_TIMEOUT
+from ._request import ATTEMPT_TIMEOUT
 
 T = TypeVar("T")
 

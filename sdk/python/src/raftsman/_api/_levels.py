@@ -6,7 +6,8 @@ from typing import Any
 
 from ..errors import Conflict, NotAllowed
 from ._operation import Operation, get
-from ._transport import Request, path
+from ._request import Request
+from ._transport import path
 
 #: The feature level that introduced run overrides.
 _OVERRIDES_LEVEL = 8

@@ -6,12 +6,13 @@ returns its result. `perform` and `perform_async` are the only code that differs
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Awaitable, Generator, Iterable
 from dataclasses import dataclass
 from typing import Any, Callable, Generic, TypeVar
 
-from ._transport import Request, path, query
+from .._support._ids import new_id
+from ._request import Request
+from ._transport import path, query
 
 T = TypeVar("T")
 Operation = Generator[Request, dict[str, Any], T]
@@ -56,7 +57,7 @@ def get(*parts: str, **parameters: Any) -> Request:
 
 def post(*parts: str, body: dict[str, Any], request_id: str | None = None) -> Request:
     """Returns a request that changes state, and is safe to retry."""
-    return Request("POST", path(*parts), body, mutates=True, request_id=request_id_text(request_id) or uuid.uuid4().hex)
+    return Request("POST", path(*parts), body, mutates=True, request_id=request_id_text(request_id) or new_id())
 
 
 def request_id_text(request_id: str | int | bytes | None) -> str | None:
@@ -70,7 +71,7 @@ def request_id_text(request_id: str | int | bytes | None) -> str | None:
 
 def delete(*parts: str) -> Request:
     """Returns a request that deletes, and is safe to retry."""
-    return Request("DELETE", path(*parts), mutates=True, request_id=uuid.uuid4().hex)
+    return Request("DELETE", path(*parts), mutates=True, request_id=new_id())
 
 
 @dataclass(frozen=True)

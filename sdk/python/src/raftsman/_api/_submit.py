@@ -10,12 +10,14 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .._runtime._job_log import current
+from .._support._ids import new_id
 from ..errors import Rejected, batch_rejection
 from ..middleware import Middleware
 from ..options import Job, JobOptions, encode_options, merge_options, resolve_kind, write_payload
 from ..steps import Steps
 from ._levels import GATE_FIELDS, FeatureLevel
 from ._operation import Operation, post, request_id_text
+from ._request import Request
 
 if TYPE_CHECKING:
     from ..options import Kind
@@ -39,7 +41,9 @@ def submit(submitter: Submitter, job: Job, request_id: str | None) -> Operation[
         _enter_middleware(stack, submitter.middleware, job)
         body = encode_job(job)
         yield from submitter.level.require_for(body)
-        return (yield post("jobs", body=body, request_id=request_id))
+        if request_id:  # The cluster stores one response under a key, so the caller's own key needs its own request.
+            return (yield post("jobs", body=body, request_id=request_id))
+        return (yield Request("POST", "/v1/jobs", body, mutates=True, batch_group=str(body.get("node_group"))))
 
 
 def submit_many(submitter: Submitter, jobs: Sequence[Job], request_id: str | None) -> Operation[list[dict[str, Any] | Rejected]]:
@@ -109,13 +113,13 @@ class _GeneratedId(str):
 
 
 def _resolve_with_task_id(given: Job, node_group: str, request_id: str | None, index: int) -> Job:
-    """Resolves a job. Its default task id is random or, with a request id, derived from that and from the job.
+    """Resolves a job. Its default task id is generated or, with a request id, derived from that and from the job.
 
     A repeated submit must have the same task id, because the cluster rejects a request id that is reused for a different job.
     Another job must not, because it would be ignored if the request id has expired and the first job is still active.
     The trace context is left out, because the cluster ignores it when it compares requests.
     """
-    job = resolve_with_default_id(given, node_group, uuid.uuid4().hex)
+    job = resolve_with_default_id(given, node_group, new_id())
     if request_id and isinstance(job.options["task_id"], _GeneratedId):
         content = ""
         with contextlib.suppress(Rejected, TypeError, ValueError):  # Middleware may yet correct the job.

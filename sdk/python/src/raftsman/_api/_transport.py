@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
-import http.client
-import json
 import os
 import random
-import select
 import threading
 import time
 import urllib.parse
+import weakref
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from ..errors import NotApplied, OutcomeUnknown, RaftsmanError, rejection
+from ..errors import NotApplied, OutcomeUnknown, RaftsmanError, Rejected, rejection
 from ._access import Access, ConnectionSetupError, Dialer
+from ._batching import Batcher
+from ._connection import SLOW_AFTER, Connection
+from ._http import HttpResponse
+from ._leader_watch import Attempt, LeaderWatch, News
+from ._request import ATTEMPT_TIMEOUT, Request
 
-#: The time, in seconds, that a JobTracker has to respond before the next one is tried.
-ATTEMPT_TIMEOUT = 5.0
-#: The attempt timeout for long polls, which return within one second. It is short so that a frozen leader is detected quickly.
+#: The attempt timeout for long polls, which return within one second. It is short so that a frozen JobTracker is left quickly.
 LONG_POLL_TIMEOUT = 2.5
 #: The range of the exponential backoff that applies after every JobTracker has been tried without success.
 _BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
@@ -28,6 +30,9 @@ _RETRY_AFTER_MAX = 5.0
 _UNREACHABLE_FOR = 300.0
 #: The maximum number of idle connections in the pool.
 _IDLE_MAX = 16
+#: How long, in seconds, the connection of an interrupted long poll stays open. A JobTracker that sees its latest poll disconnect
+#: ends the session, so the retry must arrive first.
+_INTERRUPTED_POLL_LINGER = 2.0
 #: A JobTracker never returns 502, but a proxy in front of it can.
 _RETRYABLE_STATUSES = (429, 502, 503, 504)
 
@@ -43,32 +48,6 @@ class RequestAborted(Exception):
     """The caller aborted the request."""
 
 
-class Request(NamedTuple):
-    """An API request. `mutates` marks one that changes state. `time_left` is set for a wait, and limits the client's timeout."""
-
-    method: str
-    target: str
-    body: dict[str, Any] | None = None
-    mutates: bool = False
-    request_id: str | None = None
-    attempt_timeout: float = ATTEMPT_TIMEOUT
-    time_left: float | None = None
-
-    def encode_body(self) -> bytes | None:
-        """Returns the body as JSON. Raises `TypeError` or `ValueError` if the request cannot be sent at all."""
-        if not isinstance(self.request_id or "", str):
-            raise TypeError(f"invalid request_id {self.request_id!r}; use a string")
-        if any(character in "\r\n" or character > "\xff" for character in self.request_id or ""):
-            raise ValueError(f"invalid request_id {self.request_id!r}; it is an HTTP header, so use printable ASCII")
-        return None if self.body is None else json.dumps(self.body).encode()
-
-    def headers(self, authorization: str | None) -> dict[str, str]:
-        """Returns the headers, other than those for the host and the length."""
-        content_type = None if self.body is None else "application/json"
-        headers = {"Content-Type": content_type, "Idempotency-Key": self.request_id, "Authorization": authorization}
-        return {name: value for name, value in headers.items() if value}
-
-
 class AttemptFailed(Exception):
     """One attempt failed with a retryable error."""
 
@@ -77,14 +56,46 @@ class AttemptFailed(Exception):
         self.error, self.retry_after = error, retry_after
 
 
+class LeaderChanged(AttemptFailed):
+    """The leader watch interrupted an attempt."""
+
+    def __init__(self, address: str, *, was_sent: bool) -> None:
+        text = f"no response from {address} (the leader has changed)"
+        super().__init__(NotApplied(text, reason="NO_JOBTRACKER", retryable=True, maybe_done=was_sent))
+
+
 class Router:
-    """Chooses the JobTracker for the next attempt, and interprets the outcome of each attempt. It performs no I/O."""
+    """Chooses the JobTracker for the next attempt, and interprets the outcome of each attempt. It never blocks."""
 
     def __init__(self, access: Access) -> None:
         self.dialer = Dialer(access)
         self.addresses = self.dialer.addresses
         self.current = 0
+        #: With one address, such as that of a load balancer, there is no other JobTracker to ask or to move to.
+        self.watch = LeaderWatch(self.dialer) if len(set(self.addresses)) > 1 else None
+        #: The latest news that `current` reflects.
+        self.news = self.watch.news if self.watch else News()
         self._unreachable_until: dict[str, float] = {}
+        if self.watch:
+            weakref.finalize(self, self.watch.stop).atexit = False  # Many programs never close their clients.
+
+    def read_news(self) -> News:
+        """Moves to a leader that the watch has found since the last call, and returns the latest news."""
+        previous, news = self.news, self.watch.news if self.watch else self.news
+        if news is not previous:
+            if news.is_leader_reachable:
+                self._unreachable_until.pop(news.leader, None)
+            if news.changes != previous.changes or self.addresses[self.current] in news.silent:
+                self.follow(news)
+            else:
+                self._move_to_leader(news.leader)
+            self.news = news
+        return news
+
+    def follow(self, news: News) -> None:
+        """Moves to the reported leader or, if its address is unusable, to the JobTracker that knows it."""
+        if not self._move_to_leader(news.leader):
+            self.current = self.addresses.index(news.reporter)
 
     def parse(self, response: HttpResponse) -> dict[str, Any]:
         """Returns the body of a successful response. Raises `AttemptFailed` or a permanent error for any other."""
@@ -92,9 +103,7 @@ class Router:
         if response.status >= 300 or not isinstance(value, dict):
             raise _response_error(response, value)
         # Later requests go straight to the leader that a follower has named, if it has a configured address.
-        leader = response.headers.get("x-raftsman-leader")
-        if leader and leader in self.addresses and time.monotonic() >= self._unreachable_until.get(leader, 0.0):
-            self.current = self.addresses.index(leader)
+        self._move_to_leader(response.headers.get("x-raftsman-leader", ""))
         return value
 
     def no_response(self, address: str, error: Exception, *, was_sent: bool) -> Exception:
@@ -106,25 +115,52 @@ class Router:
         text = f"no response from {address} ({cause})"
         return AttemptFailed(NotApplied(text, reason="NO_JOBTRACKER", retryable=True, maybe_done=was_sent))
 
+    def _move_to_leader(self, leader: str) -> bool:
+        is_usable = leader in self.addresses and time.monotonic() >= self._unreachable_until.get(leader, 0.0)
+        if is_usable:
+            self.current = self.addresses.index(leader)
+        return is_usable
+
 
 class Retries:
-    """The retry policy of one request: round robin, with exponential backoff after each round. It performs no I/O."""
+    """The retry policy of one request: round robin, with exponential backoff after each round. It never blocks."""
 
     def __init__(self, router: Router, request: Request, timeout: float | None) -> None:
         self._router, self._request = router, request
         limits = [limit for limit in (timeout, request.time_left) if limit is not None]
         self._deadline = time.monotonic() + min(limits, default=float("inf"))
         self._index = self._attempts = self._setup_failures = 0
-        self._maybe_done, self._backoff = False, _BACKOFF_MIN
+        self._maybe_done, self._backoff = request.was_sent, _BACKOFF_MIN
+        #: The news at the start of the latest attempt.
+        self.news = router.news
 
     def next_attempt(self) -> tuple[str, float]:
         """Returns the address and the timeout of the next attempt."""
+        self.news = self._router.read_news()
         self._index, self._attempts = self._router.current, self._attempts + 1
         remaining = max(self._deadline - time.monotonic(), 0.001)
         return self._router.addresses[self._index], min(remaining, self._request.attempt_timeout)
 
-    def delay_after(self, error: ConnectionSetupError | AttemptFailed) -> float:
-        """Returns how long to wait before the next attempt. Raises the request's error if there is none."""
+    def pauses_after(self, error: ConnectionSetupError | AttemptFailed) -> Iterator[float]:
+        """Yields the times to sleep before the next attempt. Raises the request's error if there is no next attempt."""
+        delay, watch = self._delay_after(error), self._router.watch
+        is_busy = isinstance(error, AttemptFailed) and error.error.reason == "BUSY"
+        if (
+            watch and not is_busy and delay > SLOW_AFTER
+        ):  # A new leader ends the wait, unless the cluster has asked for less load.
+            watch.start()
+            end = time.monotonic() + delay
+            while delay > SLOW_AFTER and watch.news is self.news:
+                yield SLOW_AFTER
+                delay = end - time.monotonic()
+            delay = max(delay, 0.0) if watch.news is self.news else 0.0
+        yield delay
+
+    def final_error(self, error: Rejected) -> RaftsmanError:
+        """Returns the error for a rejection. The jobs of a shared request must not be sent again if they may exist."""
+        return _final_error(error, True) if self._request.is_shared and self._maybe_done else error
+
+    def _delay_after(self, error: ConnectionSetupError | AttemptFailed) -> float:
         count = len(self._router.addresses)
         if isinstance(error, ConnectionSetupError):
             self._setup_failures += 1
@@ -132,14 +168,19 @@ class Retries:
             if self._setup_failures == count:
                 raise error.error from None
         self._maybe_done |= self._request.mutates and error.error.maybe_done
-        if self._index == self._router.current:
+        if self._request.is_shared and error.error.reason == "BUSY" and not self._maybe_done:
+            raise error.error from None  # A quota may have room for some of the jobs.
+        if isinstance(error, LeaderChanged):
+            self._router.follow(self._router.read_news())
+            self._attempts = self._setup_failures = 0
+        elif self._index == self._router.current:
             self._router.current = (self._index + 1) % count
         delay = error.retry_after
-        if self._attempts % count == 0:
+        if self._attempts and self._attempts % count == 0:
             delay = max(delay, self._backoff * random.uniform(0.5, 1))  # noqa: S311
             self._backoff, self._setup_failures = min(2 * self._backoff, _BACKOFF_MAX), 0
         if time.monotonic() + delay >= self._deadline:
-            raise _timeout_error(error.error, self._maybe_done) from None
+            raise _final_error(error.error, self._maybe_done) from None
         return delay
 
 
@@ -148,9 +189,7 @@ class Transport:
 
     def __init__(self, access: Access) -> None:
         self.router = Router(access)
-        self._idle: list[_Connection] = []
-        self._lock = threading.Lock()
-        self._pid = os.getpid()
+        self._reset()
 
     def call(
         self,
@@ -171,115 +210,122 @@ class Transport:
         Raises `Rejected` for a permanent rejection, `NotApplied` or `OutcomeUnknown` when `timeout` expires, and
         `RequestAborted` when `abort` is set. A `timeout` of `None` retries indefinitely.
         """
-        abort = abort or threading.Event()
         retries, body = Retries(self.router, request, timeout), request.encode_body()
         while True:
             address, attempt_timeout = retries.next_attempt()
             try:
-                return self._attempt(address, request, body, attempt_timeout)
+                return self._attempt(address, request, body, attempt_timeout, retries.news)
+            except Rejected as error:
+                raise retries.final_error(error) from None
             except (ConnectionSetupError, AttemptFailed) as error:
-                delay = retries.delay_after(error)
-            if abort.wait(delay):
+                pauses = retries.pauses_after(error)
+            abort = abort or threading.Event()
+            if any(map(abort.wait, pauses)):
                 raise RequestAborted
 
-    def close(self) -> None:
-        """Closes the idle connections."""
-        with self._lock:
-            idle, self._idle = self._idle, []
-        for connection in idle:
-            connection.close()
+    def fetch(self, request: Request, timeout: float | None) -> dict[str, Any]:
+        """Like `send`, for the requests of a client. It returns the body, and batches concurrent submits."""
+        if request.batch_group is None:
+            return self._fetch_alone(request, timeout)
+        self._reset_after_fork()
+        return self._batcher.submit(request, timeout, self._fetch_alone)
 
-    def _attempt(self, address: str, request: Request, body: bytes | None, timeout: float) -> Response:
+    def close(self) -> None:
+        """Closes the idle connections and the subscriptions."""
+        self._close_idle()
+        if self.router.watch:
+            self.router.watch.stop()
+
+    def _fetch_alone(self, request: Request, timeout: float | None) -> dict[str, Any]:
+        value: dict[str, Any] = self.send(request, timeout).value
+        return value
+
+    def _attempt(self, address: str, request: Request, body: bytes | None, timeout: float, news: News) -> Response:
         connection = self._connection(address)
-        was_open = connection.sock is not None
+        was_open = connection.is_open
         sent_at = time.monotonic()
         try:
-            response = connection.send_request(request, body, timeout)
-        except (OSError, http.client.HTTPException) as error:
+            response, can_reuse = self._exchange(connection, request, body, timeout, news)
+        except OSError as error:
+            if connection.is_interrupted:
+                _close_interrupted(connection, request)
+                raise LeaderChanged(address, was_sent=connection.was_sent) from None
             connection.close()
             raise self.router.no_response(address, error, was_sent=connection.was_sent) from None
-        if response.status == 401:
-            # The token may have been rotated. Each new connection reads it again.
+        if can_reuse and response.status != 401:
+            self._release(connection)
+        else:
             connection.close()
-            self.close()
+        if response.status == 401:
+            self._close_idle()  # The token may have been rotated. Each new connection reads it again.
             if was_open:
-                return self._attempt(address, request, body, timeout)
-        self._release(connection)
+                return self._attempt(address, request, body, timeout, news)
         return Response(self.router.parse(response), sent_at)
 
-    def _connection(self, address: str) -> _Connection:
+    def _exchange(
+        self, connection: Connection, request: Request, body: bytes | None, timeout: float, news: News
+    ) -> tuple[HttpResponse, bool]:
+        watch, attempt = self.router.watch, Attempt(connection.address, news.changes, connection.interrupt)
+        connection.on_slow = (lambda: watch.add(attempt)) if watch else None
+        try:
+            connection.send(request.method, request.target, request.headers(), body, timeout)
+            outcome = connection.read_response(timeout)
+        finally:
+            if watch and connection.on_slow is None:
+                watch.remove(attempt)
+            connection.on_slow = None
+        if connection.is_interrupted:  # The interruption may have looked like the end of the body.
+            raise ConnectionAbortedError
+        return outcome
+
+    def _reset(self) -> None:
+        self._idle: list[Connection] = []
+        self._lock, self._batcher, self._pid = threading.Lock(), Batcher(), os.getpid()
+
+    def _reset_after_fork(self) -> None:
+        """In a fork, such as a web server's worker, the connections and the waiting submits belong to the parent."""
         if self._pid != os.getpid():
-            # This process is a fork, such as a web server's worker. The pooled connections belong to the parent.
-            self._idle, self._lock, self._pid = [], threading.Lock(), os.getpid()
+            self._reset()
+
+    def _connection(self, address: str) -> Connection:
+        self._reset_after_fork()
+        while connection := self._take_idle(address):
+            if connection.is_alive():
+                return connection
+            connection.close()
+        return Connection(address, self.router.dialer)
+
+    def _take_idle(self, address: str) -> Connection | None:
         with self._lock:
             for position in range(len(self._idle) - 1, -1, -1):
                 if self._idle[position].address == address:
-                    connection = self._idle.pop(position)
-                    if connection.is_alive():
-                        return connection
-                    connection.close()
-        return _Connection(address, self.router.dialer)
+                    return self._idle.pop(position)
+        return None
 
-    def _release(self, connection: _Connection) -> None:
-        if connection.sock is None:
-            return
+    def _release(self, connection: Connection) -> None:
         with self._lock:
             self._idle.append(connection)
             evicted = self._idle.pop(0) if len(self._idle) > _IDLE_MAX else None
         if evicted:
             evicted.close()
 
-
-class HttpResponse(NamedTuple):
-    """A complete response."""
-
-    status: int
-    text: str
-    headers: http.client.HTTPMessage
-
-    def value(self) -> Any:
-        """Returns the parsed JSON body, or `None` if the body is not JSON."""
-        try:
-            return json.loads(self.text)
-        except ValueError:
-            return None
+    def _close_idle(self) -> None:
+        with self._lock:
+            idle, self._idle = self._idle, []
+        for connection in idle:
+            connection.close()
 
 
-class _Connection(http.client.HTTPConnection):
-    """A connection to one JobTracker."""
-
-    def __init__(self, address: str, dialer: Dialer) -> None:
-        super().__init__(address)
-        self.address, self._dialer = address, dialer
-        self._authorization: str | None = None
-        self.was_sent = False
-
-    def connect(self) -> None:
-        self._authorization = self._dialer.authorization()
-        self.sock = self._dialer.connect(self.address, has_token=self._authorization is not None)
-
-    def send_request(self, request: Request, body: bytes | None, timeout: float) -> HttpResponse:
-        self.was_sent = False
-        if self.sock is None:
-            self.connect()
-        self.sock.settimeout(timeout)
-        self.was_sent = True
-        self.request(request.method, request.target, body, request.headers(self._authorization))
-        response = self.getresponse()
-        return HttpResponse(response.status, response.read().decode("utf-8", "replace"), response.headers)
-
-    def is_alive(self) -> bool:
-        """Whether the connection is still open. An idle connection becomes readable only when the server closes it."""
-        if self.sock is None or self.sock.fileno() < 0:
-            return False
-        if not hasattr(select, "poll"):
-            return not select.select([self.sock], [], [], 0)[0]
-        poll = select.poll()  # `select` cannot handle file descriptors above 1,023.
-        poll.register(self.sock, select.POLLIN)
-        return not poll.poll(0)
+def _close_interrupted(connection: Connection, request: Request) -> None:
+    if request.attempt_timeout != LONG_POLL_TIMEOUT:
+        connection.close()
+        return
+    timer = threading.Timer(_INTERRUPTED_POLL_LINGER, connection.close)
+    timer.daemon = True
+    timer.start()
 
 
-def _timeout_error(last: RaftsmanError, maybe_done: bool) -> RaftsmanError:
+def _final_error(last: RaftsmanError, maybe_done: bool) -> RaftsmanError:
     kind = OutcomeUnknown if maybe_done else NotApplied
     summary = "request outcome unknown" if maybe_done else "request not applied"
     error = kind(f"{summary}: {last}", retryable=True, maybe_done=maybe_done)

@@ -9,7 +9,8 @@ from typing import Any
 
 from .._api._levels import GATES_LEVEL, level_error, read_level, uses_gate_fields
 from .._api._operation import perform
-from .._api._transport import Request, RequestAborted, Transport, path
+from .._api._request import Request
+from .._api._transport import RequestAborted, Transport, path
 from .._encoding import _serialization
 from ..errors import NotAllowed, NotApplied, RaftsmanError, UnreadableValue
 from ..items import Input, Item

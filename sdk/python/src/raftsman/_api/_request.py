@@ -1,0 +1,50 @@
+"""An API request, independent of the transport that sends it."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Any, NamedTuple
+
+#: The time, in seconds, that a JobTracker has to respond before the next one is tried.
+ATTEMPT_TIMEOUT = 5.0
+
+_NOT_IN_HEADER = re.compile(r"[^\x00-\xff]|[\r\n]")
+_encode_json = json.JSONEncoder(separators=(",", ":")).encode
+
+
+class Request(NamedTuple):
+    """An API request. `mutates` marks one that changes state. `time_left` is set for a wait, and limits the client's timeout."""
+
+    method: str
+    target: str
+    body: dict[str, Any] | None = None
+    mutates: bool = False
+    request_id: str | None = None
+    attempt_timeout: float = ATTEMPT_TIMEOUT
+    time_left: float | None = None
+    #: The node group of a submit that may share a request with others. The batcher chooses its idempotency key.
+    batch_group: str | None = None
+    #: The body as JSON, if it has been encoded already.
+    encoded: bytes | None = None
+    #: Whether the request carries the submits of several callers.
+    is_shared: bool = False
+    #: Whether an interrupted caller may have sent the request already.
+    was_sent: bool = False
+
+    def encode_body(self) -> bytes | None:
+        """Returns the body as JSON. Raises `TypeError` or `ValueError` if the request cannot be sent at all."""
+        if self.encoded is not None:
+            return self.encoded
+        if not isinstance(self.request_id or "", str):
+            raise TypeError(f"invalid request_id {self.request_id!r}; use a string")
+        if _NOT_IN_HEADER.search(self.request_id or ""):
+            raise ValueError(f"invalid request_id {self.request_id!r}; it is an HTTP header, so use printable ASCII")
+        return None if self.body is None else _encode_json(self.body).encode()
+
+    def headers(self) -> dict[str, str]:
+        """Returns the headers, other than those for the host, the length and the token."""
+        headers = {} if self.body is None and self.encoded is None else {"Content-Type": "application/json"}
+        if self.request_id:
+            headers["Idempotency-Key"] = self.request_id
+        return headers
