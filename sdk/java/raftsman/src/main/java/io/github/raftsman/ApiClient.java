@@ -72,9 +72,11 @@ final class ApiClient implements Closeable {
 
     /** Sends a POST request with an idempotency key that the caller chose. */
     Map<String, Object> post(String path, Map<String, ?> body, String key) {
-        String json = Json.write(body);
-        return sendForJson(
-                new Request("POST", path, key, () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(requestTimeout)));
+        return sendForJson(postRequest(path, key, Json.write(body), MonotonicClock.deadlineAfter(requestTimeout)));
+    }
+
+    static Request postRequest(String path, String key, String json, long deadline) {
+        return new Request("POST", path, key, () -> json, READ_TIMEOUT, deadline);
     }
 
     private Request mutatingRequest(String method, String path, String json) {
@@ -101,6 +103,10 @@ final class ApiClient implements Closeable {
         final long deadline;
         /** The time at which the latest attempt was sent. */
         long sentAt;
+        /** Whether an attempt may have been applied. */
+        boolean maybeDone;
+        /** Whether a failed attempt is repeated. An attempt that is abandoned after an election always is. */
+        boolean isRetried = true;
 
         Request(String method, String path, String key, Supplier<String> body, Duration readTimeout, long deadline) {
             this.method = method;
@@ -124,7 +130,6 @@ final class ApiClient implements Closeable {
      */
     String send(Request request) {
         Backoff backoff = new Backoff(pool.count());
-        boolean maybeDone = false;
         Thread caller = Thread.currentThread();
         while (true) {
             String body = request.body.get();
@@ -140,25 +145,31 @@ final class ApiClient implements Closeable {
                     return response.body;
                 }
                 ErrorMapper.ErrorResponse error = new ErrorMapper.ErrorResponse(response);
-                maybeDone |= error.isTransient() && !error.isNotApplied && request.key != null;
-                failure = ErrorMapper.of(error, maybeDone);
+                boolean isUncertain = !error.isNotApplied || attempt.hasLostResponse;
+                request.maybeDone |= request.key != null && isUncertain && (error.isTransient() || error.status >= 500);
+                failure = ErrorMapper.of(error, request.maybeDone);
                 if (!error.isTransient()) {
                     throw failure;
                 }
                 retryAfter = error.retryAfter;
             } catch (IOException e) {
-                maybeDone |= request.key != null && !(e instanceof ConnectionPool.NotConnectedException);
+                boolean wasSent = !(e instanceof ConnectionPool.NotConnectedException) || attempt.hasLostResponse;
+                request.maybeDone |= request.key != null && wasSent;
                 if (attempt.isAbandoned()) {
                     continue;
                 }
-                failure = unreachable(address, e, maybeDone);
+                failure = unreachable(address, e, request.maybeDone);
             }
             pool.failOver(address);
             if (pool.isClosed()) {
                 throw new UnavailableException(
-                        "CLOSED", "the client was closed before the response arrived", false, maybeDone, failure);
+                        "CLOSED",
+                        "the client was closed before the response arrived",
+                        false,
+                        request.maybeDone,
+                        failure);
             }
-            if (!backoff.await(retryAfter, request.deadline)) {
+            if (!request.isRetried || !backoff.await(retryAfter, request.deadline)) {
                 throw failure;
             }
         }

@@ -7,6 +7,8 @@ import java.util.function.BooleanSupplier;
 /** One attempt at a request to one JobTracker. Another thread can abandon it, which ends any blocking call of it. */
 final class Attempt {
     final Address address;
+    /** Whether a pooled connection broke before another one was tried. The request may have arrived on it. */
+    boolean hasLostResponse;
 
     private final BooleanSupplier canBeRepeated;
     /** The TCP socket rather than the TLS socket, because closing a TLS socket can wait for a blocked writer. */

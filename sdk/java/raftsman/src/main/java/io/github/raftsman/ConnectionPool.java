@@ -165,7 +165,6 @@ final class ConnectionPool implements Closeable {
     private HttpConnection.Response sendOnAnyConnection(
             Attempt attempt, String method, String path, String key, String body, Duration readTimeout)
             throws IOException {
-        IOException unanswered = null;
         HttpConnection connection = takeIdle(attempt.address);
         while (connection != null) {
             try {
@@ -182,17 +181,12 @@ final class ConnectionPool implements Closeable {
                 if (isClosed || attempt.isAbandoned()) {
                     throw e;
                 }
-                unanswered = e;
+                attempt.hasLostResponse = true;
             }
             drop(connection);
             connection = takeIdle(attempt.address);
         }
-        try {
-            connection = connect(attempt);
-        } catch (NotConnectedException e) {
-            // The request may have arrived on the connection that broke.
-            throw unanswered == null ? e : new IOException(e.getMessage(), unanswered);
-        }
+        connection = connect(attempt);
         HttpConnection.Response response = send(connection, method, path, key, body, readTimeout);
         release(attempt, connection);
         return response;

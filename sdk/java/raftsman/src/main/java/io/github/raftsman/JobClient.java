@@ -32,6 +32,7 @@ public final class JobClient implements AutoCloseable {
     private final Payloads payloads;
     private final Access access;
     private final ApiClient api;
+    private final SubmitBatcher batcher;
     private final String nodeGroup;
     private final String identity;
     private final Set<Subscription> subscriptions =
@@ -44,6 +45,7 @@ public final class JobClient implements AutoCloseable {
         this.payloads = new Payloads(builder.codec);
         this.access = builder.access;
         this.api = new ApiClient(access, builder.requestTimeout);
+        this.batcher = new SubmitBatcher(api, builder.requestTimeout);
         this.nodeGroup = builder.nodeGroup;
         this.identity = builder.identity == null ? Ids.processIdentity() : builder.identity;
     }
@@ -77,7 +79,7 @@ public final class JobClient implements AutoCloseable {
     }
 
     /**
-     * Submits a job.
+     * Submits a job. Concurrent submits may share a request, but each has its own result.
      *
      * @param job the job to submit
      * @return a handle whose outcome is ACCEPTED, EXISTS or REPLACED
@@ -175,10 +177,12 @@ public final class JobClient implements AutoCloseable {
 
     private SubmittedJob send(Job job, String requestId) {
         checkSubmit(job);
-        String key = requestId == null ? OrderedIds.next() : requestId;
+        if (requestId == null) {
+            return toSubmittedJob(batcher.submit(job.withDefaults(nodeGroup).json()), null);
+        }
         // A generated task id would make each repetition a different request.
-        Job named = requestId != null && job.taskId() == null ? job.taskId(requestId) : job;
-        return toSubmittedJob(api.post("/v1/jobs", named.withDefaults(nodeGroup).json(), key), null);
+        Job named = job.taskId() == null ? job.taskId(requestId) : job;
+        return toSubmittedJob(api.post("/v1/jobs", named.withDefaults(nodeGroup).json(), requestId), null);
     }
 
     private SubmittedJob toSubmittedJob(Map<String, Object> response, RaftsmanException rejection) {

@@ -1,7 +1,6 @@
 package io.github.raftsman;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -18,16 +17,20 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Collectors;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
 /** The requests in these tests have a read timeout of an hour, so only a leadership event can move them. */
+@Timeout(30)
 class ElectionTest {
     private static final String SUBMIT = "POST /v1/jobs";
     private static final String SUBSCRIBE = "GET /v1/leadership";
     private static final Duration LONG = Duration.ofHours(1);
+    private static final Duration ROUND_TRIP = Duration.ofMillis(150);
 
     private final List<FakeJobTracker> nodes = new ArrayList<>();
     private final ExecutorService threads = Executors.newCachedThreadPool();
@@ -103,18 +106,18 @@ class ElectionTest {
     }
 
     @Test
-    void slowRequestsShareOneSubscription() throws Exception {
-        BlockingQueue<String> events = stream(second, frozen.address());
-        List<Future<String>> responses = new ArrayList<>();
-        for (int i = 0; i < 4; i++) {
-            responses.add(submit(LONG));
+    void slowNetworkCostsOneSubscriptionAndNoRepetition() throws Exception {
+        stream(second, frozen.address()).add(available(frozen.address(), 1));
+        frozen.on(SUBMIT, any -> {
+            LockSupport.parkNanos(ROUND_TRIP.toNanos());
+            return Response.ok("slow");
+        });
+        int sent = 0;
+        for (; sent < 3 || second.requests.isEmpty(); sent++) {
+            assertEquals("slow", result(submit(LONG)));
         }
-        second.await(request -> request.route.equals(SUBSCRIBE));
-        events.add(available(third.address(), 2));
-        for (Future<String> response : responses) {
-            assertEquals(third.address(), result(response));
-        }
-        assertNull(second.requests.poll());
+        assertEquals(sent, frozen.requests.size());
+        assertEquals(1, second.requests.size());
     }
 
     @Test

@@ -162,8 +162,9 @@ final class FakeJobTracker implements AutoCloseable {
 
     private static String read(InputStream in) throws IOException {
         ByteArrayOutputStream all = new ByteArrayOutputStream();
-        for (int b = in.read(); b >= 0; b = in.read()) {
-            all.write(b);
+        byte[] buffer = new byte[8192];
+        for (int count = in.read(buffer); count >= 0; count = in.read(buffer)) {
+            all.write(buffer, 0, count);
         }
         return new String(all.toByteArray(), StandardCharsets.UTF_8);
     }
