@@ -82,13 +82,15 @@ class SubmitBatcherTest {
             ExecutorService threads = Executors.newCachedThreadPool();
             while (server.requests.stream().noneMatch(request -> request.route.equals(BATCH))) {
                 for (int i = 0; i < 4; i++) {
-                    threads.submit(() -> client.submit(job("blocker")));
+                    threads.execute(() -> client.submit(job("blocker")));
                 }
                 Thread.sleep(20);
             }
             threads.shutdown();
             client.submit(job("a"), "own-key");
             assertEquals(SUBMIT, server.await(request -> "own-key".equals(request.key)).route);
+            released.complete(null);
+            assertTrue(threads.awaitTermination(20, TimeUnit.SECONDS));
         }
     }
 
