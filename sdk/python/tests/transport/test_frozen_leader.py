@@ -126,7 +126,7 @@ def test_a_slow_leader_is_neither_left_nor_subscribed_to(cluster: Cluster, submi
         return ACCEPTED
 
     cluster.serving[0] = respond_late
-    assert submit(client) == "42.0"
+    assert cluster.threads.submit(submit, client).result(TIMEOUT) == "42.0"
     assert [node.requests.qsize() for node in cluster.nodes] == [1, 0, 0]
 
 
@@ -134,11 +134,11 @@ def test_fast_requests_and_single_addresses_subscribe_to_nothing(cluster: Cluste
     started: list[object] = []
     monkeypatch.setattr(_leader_watch.LeaderWatch, "start", lambda self: started.append(self))
     cluster.serving[0] = lambda _: ACCEPTED
-    for addresses, slow_after in ((cluster.addresses, TIMEOUT), (cluster.nodes[0].address, 0.0001)):
-        monkeypatch.setattr(_connection, "SLOW_AFTER", slow_after)
-        with JobClient(addresses) as client:
-            client.submit("k")
+    monkeypatch.setattr(_connection, "SLOW_AFTER", TIMEOUT)
+    with JobClient(cluster.addresses) as client:
+        client.submit("k")
     assert not started
+    assert JobClient(cluster.nodes[0].address)._transport.router.watch is None
 
 
 @pytest.mark.parametrize("end", ["close", "drop", "idle"])
@@ -159,7 +159,7 @@ def test_subscriptions_end_with_their_use(cluster: Cluster, end: str, monkeypatc
 
 
 def test_a_tls_handshake_with_a_frozen_node_can_be_interrupted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_connection, "CONNECT_TIMEOUT", 10 * TIMEOUT)
+    monkeypatch.setattr(_connection, "CONNECT_TIMEOUT", TIMEOUT)
     with socket.create_server(("127.0.0.1", 0)) as frozen:
         address = f"127.0.0.1:{frozen.getsockname()[1]}"
         connection = Connection(address, _transport.Router(Access(address, tls="require")).dialer)

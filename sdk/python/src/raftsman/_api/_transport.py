@@ -145,9 +145,8 @@ class Retries:
         """Yields the times to sleep before the next attempt. Raises the request's error if there is no next attempt."""
         delay, watch = self._delay_after(error), self._router.watch
         is_busy = isinstance(error, AttemptFailed) and error.error.reason == "BUSY"
-        if (
-            watch and not is_busy and delay > SLOW_AFTER
-        ):  # A new leader ends the wait, unless the cluster has asked for less load.
+        # A new leader ends the wait, unless the cluster has asked for less load.
+        if watch and not is_busy and delay > SLOW_AFTER:
             watch.start()
             end = time.monotonic() + delay
             while delay > SLOW_AFTER and watch.news is self.news:
