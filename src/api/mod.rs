@@ -27,13 +27,15 @@ pub(crate) mod rest;
 pub(crate) mod services;
 pub(crate) mod streams;
 
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use axum::Router;
-use axum::extract::{Request, State};
-use axum::middleware::{Next, from_fn_with_state};
+use axum::body::Body;
+use axum::extract::Request;
 use axum::response::Response;
-use tonic::service::Routes;
+use tonic::codegen::{BoxFuture, Service};
 use tonic::transport::Server;
 use tonic_reflection::server::Builder;
 use tonic_reflection::server::v1::{ServerReflection, ServerReflectionServer};
@@ -42,6 +44,7 @@ use common::call_metrics::{CallMetrics, Transport};
 use common::keepalive::{KEEPALIVE, KEEPALIVE_TIMEOUT};
 
 use auth::permissions::Requirement;
+use services::call_router::CallRouter;
 
 use crate::api::rest::transcoding;
 use crate::jobtracker::{ClientPort, JobTracker};
@@ -82,58 +85,51 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
     let (limits, permits) = (tracker.options().connections, tracker.client_connections().clone());
     let _serving = tracker.serving_guard();
     let request_bytes_max = REQUEST_BYTES_MAX;
-    let routes = Routes::new(
-        JobServiceServer::new(services::job::service::JobHandler(tracker.clone()))
-            .max_decoding_message_size(request_bytes_max)
-            .max_encoding_message_size(SESSION_BYTES_MAX),
-    )
-    .add_service(
-        TaskTrackerServiceServer::new(services::task_tracker::TaskTrackerHandler::of(&tracker))
-            .max_decoding_message_size(SESSION_BYTES_MAX)
-            .max_encoding_message_size(SESSION_BYTES_MAX),
-    )
-    .add_service(
-        JobClientServiceServer::new(services::job_client::JobClientHandler::of(&tracker))
-            .max_decoding_message_size(request_bytes_max)
-            .max_encoding_message_size(SESSION_BYTES_MAX),
-    )
-    .add_service(
-        ScheduleServiceServer::new(services::schedule::ScheduleHandler(tracker.clone()))
-            .max_decoding_message_size(request_bytes_max),
-    )
-    .add_service(WorkflowServiceServer::new(services::workflow::WorkflowHandler(tracker.clone())))
-    .add_service(GateServiceServer::new(services::gate::GateHandler(tracker.clone())))
-    .add_service(LeadershipServiceServer::new(services::leadership::LeadershipHandler(tracker.clone())))
-    .add_service(ClusterServiceServer::new(services::cluster::service::ClusterHandler::of(&tracker)))
-    .add_service(NodeServiceServer::new(services::node::NodeHandler(tracker.clone())))
-    .add_service(MonitorServiceServer::new(services::monitor::MonitorHandler(tracker.clone())))
-    .add_service(AlarmServiceServer::new(services::alarm::AlarmHandler(tracker.clone())))
-    .add_service(CalendarServiceServer::new(services::calendar::CalendarHandler(tracker.clone())))
-    .add_service(SelectionServiceServer::new(services::job::selection_service::SelectionHandler(
-        tracker.clone(),
-    )))
-    .add_service(AccessServiceServer::new(services::access::AccessHandler(tracker.clone())))
-    .add_service(AuditServiceServer::new(services::audit::AuditHandler(tracker.clone())))
-    .add_service(services::grpc_health::service(tracker.clone()))
-    .add_service(reflection());
-    let (grpc, call_metrics) = (routes.into_axum_router(), CallMetrics::new());
-    let calls = |transport: Transport| {
-        grpc.clone()
-            .layer(from_fn_with_state((tracker.clone(), Arc::clone(&call_metrics), transport), serve_call))
-    };
-    let over_http = transcoding::routes(calls(Transport::Http))
-        .route_layer(axum::middleware::map_response_with_state(tracker.clone(), rest::leader_hint::add));
-    let all =
-        calls(Transport::Grpc).merge(over_http).merge(rest::probes::routes(tracker.clone(), call_metrics));
-    let all = all
+    let call_metrics = CallMetrics::new();
+    let calls = CallRouter::new(tracker.clone(), Arc::clone(&call_metrics))
+        .add_service(
+            JobServiceServer::new(services::job::service::JobHandler(tracker.clone()))
+                .max_decoding_message_size(request_bytes_max)
+                .max_encoding_message_size(SESSION_BYTES_MAX),
+        )
+        .add_service(
+            TaskTrackerServiceServer::new(services::task_tracker::TaskTrackerHandler::of(&tracker))
+                .max_decoding_message_size(SESSION_BYTES_MAX)
+                .max_encoding_message_size(SESSION_BYTES_MAX),
+        )
+        .add_service(
+            JobClientServiceServer::new(services::job_client::JobClientHandler::of(&tracker))
+                .max_decoding_message_size(request_bytes_max)
+                .max_encoding_message_size(SESSION_BYTES_MAX),
+        )
+        .add_service(
+            ScheduleServiceServer::new(services::schedule::ScheduleHandler(tracker.clone()))
+                .max_decoding_message_size(request_bytes_max),
+        )
+        .add_service(WorkflowServiceServer::new(services::workflow::WorkflowHandler(tracker.clone())))
+        .add_service(GateServiceServer::new(services::gate::GateHandler(tracker.clone())))
+        .add_service(LeadershipServiceServer::new(services::leadership::LeadershipHandler(tracker.clone())))
+        .add_service(ClusterServiceServer::new(services::cluster::service::ClusterHandler::of(&tracker)))
+        .add_service(NodeServiceServer::new(services::node::NodeHandler(tracker.clone())))
+        .add_service(MonitorServiceServer::new(services::monitor::MonitorHandler(tracker.clone())))
+        .add_service(AlarmServiceServer::new(services::alarm::AlarmHandler(tracker.clone())))
+        .add_service(CalendarServiceServer::new(services::calendar::CalendarHandler(tracker.clone())))
+        .add_service(SelectionServiceServer::new(services::job::selection_service::SelectionHandler(
+            tracker.clone(),
+        )))
+        .add_service(AccessServiceServer::new(services::access::AccessHandler(tracker.clone())))
+        .add_service(AuditServiceServer::new(services::audit::AuditHandler(tracker.clone())))
+        .add_service(services::grpc_health::service(tracker.clone()))
+        .add_service(reflection());
+    let pages = rest::probes::routes(tracker.clone(), call_metrics)
         .merge(rest::lts_commands::routes(tracker.clone()))
-        .merge(rest::console_login::routes(tracker.clone()));
-    let pages = auth::middleware::require(&tracker, Requirement::Token, transcoding::docs_routes());
-    let all = all.merge(pages).merge(console::routes()).fallback(rest::fallback::not_found);
-    let hosts = Arc::new(allowed_hosts(&tracker));
-    let router = all.layer(from_fn_with_state((tracker, hosts), serve_request));
+        .merge(rest::console_login::routes(tracker.clone()))
+        .merge(auth::middleware::require(&tracker, Requirement::Token, transcoding::docs_routes()))
+        .merge(console::routes())
+        .fallback(rest::fallback::not_found);
+    let hosts = allowed_hosts(&tracker);
+    let service = PortService(Arc::new(Handlers { tracker, hosts, calls, pages }));
     let incoming = listener::accept(port.listener, port.tls, permits, limits.head_timeout);
-    let counted = Router::new().fallback_service(TrackedService(router));
     Server::builder()
         .accept_http1(true)
         .http2_keepalive_interval(Some(KEEPALIVE))
@@ -141,41 +137,58 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES)
-        .add_routes(Routes::from(counted))
-        .serve_with_incoming_shutdown(incoming, stopping.cancelled_owned())
+        .serve_with_incoming_shutdown(TrackedService(service), incoming, stopping.cancelled_owned())
         .await
 }
 
-/// Runs the checks of every request to the port, outermost first. They share one layer, because each layer of a router costs
-/// several allocations and clones per request.
-async fn serve_request(
-    State((tracker, hosts)): State<(JobTracker, Arc<AllowedHosts>)>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let (tracker, hosts) = (&tracker, &*hosts);
-    let authenticate =
-        move |request| auth::middleware::authenticate(tracker, request, move |request| next.run(request));
-    let check_origin = move |request| http_guard::guard(hosts, request, authenticate);
-    common::request_limits::receive(tracker, request, check_origin).await
+#[derive(Clone)]
+struct PortService(Arc<Handlers>);
+
+struct Handlers {
+    tracker: JobTracker,
+    hosts: AllowedHosts,
+    calls: CallRouter,
+    /// Everything that is not a call: probes, LTS's commands, the documentation and the console.
+    pages: Router,
 }
 
-/// Runs the checks of every call to a gRPC service, whether it arrived as gRPC or as JSON. They share one layer too.
-async fn serve_call(
-    State((tracker, metrics, transport)): State<(JobTracker, Arc<CallMetrics>, Transport)>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let tracker = &tracker;
-    let authorize = move |request| async move {
-        common::decode_errors::add_error_reason(auth::middleware::authorize(tracker, request, next).await)
-    };
-    let guard_init = move |request| {
-        services::cluster::init::guard(tracker, common::request_limits::limit_messages(request), authorize)
-    };
-    metrics
-        .count(transport, request, move |request| common::require_grpc::require_grpc(request, guard_init))
-        .await
+impl Service<Request<tonic::body::Body>> for PortService {
+    type Response = Response;
+    type Error = Infallible;
+    type Future = BoxFuture<Response, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<tonic::body::Body>) -> Self::Future {
+        let handlers = Arc::clone(&self.0);
+        Box::pin(async move { Ok(handlers.serve(request.map(Body::new)).await) })
+    }
+}
+
+impl Handlers {
+    /// Runs the checks of every request to the port, outermost first, and then its handler.
+    async fn serve(&self, request: Request) -> Response {
+        let tracker = &self.tracker;
+        // Boxed, because each check would otherwise copy the future of the largest handler.
+        let route = move |request| Box::pin(self.route(request));
+        let authenticate = move |request| auth::middleware::authenticate(tracker, request, route);
+        let check_origin = move |request| http_guard::guard(&self.hosts, request, authenticate);
+        common::request_limits::receive(tracker, request, check_origin).await
+    }
+
+    async fn route(&self, request: Request) -> Response {
+        if transcoding::serves(request.uri().path()) {
+            return rest::leader_hint::add(&self.tracker, transcoding::handle(&self.calls, request).await);
+        }
+        if self.calls.serves(request.uri().path()) {
+            return self.calls.call(Transport::Grpc, request).await;
+        }
+        // A router is always ready.
+        let Ok(response) = self.pages.clone().call(request).await;
+        response
+    }
 }
 
 /// The gRPC reflection service, which tools such as grpcurl use to discover the API.

@@ -17,10 +17,11 @@ use axum::response::{IntoResponse as _, Response};
 use tonic::Status;
 
 use super::permissions::{self, Requirement};
-use super::request_targets::{FRAME_HEADER_BYTES, RequestTargets};
+use super::request_targets::RequestTargets;
 use super::token_revocation;
 use crate::api::common::handler_support;
 use crate::api::common::http_errors;
+use crate::api::common::request_limits::FRAME_HEADER_BYTES;
 use crate::api::forwarding::peer_calls;
 use crate::domain::{Kind, NodeGroup, Principal, Right};
 use crate::jobtracker::{AuthError, Caller, CallerContext, CommandError, JobTracker};
@@ -104,15 +105,20 @@ fn check_requirement(request: &Request, requirement: Requirement) -> Result<Opti
 }
 
 /// Passes a call on to its service if the caller is authorized to make it.
-pub(crate) async fn authorize(tracker: &JobTracker, request: Request, next: Next) -> Response {
+pub(crate) async fn authorize<F: Future<Output = Response>>(
+    tracker: &JobTracker,
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
     match check_call(tracker, request).await {
         Ok(request) => {
             let validity = request.extensions().get::<Caller>().and_then(|caller| caller.validity.clone());
-            match validity.zip(permissions::shape_of(request.uri().path())) {
+            match validity.and_then(|validity| Some((validity, permissions::shape_of(request.uri().path())?)))
+            {
                 Some((validity, shape)) => {
                     token_revocation::while_valid(tracker, validity, shape, request, next).await
                 }
-                None => next.run(request).await,
+                None => next(request).await,
             }
         }
         Err((request, rpc_error)) => error_response(tracker, &request, &rpc_error),
@@ -176,7 +182,8 @@ async fn check_call(tracker: &JobTracker, request: Request) -> Result<Request, (
             if !permissions::is_about_no_group(service, method)
                 && !permissions::checks_group_in_handler(service, method) =>
         {
-            check_scope(tracker, &caller, service, method, request).await
+            // Boxed, because every call would otherwise copy this large future several times.
+            Box::pin(check_scope(tracker, &caller, service, method, request)).await
         }
         _ => Ok(request),
     }

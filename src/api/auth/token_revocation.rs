@@ -11,7 +11,6 @@ use std::task::{Context, Poll};
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
-use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::FutureExt as _;
 use http_body::{Frame, SizeHint};
@@ -25,19 +24,19 @@ use crate::protocol::{Reason, RpcError};
 type Polled = Poll<Option<Result<Frame<Bytes>, axum::Error>>>;
 
 /// Runs a call for as long as its credential is valid.
-pub(crate) async fn while_valid(
+pub(crate) async fn while_valid<F: Future<Output = Response>>(
     tracker: &JobTracker,
     validity: CredentialValidity,
     shape: CallShape,
     request: Request,
-    next: Next,
+    next: impl FnOnce(Request) -> F,
 ) -> Response {
     let watch = || CredentialWatch::new(tracker, &validity);
     let request = request.map(|body| Body::new(RequestBody { body, watch: watch(), shape }));
     if shape == CallShape::Short {
-        return next.run(request).await;
+        return next(request).await;
     }
-    let response = validity.ended().run_until_cancelled(next.run(request)).await;
+    let response = validity.ended().run_until_cancelled(next(request)).await;
     match (response, validity.check(tracker)) {
         // A status in the headers is the whole response.
         (Some(response), Ok(()))

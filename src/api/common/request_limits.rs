@@ -19,7 +19,7 @@ use crate::protocol::limits::{CallLimits, REQUEST_BYTES_MAX, too_many_bytes};
 use crate::protocol::{Reason, RpcError};
 
 /// The size of the prefix of each gRPC message: a compression flag and the length.
-const FRAME_HEADER_BYTES: usize = 5;
+pub(crate) const FRAME_HEADER_BYTES: usize = 5;
 
 /// Marks a request that came directly from this host, over loopback and through no proxy.
 #[derive(Clone, Copy, Debug)]
@@ -95,6 +95,8 @@ impl Frames {
             }
             let chunk = self.chunks.next().await.transpose()?;
             match chunk {
+                // This takes the chunk over without copying it, unless it is shared.
+                Some(chunk) if self.buffer.is_empty() => self.buffer = chunk.into(),
                 Some(chunk) => self.buffer.extend_from_slice(&chunk),
                 None if self.buffer.is_empty() => return Ok(None),
                 // tonic reports a truncated frame without decoding it.

@@ -1,6 +1,5 @@
 //! Names the leader in a follower's HTTP responses, so that a client can skip the forwarding from then on.
 
-use axum::extract::State;
 use axum::http::HeaderValue;
 use axum::response::Response;
 
@@ -9,7 +8,7 @@ use crate::jobtracker::JobTracker;
 const LEADER_HEADER: &str = "x-raftsman-leader";
 
 /// Only successful responses get the header, so that a caller without a valid token does not learn the address.
-pub(crate) async fn add(State(tracker): State<JobTracker>, mut response: Response) -> Response {
+pub(crate) fn add(tracker: &JobTracker, mut response: Response) -> Response {
     if response.status().is_success()
         && let Some(leader) = &tracker.leadership().borrow().leader
         && leader.id != tracker.raft().id()

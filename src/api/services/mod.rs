@@ -5,6 +5,7 @@ pub(crate) mod access;
 pub(crate) mod alarm;
 pub(crate) mod audit;
 pub(crate) mod calendar;
+pub(crate) mod call_router;
 pub(crate) mod cluster;
 pub(crate) mod dispatch_controls;
 pub(crate) mod gate;

@@ -5,6 +5,8 @@
 //! results; the `bytes` module describes their lossless representation.
 
 mod bytes;
+#[cfg(feature = "server")]
+pub(crate) mod direct;
 mod enum_names;
 mod members;
 #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only a server reads requests"))]

@@ -27,7 +27,7 @@ use crate::protocol::{RpcError, duration, timestamp};
 /// untrusted input.
 const VIOLATIONS_MAX: usize = 100;
 /// No number, enum value, time or field mask is longer. Longer text is rejected before an error message could repeat it.
-const SCALAR_BYTES_MAX: usize = 4096;
+pub(super) const SCALAR_BYTES_MAX: usize = 4096;
 
 /// Parses the members of a JSON object into `message`.
 ///

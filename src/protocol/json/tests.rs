@@ -240,3 +240,113 @@ fn payloads_of_steps_are_read_like_that_of_a_job() {
     let payloads = [&steps[0], &steps[1], &steps[2], &steps[2].steps[0]].map(|step| step.payload.as_deref());
     assert_eq!(payloads, [Some(&b"{\"a\":1}"[..]), Some(&b""[..]), None, Some(&b"\xff"[..])]);
 }
+
+#[cfg(feature = "server")]
+mod direct {
+    use super::super::direct::Layout;
+    use super::super::{read_request, request_members};
+    use super::*;
+
+    /// Returns whether the text is converted directly. If so, it checks that reflection reads the same message.
+    fn is_read_directly(descriptor: &MessageDescriptor, text: &str) -> bool {
+        let mut encoded = Vec::new();
+        if Layout::of(descriptor).encode(text.as_bytes(), &mut encoded).is_none() {
+            return false;
+        }
+        let mut expected = DynamicMessage::new(descriptor.clone());
+        let members = request_members("body", json(text));
+        let lists = members.and_then(|members| read_request(&mut expected, &members, usize::MAX));
+        let lists = lists.unwrap_or_else(|error| panic!("only reflection rejects {text}: {error}"));
+        expected.merge(lists.as_slice()).expect("the lists were encoded with this descriptor");
+        let actual =
+            DynamicMessage::decode(descriptor.clone(), encoded.as_slice()).expect("it is valid protobuf");
+        assert_eq!(normalized(&actual), normalized(&expected), "{} {text}", descriptor.full_name());
+        true
+    }
+
+    fn random_messages(seeds: u64) -> impl Iterator<Item = (DynamicMessage, String)> {
+        (0..seeds).flat_map(|seed| {
+            let mut random = Rng::with_seed(seed);
+            public_messages().into_iter().map(move |descriptor| {
+                let message = normalized(&message(&mut random, &descriptor, 0));
+                let text = serde_json::to_string(&write(&message)).expect("all keys are strings");
+                (message, text)
+            })
+        })
+    }
+
+    #[test]
+    fn every_message_is_written_as_by_reflection() {
+        for (message, text) in random_messages(SEEDS / 2) {
+            let mut direct = Vec::new();
+            match Layout::of(&message.descriptor()).write(&message.encode_to_vec(), &mut direct) {
+                Some(()) => assert_eq!(String::from_utf8(direct).unwrap(), text),
+                None => assert!(text.contains("_mask"), "{text}"),
+            }
+        }
+    }
+
+    #[test]
+    fn secret_params_are_not_written() {
+        let secret_params = [("password".to_owned(), "hunter2".to_owned())].into();
+        let job = crate::protocol::pb::Job { secret_params, ..Default::default() };
+        let (layout, mut text) =
+            (Layout::of(&PROTOCOL.get_message_by_name("raftsman.v1.Job").unwrap()), Vec::new());
+        layout.write(&job.encode_to_vec(), &mut text).unwrap();
+        assert!(!String::from_utf8(text).unwrap().contains("hunter2"));
+    }
+
+    #[test]
+    fn every_message_is_read_as_by_reflection() {
+        for (message, text) in random_messages(SEEDS / 2) {
+            let is_unusual = text.contains("_mask") || text.contains("_base64");
+            assert!(is_read_directly(&message.descriptor(), &text) || is_unusual, "{text}");
+        }
+    }
+
+    #[test]
+    fn edited_text_is_accepted_only_if_reflection_agrees() {
+        const PIECES: [&str; 16] = [
+            "", " ", "null", "\"", "\"7\"", "-", "0", ".5", "e2", "true", "[]", "{}", ",", "\\u0061",
+            "\\ud800", "_base64",
+        ];
+        let (mut random, mut accepted) = (Rng::with_seed(1), 0);
+        for (message, text) in random_messages(3) {
+            let bounds: Vec<usize> =
+                text.match_indices(['"', ':', ',', '[', ']', '{', '}']).map(|(at, _)| at).collect();
+            for _ in 0..20 {
+                let first = random.usize(..bounds.len());
+                let from = bounds[first] + random.usize(..2);
+                let to = bounds.get(first + random.usize(..4)).map_or(from, |to| from.max(*to));
+                let edited = [&text[..from], PIECES[random.usize(..PIECES.len())], &text[to..]].concat();
+                accepted += u32::from(is_read_directly(&message.descriptor(), &edited));
+            }
+        }
+        assert!(accepted > 500, "only {accepted} edits were valid");
+    }
+
+    #[test]
+    fn conflicts_and_limits_are_left_to_reflection() {
+        let job = PROTOCOL.get_message_by_name("raftsman.v1.Job").unwrap();
+        let tags = |count| format!(r#"{{"tags":[{}]}}"#, vec![r#""a""#; count].join(","));
+        for valid in [
+            r#"{"payload":null}"#,
+            r#"{"payload_base64":"/w=="}"#,
+            r#"{"cron":null,"repeat":{}}"#,
+            &tags(65_536),
+        ] {
+            assert!(is_read_directly(&job, valid), "{valid:.100}");
+        }
+        for other in [
+            r#"{"kind":"a","kind":"b"}"#,
+            r#"{"params":{"a":"1","\u0061":"2"}}"#,
+            r#"{"cron":{},"repeat":{}}"#,
+            r#"{"payload":"a","payload_base64":"/w=="}"#,
+            &tags(65_537),
+            &format!(r#"{{"priority":"{}1"}}"#, "0".repeat(5000)),
+            &format!("{}{}", r#"{"steps":["#.repeat(20), "]}".repeat(20)),
+        ] {
+            assert!(!is_read_directly(&job, other), "{other:.100}");
+        }
+    }
+}

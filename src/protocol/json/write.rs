@@ -46,7 +46,7 @@ pub fn write(message: &DynamicMessage) -> Object {
     object
 }
 
-fn is_always_written(field: &FieldDescriptor) -> bool {
+pub(super) fn is_always_written(field: &FieldDescriptor) -> bool {
     let is_empty_when_absent =
         matches!(field.kind(), Kind::String | Kind::Bytes | Kind::Enum(_)) || is_id(field);
     !field.supports_presence() && (field.is_list() || !is_empty_when_absent)

@@ -3,53 +3,71 @@
 //! The request message is produced lazily, when the service first reads its body. The services check the
 //! caller before that, so the body of a denied HTTP request is never read or parsed.
 
-use axum::Router;
-use axum::body::{Body, Bytes};
+use std::future::poll_fn;
+use std::pin::Pin;
+
+use axum::body::{Body, Bytes, HttpBody as _};
 use axum::http::header::CONTENT_TYPE;
-use axum::http::request::Parts;
-use axum::http::{HeaderName, HeaderValue, Method, Request, Version};
+use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Version};
 use futures_util::{TryFutureExt as _, stream};
-use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
+use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tonic::codec::{DecodeBuf, Decoder};
-use tonic::codegen::Service as _;
 use tonic::{Code, Status, Streaming};
 
-use crate::protocol::RpcError;
+use super::requests::PendingRequest;
+use crate::api::common::call_metrics::Transport;
+use crate::api::common::request_limits::FRAME_HEADER_BYTES;
+use crate::api::services::call_router::CallRouter;
+use crate::protocol::{Reason, RpcError};
 
 /// The W3C trace context headers.
 static TRACE_CONTEXT: [HeaderName; 2] =
     [HeaderName::from_static("traceparent"), HeaderName::from_static("tracestate")];
 
-/// The gRPC services of the client port.
-#[derive(Clone, Debug)]
-pub(super) struct GrpcServices(pub(super) Router);
+/// The responses of a call, as gRPC frames.
+pub(super) struct Replies(Body);
 
-impl GrpcServices {
-    /// Makes a call and returns its responses. The caller's identity and trace context are taken from `head`.
-    pub(super) async fn call(
-        mut self,
-        call: &MethodDescriptor,
-        head: Parts,
-        frame: impl Future<Output = Result<Bytes, RpcError>> + Send + 'static,
-    ) -> Result<Streaming<DynamicMessage>, Status> {
-        let mut request = Request::new(Body::from_stream(stream::once(frame.map_err(Status::from))));
-        let path = format!("/{}/{}", call.parent_service().full_name(), call.name());
-        *request.uri_mut() = path.parse().expect("proto names form a valid path");
-        *request.method_mut() = Method::POST;
-        *request.version_mut() = Version::HTTP_2;
-        let traced =
-            TRACE_CONTEXT.iter().filter_map(|name| Some((name.clone(), head.headers.get(name)?.clone())));
-        request.headers_mut().extend(traced);
-        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-        *request.extensions_mut() = head.extensions;
-        // A router is always ready.
-        let Ok(response) = self.0.call(request).await;
-        let (head, body) = response.into_parts();
-        if let Some(status) = Status::from_header_map(&head.headers).filter(|it| it.code() != Code::Ok) {
-            return Err(status);
+/// Makes a call. `extensions` holds the caller's identity.
+pub(super) async fn call(
+    calls: &CallRouter,
+    pending: PendingRequest,
+    extensions: Extensions,
+    body: Body,
+) -> Result<Replies, Status> {
+    let mut request = Request::new(Body::empty());
+    *request.uri_mut() = pending.rule.grpc_path.clone();
+    *request.method_mut() = Method::POST;
+    *request.version_mut() = Version::HTTP_2;
+    let traced =
+        TRACE_CONTEXT.iter().filter_map(|name| Some((name.clone(), pending.headers.get(name)?.clone())));
+    request.headers_mut().extend(traced);
+    request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    *request.extensions_mut() = extensions;
+    *request.body_mut() = Body::from_stream(stream::once(pending.into_frame(body).map_err(Status::from)));
+    let (head, body) = calls.call(Transport::Http, request).await.into_parts();
+    check_status(&head.headers).map(|()| Replies(body))
+}
+
+fn check_status(headers: &HeaderMap) -> Result<(), Status> {
+    Status::from_header_map(headers).filter(|status| status.code() != Code::Ok).map_or(Ok(()), Err)
+}
+
+impl Replies {
+    /// Returns the encoded response of a unary call. tonic puts a message and its header into one piece of the body.
+    pub(super) async fn only(mut self) -> Result<Bytes, Status> {
+        let frame = poll_fn(|context| Pin::new(&mut self.0).poll_frame(context)).await;
+        let frame = frame.transpose().map_err(|error| Status::from_error(error.into()))?;
+        match frame.map(http_body::Frame::into_data) {
+            Some(Ok(data)) if data.len() >= FRAME_HEADER_BYTES => return Ok(data.slice(FRAME_HEADER_BYTES..)),
+            Some(Err(frame)) => frame.trailers_ref().map_or(Ok(()), check_status)?,
+            Some(Ok(_)) | None => {}
         }
+        Err(RpcError::unknown(Reason::Internal, "the call returned no response").into())
+    }
+
+    pub(super) fn stream(self, of: MessageDescriptor) -> Streaming<DynamicMessage> {
         // A response needs no size limit here: it is in memory already.
-        Ok(Streaming::new_response(DynamicDecoder(call.output()), body, head.status, None, Some(usize::MAX)))
+        Streaming::new_response(DynamicDecoder(of), self.0, StatusCode::OK, None, Some(usize::MAX))
     }
 }
 

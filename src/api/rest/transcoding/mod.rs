@@ -17,23 +17,23 @@ mod routes;
 mod sse;
 
 use axum::Router;
-use axum::extract::{Request, State};
-use axum::http::HeaderValue;
+use axum::body::Body;
+use axum::extract::Request;
 use axum::http::header::{ALLOW, CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
+use axum::http::{HeaderValue, Method};
 use axum::response::{IntoResponse, Response};
-use axum::routing::any;
 
-use grpc_call::GrpcServices;
 use preconditions::Handling;
 use requests::PendingRequest;
 use routes::{RULES, RouteMatch};
 
 use crate::api::common::http_errors::{ErrorResponse, error_response};
+use crate::api::services::call_router::CallRouter;
 use crate::protocol::{Reason, RpcError};
 
-/// Returns the `/v1` routes. `calls` is the router of the port's gRPC services.
-pub(crate) fn routes(calls: Router) -> Router {
-    Router::new().route("/v1/{*path}", any(handle)).with_state(GrpcServices(calls))
+/// Whether the path belongs to the HTTP API.
+pub(crate) fn serves(path: &str) -> bool {
+    path.strip_prefix("/v1/").is_some_and(|rest| !rest.is_empty())
 }
 
 /// Returns the routes of the API documentation.
@@ -41,15 +41,19 @@ pub(crate) fn docs_routes() -> Router {
     docs_page::routes()
 }
 
-async fn handle(State(calls): State<GrpcServices>, request: Request) -> Response {
+pub(crate) async fn handle(calls: &CallRouter, request: Request) -> Response {
+    let is_head = request.method() == Method::HEAD;
     let mut response = transcode(calls, request).await.unwrap_or_else(IntoResponse::into_response);
+    if is_head {
+        *response.body_mut() = Body::empty();
+    }
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 
-async fn transcode(calls: GrpcServices, request: Request) -> Result<Response, ErrorResponse> {
+async fn transcode(calls: &CallRouter, request: Request) -> Result<Response, ErrorResponse> {
     let (head, body) = request.into_parts();
     let path = head.uri.path();
     let (rule, values) = match RULES.find(&head.method, path) {
@@ -71,11 +75,10 @@ async fn transcode(calls: GrpcServices, request: Request) -> Result<Response, Er
     let handling = Handling::of(&head.headers);
     let failed = |status: tonic::Status| handling.failure(&status.into());
     let query = head.uri.query().unwrap_or_default().to_owned();
-    let frame = PendingRequest { rule, values, query, headers: head.headers.clone() }.into_frame(body);
-    let mut replies = calls.call(&rule.call, head, frame).await.map_err(failed)?;
+    let pending = PendingRequest { rule, values, query, headers: head.headers };
+    let replies = grpc_call::call(calls, pending, head.extensions, body).await.map_err(failed)?;
     if rule.call.is_server_streaming() {
-        return Ok(sse::response(replies));
+        return Ok(sse::response(replies.stream(rule.call.output())));
     }
-    let missing = || error_response(&RpcError::unknown(Reason::Internal, "the call returned no response"));
-    Ok(handling.response(&replies.message().await.map_err(failed)?.ok_or_else(missing)?))
+    Ok(handling.response(rule, &replies.only().await.map_err(failed)?))
 }

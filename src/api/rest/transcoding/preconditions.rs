@@ -6,7 +6,7 @@
 use axum::http::header::{ETAG, IF_MATCH};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
-use prost_reflect::{DynamicMessage, Kind, ReflectMessage as _};
+use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _};
 
 use super::responses;
 use super::routes::Rule;
@@ -63,14 +63,18 @@ impl Handling {
         error_response_with_status(self.status(rpc_error.reason), rpc_error)
     }
 
-    pub(super) fn response(self, message: &DynamicMessage) -> Response {
+    pub(super) fn response(self, rule: &Rule, reply: &[u8]) -> Response {
         let is_strict = self.has_if_match || self.prefers_strict;
+        if !is_strict && !rule.reports_revision {
+            return responses::message(rule, reply);
+        }
+        let message = &responses::decode(rule, reply);
         // A rollback reports its outcome and revision in the response of its update.
         let update = message.get_field_by_name("update");
         let result = update.as_ref().and_then(|update| update.as_message()).unwrap_or(message);
         let mut response = match is_strict.then(|| self.unmet(result)).flatten() {
             Some(unmet) => responses::unmet(message, &unmet),
-            None => responses::message(message),
+            None => responses::message(rule, reply),
         };
         if let Some(revision) = revision(result).filter(|_| response.status().is_success()) {
             response.headers_mut().insert(
@@ -152,6 +156,11 @@ fn enum_value(message: &DynamicMessage, name: &str) -> Option<String> {
     let field = message.descriptor().get_field_by_name(name)?;
     let Kind::Enum(values) = field.kind() else { return None };
     Some(enum_name(&values, message.get_field(&field).as_enum_number()?))
+}
+
+/// Whether [`revision`] can find one in a response of this type.
+pub(super) fn may_report_revision(response: &MessageDescriptor) -> bool {
+    ["revision", "job", "update"].iter().any(|name| response.get_field_by_name(name).is_some())
 }
 
 /// The revision of the job that a response describes.

@@ -5,15 +5,17 @@ use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use futures_util::StreamExt as _;
 use prost::Message as _;
-use prost_reflect::{DynamicMessage, Kind, ReflectMessage as _, Value};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage as _, Value};
 use prost_types::FieldMask;
 use serde_json::value::RawValue;
 use tokio::sync::Semaphore;
 
 use super::preconditions;
-use super::routes::{PathValues, Rule};
+use super::routes::{DirectBody, PathValues, Rule};
 use super::sse::RESUME_FIELDS;
+use crate::api::common::request_limits::FRAME_HEADER_BYTES;
 use crate::domain::FieldError;
+use crate::protocol::json::direct::put_delimited;
 use crate::protocol::json::{
     Members, PROTOCOL, present_field_paths, read_request, read_text_at, request_members,
 };
@@ -23,7 +25,7 @@ use crate::protocol::{Reason, RpcError};
 /// Enough for the JSON form of a 4 MiB request, which is the limit of a call.
 const BODY_BYTES_MAX: usize = 12 << 20;
 /// A larger body is parsed on a blocking thread, so that it cannot delay Raft's heartbeats.
-const INLINE_BYTES_MAX: usize = 16 << 10;
+const INLINE_BYTES_MAX: usize = 64 << 10;
 /// Limits how many large bodies are parsed at once, which bounds their CPU use and working memory.
 static PARSERS: Semaphore = Semaphore::const_new(4);
 /// The maximum number of invalid query parameters that one error lists.
@@ -59,6 +61,44 @@ impl PendingRequest {
     }
 
     fn encode(self, body: Vec<u8>) -> Result<Bytes, RpcError> {
+        let mut frame = match self.encode_directly(&body) {
+            Some(frame) => frame,
+            None => self.encode_by_reflection(body)?,
+        };
+        let length = u32::try_from(frame.len() - FRAME_HEADER_BYTES).expect("the limit is smaller");
+        // The header's first byte stays 0, which means that the message is not compressed.
+        frame[1..FRAME_HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
+        Ok(frame.into())
+    }
+
+    /// Returns `None` if the request is invalid or unusual, or if a parameter may conflict with the body.
+    fn encode_directly(&self, body: &[u8]) -> Option<Vec<u8>> {
+        let DirectBody { layout, field } = self.rule.direct_body.as_ref()?;
+        require_json(&self.headers).ok()?;
+        let mut frame = Vec::with_capacity(body.len() + 128);
+        frame.resize(FRAME_HEADER_BYTES, 0);
+        let in_body = match *field {
+            Some(number) => {
+                put_delimited(number, &mut frame, |out| layout.encode(body, out)).map(|_| vec![number])
+            }
+            None => layout.encode(body, &mut frame),
+        }?;
+        let mut parameters = DynamicMessage::new(self.rule.call.input());
+        for (path, text) in self.parameters().ok()? {
+            let field = self.rule.call.input().get_field_by_name(path.split('.').next()?)?;
+            let is_in_body = |field: FieldDescriptor| in_body.contains(&field.number());
+            if field.containing_oneof().is_some_and(|oneof| oneof.fields().any(is_in_body))
+                || is_in_body(field)
+            {
+                return None;
+            }
+            read_text_at(&mut parameters, &path, &text).ok()?;
+        }
+        parameters.encode_raw(&mut frame);
+        (frame.len() - FRAME_HEADER_BYTES <= bytes_max(&self.rule.call)).then_some(frame)
+    }
+
+    fn encode_by_reflection(&self, body: Vec<u8>) -> Result<Vec<u8>, RpcError> {
         let mut message = DynamicMessage::new(self.rule.call.input());
         let bytes_max = bytes_max(&self.rule.call);
         let mut lists = Vec::new();
@@ -67,36 +107,36 @@ impl PendingRequest {
             lists = apply_body(&mut message, field, &body, bytes_max)?;
         }
         drop(body);
-        self.apply_parameters(&mut message)?;
+        let invalid =
+            self.parameters()?.filter_map(|(path, text)| read_text_at(&mut message, &path, &text).err());
+        let invalid: Vec<FieldError> = invalid.take(VIOLATIONS_MAX).collect();
+        if !invalid.is_empty() {
+            return Err(RpcError::invalid_fields(invalid));
+        }
         let length = lists.len() + message.encoded_len();
         if length > bytes_max {
             return Err(too_many_bytes(bytes_max));
         }
-        // The frame header: not compressed, and the length.
-        let mut frame = vec![0_u8];
-        frame.extend(u32::try_from(length).expect("the limit is smaller").to_be_bytes());
+        let mut frame = vec![0_u8; FRAME_HEADER_BYTES];
         frame.reserve_exact(length);
         frame.extend(lists);
         message.encode_raw(&mut frame);
-        Ok(frame.into())
+        Ok(frame)
     }
 
-    fn apply_parameters(self, message: &mut DynamicMessage) -> Result<(), RpcError> {
+    /// Returns the field paths and values that the query, the headers and the path hold.
+    fn parameters(&self) -> Result<impl Iterator<Item = (String, String)>, RpcError> {
         let query = form_urlencoded::parse(self.query.as_bytes());
         let query = query.map(|(name, value)| (name.into_owned(), value.into_owned()));
         let header = |name: &str, field: &str| {
-            let (first, _) = field.split_once('.').unwrap_or((field, ""));
-            message.descriptor().get_field_by_name(first)?;
             let text = self.headers.get(name)?.to_str().unwrap_or("?");
+            self.rule.call.input().get_field_by_name(field.split('.').next()?)?;
             Some((field.to_owned(), text.to_owned()))
         };
         let resume = RESUME_FIELDS.map(|fields| header(LAST_EVENT_ID, fields.request_field));
         let revision = preconditions::expected_revision(self.rule, &self.headers)?;
         let headers = [header(IDEMPOTENCY_KEY, "idempotency.request_id"), revision].into_iter().chain(resume);
-        let all = query.chain(headers.flatten()).chain(self.values);
-        let invalid = all.filter_map(|(field, text)| read_text_at(message, &field, &text).err());
-        let invalid: Vec<FieldError> = invalid.take(VIOLATIONS_MAX).collect();
-        if invalid.is_empty() { Ok(()) } else { Err(RpcError::invalid_fields(invalid)) }
+        Ok(query.chain(headers.flatten()).chain(self.values.iter().cloned()))
     }
 }
 
@@ -194,4 +234,54 @@ async fn read_body(headers: &HeaderMap, body: Body) -> Result<Vec<u8>, RpcError>
         read.extend_from_slice(&piece);
     }
     Ok(read)
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::{HeaderValue, Method};
+
+    use super::super::routes::{RULES, RouteMatch};
+    use super::*;
+
+    /// Returns whether the request is converted directly. If so, it checks that reflection produces the same message.
+    fn is_direct(target: &str, key: Option<&'static str>, body: &str) -> bool {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let RouteMatch::Rule(rule, values) = RULES.find(&Method::POST, path) else {
+            panic!("no route for {path}")
+        };
+        let mut headers =
+            HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+        key.map(|key| headers.insert(IDEMPOTENCY_KEY, HeaderValue::from_static(key)));
+        let request = PendingRequest { rule, values, query: query.into(), headers };
+        let Some(direct) = request.encode_directly(body.as_bytes()) else { return false };
+        let reflected = request.encode_by_reflection(body.into()).expect("the request is valid");
+        let decode = |frame: &[u8]| DynamicMessage::decode(rule.call.input(), &frame[FRAME_HEADER_BYTES..]);
+        assert_eq!(decode(&direct), decode(&reflected), "{target} {body}");
+        true
+    }
+
+    #[test]
+    fn the_calls_of_a_typical_job_are_converted_directly() {
+        let job = r#"{"task_id":"a","node_group":"g","kind":"k","payload":{"order":1},"params":{"a":"b"}}"#;
+        assert!(is_direct("/v1/jobs", Some("key"), job));
+        assert!(is_direct("/v1/jobs/batch", Some("key"), &format!(r#"{{"jobs":[{job},{job}]}}"#)));
+        assert!(is_direct("/v1/poll", None, r#"{"node_group":"g","capacity":8,"running":["4194305"]}"#));
+        let line = r#"{"number":1,"time":"2031-04-05T06:07:08.000Z","level":"INFO","text":"a\n"}"#;
+        assert!(is_direct(
+            "/v1/report",
+            None,
+            &format!(r#"{{"logs":[{{"execution":"7","lines":[{line}]}}]}}"#)
+        ));
+        let results = r#"{"results":[{"execution":"7","action":"EXECUTE_SUCCESS","result":"done"}]}"#;
+        assert!(is_direct("/v1/complete", None, results));
+        assert!(is_direct("/v1/jobs/42.0/cancel", None, r#"{"reason":"a"}"#));
+    }
+
+    #[test]
+    fn a_parameter_that_overrides_or_contradicts_the_body_needs_reflection() {
+        assert!(!is_direct("/v1/jobs?job.priority=0", None, r#"{"priority":5}"#));
+        assert!(!is_direct("/v1/jobs/batch", Some("key"), r#"{"idempotency":{"request_id":"other"}}"#));
+        assert!(!is_direct("/v1/jobs/42.0/cancel", None, r#"{"task":{"node_group":"g","task_id":"a"}}"#));
+        assert!(!is_direct("/v1/jobs?nothing=1", None, "{}"));
+    }
 }

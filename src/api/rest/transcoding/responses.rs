@@ -1,17 +1,31 @@
 //! Builds HTTP responses from response messages.
 
+use axum::body::Body;
+use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use prost_reflect::DynamicMessage;
 
 use super::preconditions::Unmet;
+use super::routes::Rule;
 use crate::api::common::http_errors::{JSON, error, error_info};
 use crate::protocol::json::write;
 use crate::protocol::{NOT_APPLIED, OUTCOME_TRAILER};
 
-pub(super) fn message(reply: &DynamicMessage) -> Response {
-    let text = serde_json::to_string(&write(reply)).expect("all keys are strings") + "\n";
-    ([(CONTENT_TYPE, JSON)], text).into_response()
+/// Decodes the response of the rule's call.
+pub(super) fn decode(rule: &Rule, reply: &[u8]) -> DynamicMessage {
+    DynamicMessage::decode(rule.call.output(), reply).expect("the service encoded a message of this type")
+}
+
+pub(super) fn message(rule: &Rule, reply: &[u8]) -> Response {
+    let mut text = Vec::with_capacity(reply.len() * 3 / 2 + 512);
+    if rule.output.write(reply, &mut text).is_none() {
+        text = serde_json::to_vec(&write(&decode(rule, reply))).expect("all keys are strings");
+    }
+    text.push(b'\n');
+    let mut response = Response::new(Body::from(text));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
+    response
 }
 
 /// Builds the response for an unmet precondition: the message with an additional `error` field.

@@ -5,11 +5,13 @@
 
 use std::sync::LazyLock;
 
-use axum::http::Method;
+use axum::http::{Method, Uri};
 use percent_encoding::percent_decode_str;
 use prost_reflect::{DynamicMessage, MethodDescriptor, Value};
 
+use super::preconditions;
 use crate::protocol::json::PROTOCOL;
+use crate::protocol::json::direct::Layout;
 
 /// All rules of the protocol.
 pub(super) static RULES: LazyLock<Rules> = LazyLock::new(|| {
@@ -28,6 +30,34 @@ pub(super) struct Rule {
     /// The field that the body maps to. `*` is the whole request, and `None` means that there is no body.
     pub(super) body: Option<String>,
     pub(super) call: MethodDescriptor,
+    pub(super) grpc_path: Uri,
+    /// `None` if there is no body, or if it needs more than a direct conversion.
+    pub(super) direct_body: Option<DirectBody>,
+    pub(super) output: &'static Layout,
+    /// Whether a response may have an `ETag`.
+    pub(super) reports_revision: bool,
+}
+
+/// How a body is converted directly to protobuf.
+#[derive(Debug)]
+pub(super) struct DirectBody {
+    pub(super) layout: &'static Layout,
+    /// The number of the request's field that the body maps to, or `None` if it is the whole request.
+    pub(super) field: Option<u32>,
+}
+
+impl DirectBody {
+    fn of(call: &MethodDescriptor, body: &str) -> Option<DirectBody> {
+        let input = call.input();
+        // The mask of an update is derived from the members of its body.
+        if input.get_field_by_name("update_mask").is_some() {
+            return None;
+        }
+        let Some(field) = input.get_field_by_name(body) else {
+            return Some(DirectBody { layout: Layout::of(&input), field: None });
+        };
+        Some(DirectBody { layout: Layout::of(field.kind().as_message()?), field: Some(field.number()) })
+    }
 }
 
 /// One segment of a path template.
@@ -141,7 +171,17 @@ fn parse_rule(rule: &DynamicMessage, call: &MethodDescriptor) -> Rule {
             Some((method, path))
         });
     let (method, path) = methods.next_back().expect("a rule has a path");
-    Rule { method, path: parts(&path), body: text("body"), call: call.clone() }
+    let (body, grpc_path) = (text("body"), format!("/{}/{}", call.parent_service().full_name(), call.name()));
+    Rule {
+        method,
+        path: parts(&path),
+        direct_body: body.as_deref().and_then(|body| DirectBody::of(call, body)),
+        body,
+        call: call.clone(),
+        grpc_path: grpc_path.parse().expect("proto names form a valid path"),
+        output: Layout::of(&call.output()),
+        reports_revision: preconditions::may_report_revision(&call.output()),
+    }
 }
 
 #[cfg(test)]
