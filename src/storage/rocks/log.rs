@@ -1,8 +1,8 @@
 //! Stores the Raft log in RocksDB, in one column family whose WAL is synced on demand.
 //!
-//! An entry is written twice: to the WAL, and to a blob file where it stays until it is purged. Compaction
-//! rewrites only its key. This matters because an fsync has to wait for any other writes and file deletions
-//! in progress.
+//! An entry goes to the WAL, and later to a blob file where it stays until it is purged. A large batch skips the
+//! WAL and goes to its blob file at once. Compaction rewrites only the keys. This matters because an fsync has
+//! to wait for any other writes and file deletions in progress.
 
 use std::fmt;
 use std::path::Path;
@@ -12,7 +12,8 @@ use std::thread::{self, JoinHandle};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use rocksdb::{
-    DB, DBCompressionType, DBRecoveryMode, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch,
+    DB, DBCompressionType, DBRecoveryMode, Env, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch,
+    WriteOptions,
 };
 
 use super::{MANIFEST_BYTES_MAX, SST_PARTITION_BY_TABLE, max_open_files, usage, wal_headers};
@@ -27,6 +28,8 @@ const MEMTABLES_MAX: i32 = 32;
 /// Records of at least this size are stored in blob files. The vote and the other metadata must be smaller:
 /// they are long-lived, and would keep their blob file and all later ones from being deleted.
 const BLOB_BYTES_MIN: u64 = 256;
+/// A batch of this size is flushed instead of written to the WAL. That halves its bytes, but takes several fsyncs.
+const FLUSHED_BATCH_BYTES_MIN: usize = 512 << 10;
 
 pub(super) struct RocksLog {
     db: Arc<DB>,
@@ -74,7 +77,14 @@ impl LogEngine for RocksLog {
                 Change::DeleteRange(from, to) => batch.delete_range(*from, *to),
             }
         }
-        self.db.write(batch).map_err(engine_error)
+        if batch.size_in_bytes() < FLUSHED_BATCH_BYTES_MIN {
+            return self.db.write(batch).map_err(engine_error);
+        }
+        let mut without_wal = WriteOptions::default();
+        without_wal.disable_wal(true);
+        self.db.write_opt(batch, &without_wal).map_err(engine_error)?;
+        // The flush must precede the next write. Otherwise a crash could lose this batch and keep that one.
+        self.db.flush().map_err(engine_error)
     }
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Records<'_> {
@@ -156,6 +166,10 @@ pub(super) fn options() -> Options {
     options.set_level_zero_slowdown_writes_trigger(64);
     options.set_level_zero_stop_writes_trigger(128);
     options.set_max_background_jobs(2);
+    // The log and the state share RocksDB's threads, and each uses one per pool. Appends must not wait for the state's work.
+    let mut threads = Env::new().expect("RocksDB's default environment exists");
+    threads.set_high_priority_background_threads(2);
+    threads.set_low_priority_background_threads(2);
     options.set_bytes_per_sync(1 << 20);
     options.set_max_open_files(max_open_files(FileShares::now().log));
     options.set_max_manifest_file_size(MANIFEST_BYTES_MAX);
@@ -183,6 +197,28 @@ mod tests {
     fn blobs(dir: &Path) -> Vec<String> {
         let names = crate::storage::files::names(dir).unwrap().into_iter();
         names.filter(|name| name.ends_with(".blob")).collect()
+    }
+
+    #[test]
+    fn large_batch_is_written_once_and_survives_a_crash_between_small_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = RocksLog::open(dir.path()).unwrap();
+        let records = [vec![1; 100], vec![2; FLUSHED_BATCH_BYTES_MIN], vec![3; 100]];
+        for (index, record) in (0..).zip(&records) {
+            log.write(&[Change::Put(&key(index), record)]).unwrap();
+            log.sync().unwrap();
+        }
+        // A copy of the open database has what a crash would leave.
+        let crashed = tempfile::tempdir().unwrap();
+        let mut wal_bytes = 0;
+        for name in crate::storage::files::names(dir.path()).unwrap() {
+            // An obsolete file may be deleted concurrently.
+            let bytes = std::fs::copy(dir.path().join(&name), crashed.path().join(&name)).unwrap_or(0);
+            wal_bytes += if name.ends_with(".log") { bytes } else { 0 };
+        }
+        assert!(wal_bytes < 1_000, "the WAL has {wal_bytes} bytes");
+        let log = RocksLog::open(crashed.path()).unwrap();
+        assert!(log.scan(b"e", b"f").map(|found| found.unwrap().1).eq(records));
     }
 
     #[test]
