@@ -53,6 +53,7 @@ export default {
   'limit.request_window': '请求 ID 的保留时长，用于对重试的请求去重',
   'limit.finished_kept': '已结束实例的保留时长',
   'limit.finished_runs_max': '每个节点组最多保留的已结束实例数，超出时先清理最早的',
+  'limit.finished_bytes_max': '所有已结束实例的总大小上限，超出时先清理占用最多的节点组中最早的实例；0 表示不限制',
   'limit.dead_kept': '重试耗尽队列中的实例在此时长内不受已结束实例保留策略的限制',
   'limit.dead_runs_max': '每个节点组的重试耗尽队列中，最多有多少个实例不受已结束实例保留策略的限制',
   'limit.offline_kept': '离线 TaskTracker 在列表中的保留时长',

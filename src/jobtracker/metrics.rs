@@ -157,6 +157,11 @@ pub const METRICS: &[Metric] = &[
     g("raftsman_disk_free_bytes", "", "Free bytes on the file system of the data directory."),
     g("raftsman_disk_size_bytes", "", "Total size of the file system of the data directory, in bytes."),
     g(
+        "raftsman_finished_bytes",
+        "",
+        "The size of the finished runs that counts towards `finished_bytes_max`.",
+    ),
+    g(
         "raftsman_machine_memory_bytes",
         "",
         "The host's memory in bytes, or the memory limit of the process's container or service \
@@ -362,6 +367,8 @@ fn node(tracker: &JobTracker) {
     gauge!("raftsman_disk_damage_found").set(f64::from(u8::from(tracker.found_damage())));
     gauge!("raftsman_disk_repair_pending").set(f64::from(u8::from(tracker.raft().awaits_repair().is_some())));
     gauge!("raftsman_disk_low").set(f64::from(u8::from(tracker.is_disk_low())));
+    gauge!("raftsman_finished_bytes")
+        .set(tracker.with_state(|machine| machine.tables().history_bytes()) as f64);
     for (rule, raised) in tracker.raised_alarms() {
         gauge!("raftsman_alarm_raised", "rule" => rule.as_str()).set(raised as f64);
     }

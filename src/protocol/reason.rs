@@ -95,18 +95,19 @@ reasons! {
         fix "Ask an admin for a token with the role, node group or kind that the error names."
     JobNotFound "JOB_NOT_FOUND" NotFound 404 Never exit 3:
         "The job does not exist, is outside the token's scope, or was purged with its last \
-         run. Retention is bounded by both age and count: a finished run is purged after \
+         run. Retention is bounded by age, count and size: a finished run is purged after \
          `finished_retention` (default: 7 days), or earlier once its node group has more than \
          `finished_runs_max` finished runs (default: 1,000,000, which is about 17 minutes at \
-         1,000 runs per second)."
-        fix "Search for the job with `raftsman job list`. To retain history for longer, raise both \
+         1,000 runs per second) or all finished runs exceed `finished_bytes_max` (default: 4 GiB)."
+        fix "Search for the job with `raftsman job list`. To retain history for longer, raise these \
          limits with `raftsman cluster limits`."
     RunNotFound "RUN_NOT_FOUND" NotFound 404 Never exit 3:
         "The run does not exist, is not in the state that the call requires, or was purged. A \
          finished run is purged after `finished_retention` (default: 7 days), or earlier once \
-         its node group has more than `finished_runs_max` finished runs (default: 1,000,000)."
+         its node group has more than `finished_runs_max` finished runs (default: 1,000,000) or all \
+         finished runs exceed `finished_bytes_max` (default: 4 GiB)."
         fix "List the job's runs with `raftsman job runs`. To retain history for longer, raise \
-         both limits with `raftsman cluster limits`."
+         these limits with `raftsman cluster limits`."
     NodeNotFound "NODE_NOT_FOUND" NotFound 404 Never exit 3:
         "The JobTracker is not a member of the cluster, or is unreachable."
         fix "Check its name, address and health with `raftsman cluster status`."

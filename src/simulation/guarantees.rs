@@ -314,7 +314,7 @@ fn groups_of(machine: &StateMachine) -> Result<Groups, CheckFailure> {
 /// Checks that the groups' counters match a scan of the run histories.
 fn check_counters(expected: &Groups, gone: &Groups, machine: &StateMachine) -> Result<(), CheckFailure> {
     for (name, row) in groups_of(machine)? {
-        let counted = GroupRow { stale: 0, log_lines_dropped: 0, ..row };
+        let counted = GroupRow { stale: 0, log_lines_dropped: 0, extension: Default::default(), ..row };
         let scanned = expected.get(&name).copied().unwrap_or_default();
         if let Some(gone) = gone.get(&name) {
             // The runs of deleted jobs can no longer be scanned.

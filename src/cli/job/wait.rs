@@ -206,7 +206,7 @@ mod tests {
             error: 42.0 could not be queried: no leader [NO_LEADER]
               The job is still submitted. Do not submit it again; wait for it with `raftsman job wait 42.0 --addr n1:5870`
             error: request not applied: no leader [JOB_NOT_FOUND]
-              Search for the job with `raftsman job list`. To retain history for longer, raise both limits with `raftsman cluster limits`.
+              Search for the job with `raftsman job list`. To retain history for longer, raise these limits with `raftsman cluster limits`.
         "#]]
         .assert_eq(&texts.concat());
     }

@@ -127,7 +127,7 @@ mod tests {
              | limit | default | allowed | description |\n|---|---|---|---|\n",
         );
         for field in FIELDS {
-            let default = match (field.unit, field.get(&Limits::default())) {
+            let default = match (field.unit, field.get(&Limits::of_new_cluster())) {
                 (LimitUnit::Count, count) => count.to_string(),
                 (LimitUnit::Bytes, bytes) => Size(bytes).to_string(),
                 (LimitUnit::Millis, millis) => Millis::new(millis).toml().trim_matches('"').to_owned(),

@@ -1,7 +1,9 @@
 //! Raises the feature level. All replicas switch at the same log entry.
 
 use crate::state_machine::schema::command::RaiseLevel;
-use crate::state_machine::schema::level::NEWEST;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::level::{FIRST, HISTORY_BYTES, NEWEST};
+use crate::state_machine::schema::limits::Limits;
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
@@ -13,8 +15,18 @@ pub(super) fn apply(change: &mut Change<'_>, raise: &RaiseLevel) -> Result<Reply
         return Err(BaseError::UnsupportedLevel { level: raise.to });
     }
     let rises = raise.to > change.feature_level();
+    if raise.to >= HISTORY_BYTES && is_new_cluster(change)? {
+        change.set_limits(Limits::of_new_cluster());
+    }
     if rises {
         change.set_feature_level(raise.to);
     }
     Ok(Reply::Changed(rises))
+}
+
+/// A cluster is created at the first level, and raised before it accepts jobs.
+fn is_new_cluster(change: &Change<'_>) -> Result<bool, BaseError> {
+    Ok(change.feature_level() == FIRST
+        && *change.limits() == Limits::default()
+        && change.scan(&Key::first_group(), &Key::first_client(), 1)?.is_empty())
 }

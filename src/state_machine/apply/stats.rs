@@ -6,6 +6,7 @@
 
 use crate::domain::Timestamp;
 use crate::state_machine::schema::command::{GroupSample, Stats, TrackerSample};
+use crate::state_machine::schema::extension::GroupExtension;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::schema::row::Row;
@@ -36,7 +37,8 @@ pub(super) fn apply(change: &mut Change<'_>, stats: &Stats) -> Result<Reply, Bas
 /// Stores the sample of a node group. A group without a row never had a job, so its sample is ignored.
 fn store_group_sample(change: &mut Change<'_>, sample: &GroupSample) -> Result<(), BaseError> {
     let (group, minute) = (&sample.node_group, last_complete_minute(change));
-    let Some(counts) = change.group_row(group)? else { return Ok(()) };
+    let Some(mut counts) = change.group_row(group)? else { return Ok(()) };
+    counts.extension = GroupExtension::default();
     let mut row = change.group_stats(minute, group)?.map_or_else(GroupStats::default, |row| *row);
     let before = change.sampled(group)?.unwrap_or_default();
     row.counts = counts.since(&before).plus(&row.counts);

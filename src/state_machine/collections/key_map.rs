@@ -251,19 +251,6 @@ impl<V> KeyMap<V> {
         self.len() == 0
     }
 
-    /// The number of keys of the table with this tag.
-    pub(crate) fn len_of(&self, table: u8) -> usize {
-        match table {
-            tag::JOB => self.jobs.len(),
-            tag::TASK_KEY => self.task_keys.values().map(TaskKeys::len).sum(),
-            tag::ACTIVE => self.active.len(),
-            tag::HISTORY => self.history.len(),
-            tag::FINISHED => self.finished.values().map(BTreeMap::len).sum(),
-            tag::TREE => self.trees.len(),
-            _ => self.others.iter().flat_map(BTreeMap::keys).filter(|key| key.tag() == table).count(),
-        }
-    }
-
     pub(crate) fn get(&self, key: &Key) -> Option<&V> {
         match key {
             Key::Job(job) => self.jobs.get(job),

@@ -71,7 +71,7 @@ mod tests {
     use super::super::key_map::KeyMap;
     use super::*;
     use crate::domain::Position;
-    use crate::state_machine::schema::key::{Key, tag};
+    use crate::state_machine::schema::key::Key;
 
     fn key() -> impl Strategy<Value = Key> {
         (0..3_u64, 0..6_u8, 0..2_u64, 0..6_u32).prop_map(|(tree, part, node, number)| {
@@ -100,7 +100,6 @@ mod tests {
                 model.extend(stays.then(|| (key.clone(), at)));
                 prop_assert_eq!((map.len(), map.get(&key)), (model.len(), model.get(&key)));
             }
-            prop_assert_eq!(map.len_of(tag::TREE), model.keys().filter(|key| key.tag() == tag::TREE).count());
             let within = model.iter().filter(|(key, _)| from < **key && **key < to);
             let expected: Vec<_> = within.map(|(key, value)| (key.clone(), value)).collect();
             prop_assert!(map.range(Bound::Excluded(&from), &to).eq(expected.iter().cloned()));

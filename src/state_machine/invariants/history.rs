@@ -39,6 +39,10 @@ pub(super) fn finished_index_mirrors_history(rows: &AllRows, violations: &mut Ve
         if row.retained != is {
             violations.push(Violation::RetainedCount(group.clone(), row.retained, is));
         }
+        let bytes = rows.finished_bytes.get(group).copied().unwrap_or_default();
+        if row.extension.finished_bytes != bytes {
+            violations.push(Violation::History("finished run", row.extension.finished_bytes, bytes));
+        }
     }
 }
 

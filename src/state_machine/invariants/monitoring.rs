@@ -80,7 +80,7 @@ pub(super) fn stats_rows_are_counted_and_aligned(
     }
     for (group, then) in &rows.sampled {
         let now = rows.groups.get(group).copied().unwrap_or_default();
-        if now.since(then).plus(then) != now {
+        if (GroupRow { extension: now.extension, ..now.since(then).plus(then) }) != now {
             violations.push(Violation::Sampled(group.clone()));
         }
     }

@@ -39,6 +39,7 @@ pub(super) struct AllRows {
     /// The size of each line.
     pub(super) job_log: BTreeMap<(RunId, Position), u64>,
     pub(super) trackers: BTreeMap<(NodeGroup, Identity), Arc<TrackerRow>>,
+    pub(super) finished_bytes: BTreeMap<NodeGroup, u64>,
     pub(super) groups: BTreeMap<NodeGroup, GroupRow>,
     pub(super) clients: BTreeMap<ClientId, ClientRow>,
     pub(super) session_replies: BTreeSet<(ClientId, u64)>,
@@ -92,8 +93,9 @@ impl AllRows {
             (Key::Active(run), Row::Active(row)) => drop(self.active.insert(run, row)),
             (Key::Periodic(job), Row::Periodic(row)) => drop(self.periodic.insert(job, row)),
             (Key::History(run), Row::History(row)) => drop(self.history.insert(run, row)),
-            (Key::Finished(group, at, first), Row::Finished(runs)) => {
-                let runs = finished_index::runs_of(first, runs);
+            (Key::Finished(group, at, first), Row::Finished(row)) => {
+                *self.finished_bytes.entry(group.clone()).or_default() += row.extension.bytes;
+                let runs = finished_index::runs_of(first, row.runs);
                 self.finished.extend(runs.into_iter().map(|run| (group.clone(), at, run)));
             }
             (Key::DeadRun(group, at, run), Row::DeadRun) => {

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use super::history_size;
 use crate::domain::{NodeGroup, RunId, Timestamp};
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::row::{HistoryRow, Row};
@@ -26,10 +27,11 @@ pub(crate) fn release(
     new: HistoryRow,
 ) -> Result<(), BaseError> {
     let ended = old.ended;
+    let bytes = history_size::of_run(change, run, &new, change.job(run.job)?.as_deref())?;
     change.update_history(run, old, new)?;
     let Some(group) = remove(change, run, ended)? else { return Ok(()) };
     change.retained_runs().include(&group, ended);
-    change.put_untyped(Key::Finished(group, ended, run), Row::Finished(Vec::new()))
+    change.put_finished_alone(&group, ended, run, bytes)
 }
 
 /// Removes a run from the dead-run table. Returns its node group if it was there.

@@ -3,15 +3,16 @@
 
 use bytes::Bytes;
 
-use super::{dead_queue, feedback, gates, job_alarms, manual_retry, revision, start, workflow};
+use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
 use crate::domain::{Action, JobId, RunId};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::extension::{ActiveRunExtension, HistoryExtension};
+use crate::state_machine::schema::finished_index::FinishedBatch;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::level::{EXTENSIONS, JOB_SETS};
 use crate::state_machine::schema::row::{
-    ActiveRun, FinalState, GroupRow, HistoryRow, JobRow, PeriodicRow, Recurrence, Row, SkipReason,
+    ActiveRun, FinalState, GroupRow, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason,
 };
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
@@ -78,11 +79,12 @@ pub(crate) fn end_run(
     if let Some(job) = newest.as_ref().filter(|_| change.feature_level() >= JOB_SETS && !is_child) {
         job_alarms::on_run_ended(change, run, &job.spec, &history, live.stop)?;
     }
+    let bytes = history_size::of_run(change, run, &history, newest.as_deref())?;
     change.put_history(run, history)?;
     if final_state == FinalState::Dead && change.feature_level() >= EXTENSIONS && !is_child {
         dead_queue::protect(change, &live.node_group, run);
     } else {
-        change.put_finished(&live.node_group, run)?;
+        change.put_finished(&live.node_group, run, bytes)?;
     }
     if let Some(original) = live.extension.resolves {
         manual_retry::on_retry_ended(change, run, original, live.executions)?;
@@ -184,16 +186,17 @@ fn mark_end(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     }
     let end = RunId::of_whole(id);
     change.effect(Effect::Finished(end));
-    change.put_untyped(Key::Finished(mark.0.clone(), mark.1, end), Row::Finished(Vec::new()))?;
+    change.put_finished_alone(&mark.0, mark.1, end, history_size::of_job(change, &row))?;
     change.put_job(id, JobRow { end_marker: Some(mark), ..JobRow::clone(&row) })
 }
 
 /// Removes the job's end marker, because the job has ended again or is being removed.
 pub(crate) fn unmark_end(change: &mut Change<'_>, id: JobId, row: &JobRow) -> Result<(), BaseError> {
-    match &row.end_marker {
-        Some((group, at)) => change.delete(Key::Finished(group.clone(), *at, RunId::of_whole(id))),
-        None => Ok(()),
-    }
+    let Some((group, at)) = &row.end_marker else { return Ok(()) };
+    change.rewrite_finished(
+        group,
+        FinishedBatch { at: *at, first: RunId::of_whole(id), runs: Vec::new(), bytes: 0 },
+    )
 }
 
 /// Starts a one-shot revision that had to wait for the executing runs of older revisions.

@@ -7,6 +7,7 @@ pub(super) mod due;
 pub(super) mod end;
 pub(super) mod feedback;
 pub(super) mod gates;
+mod history_size;
 pub(super) mod job_alarms;
 pub(super) mod manual_retry;
 pub(super) mod manual_run;

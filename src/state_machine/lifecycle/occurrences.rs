@@ -126,7 +126,7 @@ pub(crate) fn skip(
         extension: Sparse::default(),
     };
     change.count(&spec.node_group, |group| group.retained += 1)?;
-    change.put_finished(&spec.node_group, run)?;
+    change.put_finished(&spec.node_group, run, super::history_size::of_run(change, run, &history, None)?)?;
     change.put_history(run, history)
 }
 

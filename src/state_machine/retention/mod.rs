@@ -2,6 +2,7 @@
 
 pub(crate) mod expire;
 mod job_details;
+mod oldest_runs;
 pub(crate) mod purge_search;
 
 pub(crate) use job_details::remove_job_details;

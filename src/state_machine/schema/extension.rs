@@ -108,6 +108,26 @@ extension! {
         [tag 1, level 7] dead_kept: Millis = Millis::from_secs(30 * 24 * 3600),
         /// How many unresolved dead runs of a node group are exempt. Each takes about 50 bytes of memory.
         [tag 2, level 7] dead_runs_max: u64 = 100_000,
+        /// The maximum size of the finished runs of all node groups; 0 means unlimited. A new cluster starts with a limit.
+        [tag 3, level 11] finished_bytes_max: u64 = 0,
+    }
+}
+
+extension! {
+    /// Further fields of a [`FinishedRow`](super::finished_index::FinishedRow).
+    #[derive(Copy)]
+    pub struct FinishedExtension {
+        /// The total size of the runs. Each of them counts as an equal share of it.
+        [tag 1, level 11] bytes: u64 = 0,
+    }
+}
+
+extension! {
+    /// Further fields of a [`GroupRow`](super::row::GroupRow). Samples and statistics do not store them.
+    #[derive(Copy)]
+    pub struct GroupExtension {
+        /// The total size of the group's rows in the index of finished runs.
+        [tag 1, level 11] finished_bytes: u64 = 0,
     }
 }
 

@@ -1,11 +1,39 @@
-//! A decoded row of the index of finished runs, which is ordered by end time. A row lists all runs that one
+//! A row of the index of finished runs, which is ordered by end time. A row lists all runs that one
 //! command finished in a node group, because runs usually finish in batches of hundreds. It can also mark the
 //! end of a job itself.
 
+use std::fmt;
+
+use super::extension::FinishedExtension;
 use super::key::Key;
 use super::row::Row;
+use crate::domain::extension::Extension as _;
 use crate::domain::{RunId, Timestamp};
 
+/// The stored row.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct FinishedRow {
+    /// An empty list stands for only the run in the key.
+    pub runs: Vec<RunId>,
+    pub extension: FinishedExtension,
+}
+
+/// Shows only the runs unless the extension is in use, as released samples do.
+impl fmt::Debug for FinishedRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.runs.fmt(f)?;
+        if self.extension.is_empty() { Ok(()) } else { write!(f, " {:?}", self.extension) }
+    }
+}
+
+impl Row {
+    /// Returns a row of the index whose runs have a total size of `bytes`.
+    pub(crate) fn finished(runs: Vec<RunId>, bytes: u64) -> Row {
+        Row::Finished(FinishedRow { runs, extension: FinishedExtension { bytes } })
+    }
+}
+
+/// A row together with its key.
 #[derive(Clone, Debug)]
 pub(crate) struct FinishedBatch {
     pub(crate) at: Timestamp,
@@ -13,13 +41,25 @@ pub(crate) struct FinishedBatch {
     pub(crate) first: RunId,
     /// In the order in which they finished.
     pub(crate) runs: Vec<RunId>,
+    /// The size of the runs that the row had when it was read. It is 0 for those that finished before feature level 11.
+    pub(crate) bytes: u64,
 }
 
 impl FinishedBatch {
     /// Returns `None` for a row of another table.
     pub(crate) fn read((key, row): (Key, Row)) -> Option<FinishedBatch> {
-        let (Key::Finished(_, at, first), Row::Finished(runs)) = (key, row) else { return None };
-        Some(FinishedBatch { at, first, runs: runs_of(first, runs) })
+        let (Key::Finished(_, at, first), Row::Finished(row)) = (key, row) else { return None };
+        Some(FinishedBatch { at, first, runs: runs_of(first, row.runs), bytes: row.extension.bytes })
+    }
+
+    /// Returns how many of the runs must go to free `bytes`. It may be more than there are.
+    pub(crate) fn runs_to_free(&self, bytes: u64) -> usize {
+        match (bytes, self.bytes) {
+            (0, _) => 0,
+            (_, 0) => usize::MAX,
+            _ => usize::try_from(bytes.saturating_mul(self.runs.len() as u64).div_ceil(self.bytes))
+                .unwrap_or(usize::MAX),
+        }
     }
 }
 

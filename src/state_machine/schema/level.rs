@@ -19,6 +19,7 @@
 //! | 8 | `ApplyJobs` and `PruneJobs`: job sets; the description, owner, tags and notification policy of a job; revision history; run summaries; `TriggerWith`; `SetJobAlarms` and the alarms about jobs; `SetTarget` |
 //! | 9 | Workflows, `Emit` and `RetrySteps`; shards and broadcasts; labels and sticky keys |
 //! | 10 | `ChangeGate`: gates; debounce; `SetCalendar`: business calendars; the start, end and spread of periodic jobs; node groups take turns in a `Tick` |
+//! | 11 | The size of finished runs is counted and limited; `Expire` purges log lines in bulk |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -44,5 +45,9 @@ pub const WORKFLOWS: u32 = 9;
 pub const GATES: u32 = 10;
 /// If more timers are due than one `Tick` processes, the node groups take turns.
 pub const FAIR_TIMERS: u32 = GATES;
+/// Finished runs count their size, and `finished_bytes_max` may be set.
+pub const HISTORY_BYTES: u32 = 11;
+/// `Expire` purges the runs of all node groups as one batch, and their log lines with range deletions.
+pub const BATCH_PURGE: u32 = HISTORY_BYTES;
 /// The highest level that this release supports.
-pub const NEWEST: u32 = 10;
+pub const NEWEST: u32 = 11;

@@ -44,6 +44,9 @@ pub const EXPIRE_MAX: usize = 1024;
 /// The maximum number of runs that one `Expire` may purge with range deletions, which takes a millisecond or
 /// two.
 pub const EXPIRE_RANGE_RUNS_MAX: usize = 2 * EXPIRE_MAX;
+/// The number of job log lines after which an `Expire` stops purging those of finished runs. It is small in tests so that they reach
+/// it.
+pub(crate) const EXPIRE_LINES_MAX: usize = if cfg!(test) { 64 } else { 16 * EXPIRE_MAX };
 /// The maximum number of runs that one `Purge` may purge. It exceeds the number of runs that finish while a
 /// `Purge` is prepared and committed.
 pub const PURGE_MAX: usize = 16 * EXPIRE_MAX;
@@ -362,6 +365,14 @@ pub const FIELDS: &[LimitField] = &[
         get: |limits| limits.extension.dead_runs_max,
         set: |limits, value| limits.extension.dead_runs_max = value,
     },
+    LimitField {
+        name: "finished_bytes_max",
+        unit: LimitUnit::Bytes,
+        description: "maximum total size of finished runs; the oldest of the largest node groups are purged \
+         first; 0 means unlimited",
+        get: |limits| limits.extension.finished_bytes_max,
+        set: |limits, value| limits.extension.finished_bytes_max = value,
+    },
 ];
 
 impl LimitField {
@@ -377,6 +388,13 @@ impl LimitField {
 }
 
 impl Limits {
+    /// The limits of a cluster that is created today. An upgraded one has no size limit for finished runs until its operator sets one,
+    /// because the upgrade would otherwise delete history.
+    pub fn of_new_cluster() -> Limits {
+        let extension = LimitsExtension { finished_bytes_max: 4 << 30, ..LimitsExtension::default() };
+        Limits { extension, ..Limits::default() }
+    }
+
     /// Validates the limits. The error texts can become part of a stored reply, so they must not change.
     ///
     /// # Errors

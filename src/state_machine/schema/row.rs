@@ -11,7 +11,10 @@ use super::alarm::{AlarmRow, SilenceRow};
 use super::audit::{AuditRange, AuditRow};
 use super::calendar::CalendarRow;
 use super::command::{Fingerprint, OfflineReason, ReclaimReason, RequestKey};
-use super::extension::{ActiveRunExtension, HistoryExtension, MetaExtension, PeriodicExtension};
+use super::extension::{
+    ActiveRunExtension, GroupExtension, HistoryExtension, MetaExtension, PeriodicExtension,
+};
+use super::finished_index::FinishedRow;
 use super::gate::{GateKeyRow, GateRow};
 use super::job_set::{AppliedJob, SetMemberRow};
 use super::limits::{AddedLimits, Limits};
@@ -41,8 +44,8 @@ pub enum Row {
     Active(Arc<ActiveRun>),
     Periodic(Arc<PeriodicRow>),
     History(Arc<HistoryRow>),
-    /// The runs that one command finished in a node group. An empty list stands for only the run in the key.
-    Finished(Vec<RunId>),
+    /// The runs that one command finished in a node group.
+    Finished(FinishedRow),
     JobLog(Box<JobLogRow>),
     Tracker(Arc<TrackerRow>),
     Group(Box<GroupRow>),
@@ -569,6 +572,8 @@ pub struct GroupRow {
     pub log_lines_dropped: u64,
     /// The number of finished runs that are currently retained.
     pub retained: u64,
+    #[serde(skip)]
+    pub extension: GroupExtension,
 }
 
 /// The feedback for one finished run, stored until a JobClient of the group acknowledges it. The run id
@@ -770,6 +775,7 @@ impl GroupRow {
             exe_exception: join(self.exe_exception, other.exe_exception),
             log_lines_dropped: join(self.log_lines_dropped, other.log_lines_dropped),
             retained: self.retained,
+            extension: GroupExtension::default(),
         }
     }
 

@@ -1,15 +1,19 @@
 //! The stored lines of the job log: output of user code, and events that no other row records. All lines are
 //! written and deleted through this module, so that it can track their total size and find the oldest ones.
 
+use std::ops::Bound;
+
 use super::base_store::BaseError;
+use super::state::Tables;
 use super::transaction::Change;
-use crate::domain::{Position, RunId, Timestamp};
+use crate::domain::{JobId, Position, RunId, Timestamp};
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::row::{JobLogKind, JobLogRow, LogAgeRow, Row};
 
 /// The approximate size of a line without its text: its key, its row's frame and its share of a retention
 /// record.
 const LINE_BYTES: u64 = 64;
+const END_OF_RECORDS: Key = Key::LogAge(Position::MAX, RunId { job: JobId(Position::MIN), number: 0 });
 
 /// Returns the size that a line counts towards `Limits::job_log_bytes_max`.
 pub(crate) fn line_bytes(row: &JobLogRow) -> u64 {
@@ -101,6 +105,17 @@ pub(crate) fn purge(
     Ok(purged)
 }
 
+/// Returns a lower bound for the positions of the retention records. New records have higher positions than all earlier ones.
+fn first_record(tables: &Tables) -> Result<Position, BaseError> {
+    let mut from = tables.log_ages_from.lock();
+    let start = Key::LogAge(*from, RunId::default());
+    *from = match tables.scan(Bound::Included(&start), &END_OF_RECORDS).next().transpose()? {
+        Some((Key::LogAge(first, _), _)) => first,
+        Some(_) | None => Position::new(tables.meta.id_base + tables.meta.applied, 0),
+    };
+    Ok(*from)
+}
+
 /// Purges the oldest lines until none is older than `oldest_retained` and the rest fit in `bytes_max`.
 /// Returns false if it used up `budget` row deletions.
 pub(crate) fn purge_old(
@@ -109,8 +124,7 @@ pub(crate) fn purge_old(
     bytes_max: u64,
     mut budget: usize,
 ) -> Result<bool, BaseError> {
-    let (from, to) =
-        (Key::LogAge(Position::MIN, RunId::default()), Key::LogAge(Position::MAX, RunId::default()));
+    let (from, to) = (Key::LogAge(first_record(change.tables_before())?, RunId::default()), END_OF_RECORDS);
     // Fast path: this runs many times per second while runs are being purged, and the oldest line usually
     // stays.
     let is_old = |(_, row): &(Key, Row)| matches!(row, Row::LogAge(row) if row.at < oldest_retained);

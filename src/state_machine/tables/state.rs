@@ -7,6 +7,7 @@ use std::ops::{Bound, Deref};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::base_store::{BaseError, BaseStore};
 use super::rebuild;
@@ -14,7 +15,7 @@ use super::row_reader::Rows;
 use super::secondary_index::SecondaryIndex;
 use super::write_buffer::WriteBuffer;
 use super::write_set::Write;
-use crate::domain::{ExecutionId, Identity, JobId, NodeGroup, Timestamp};
+use crate::domain::{ExecutionId, Identity, JobId, NodeGroup, Position, Timestamp};
 use crate::state_machine::index::active::Indexes;
 use crate::state_machine::index::retained_runs::RetainedRuns;
 use crate::state_machine::schema::codec::{self, CodecError};
@@ -32,6 +33,8 @@ pub struct Tables {
     /// The disk contains the changes of all entries up to this index, and of no later entry.
     flushed: u64,
     pub(crate) retained_runs: RetainedRuns,
+    /// No retention record of the job log precedes this position. Scans start here, after the tombstones of purged records.
+    pub(crate) log_ages_from: Mutex<Position>,
     pub(crate) indexes: Indexes,
     secondary_index: Arc<SecondaryIndex>,
 }
@@ -50,8 +53,14 @@ impl Tables {
     pub(crate) fn open(base: Arc<dyn BaseStore>) -> Result<Tables, BaseError> {
         let (retained_runs, indexes) = (RetainedRuns::default(), Indexes::default());
         let secondary_index = Arc::default();
-        let mut tables =
-            Tables { rows: Rows::new(base), flushed: 0, retained_runs, indexes, secondary_index };
+        let mut tables = Tables {
+            rows: Rows::new(base),
+            flushed: 0,
+            retained_runs,
+            log_ages_from: Mutex::new(Position::MIN),
+            indexes,
+            secondary_index,
+        };
         match tables.get(&Key::Meta)? {
             Some(Row::Meta(meta)) if meta.feature_level > NEWEST => {
                 return Err(BaseError::UnsupportedLevel { level: meta.feature_level });
@@ -124,6 +133,11 @@ impl Tables {
     /// How many runs of a node group count towards `finished_runs_max`.
     pub fn finished_runs(&self, group: &NodeGroup) -> u64 {
         self.retained_runs.count_towards_limit(group, self.indexes.dead_runs())
+    }
+
+    /// The size of all finished runs that counts towards `finished_bytes_max`.
+    pub fn history_bytes(&self) -> u64 {
+        self.retained_runs.bytes()
     }
 
     /// Whether this node group, or any, has reached `finished_runs_max`.

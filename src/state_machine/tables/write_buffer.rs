@@ -29,6 +29,8 @@ pub struct WriteBuffer {
     last_index: u64,
     /// The approximate size in memory and on disk.
     bytes: usize,
+    /// The approximate size of each table's changes, indexed by its tag.
+    changed_bytes: Vec<usize>,
     /// The number of entries in `rows` that are cached reads rather than changes.
     cached_rows: usize,
     /// The secondary index keys of the changed jobs, computed on first use.
@@ -98,9 +100,9 @@ impl WriteBuffer {
         self.rows.len()
     }
 
-    /// The number of rows of the table with this tag, including cached ones.
-    pub fn len_of(&self, table: u8) -> usize {
-        self.rows.len_of(table)
+    /// The approximate size of the changes to the table with this tag.
+    pub fn changed_bytes_of(&self, table: u8) -> usize {
+        self.changed_bytes.get(usize::from(table)).copied().unwrap_or(0)
     }
 
     /// The approximate size in bytes.
@@ -206,7 +208,12 @@ impl WriteBuffer {
     pub(crate) fn put(&mut self, index: u64, key: Key, row: Option<Row>, is_new: bool) {
         self.last_index = index;
         self.index_segment.take();
+        let table = usize::from(key.tag());
+        if self.changed_bytes.len() <= table {
+            self.changed_bytes.resize(table + 1, 0);
+        }
         let (bytes, cached_rows) = (&mut self.bytes, &mut self.cached_rows);
+        let changed_bytes = &mut self.changed_bytes[table];
         self.rows.replace(key, |old| {
             let is_new = is_new || matches!(old, Some(BufferedRow::Created(_)));
             let slot = match (row, is_new) {
@@ -215,9 +222,11 @@ impl WriteBuffer {
                 (None, true) => None,
                 (None, false) => Some(BufferedRow::Deleted),
             };
-            *cached_rows -= usize::from(matches!(old, Some(BufferedRow::Cached(_))));
-            *bytes = (*bytes + slot.as_ref().map_or(0, estimated_bytes))
-                .saturating_sub(old.map_or(0, estimated_bytes));
+            let was_cached = matches!(old, Some(BufferedRow::Cached(_)));
+            let (added, removed) = (slot.as_ref().map_or(0, estimated_bytes), old.map_or(0, estimated_bytes));
+            *cached_rows -= usize::from(was_cached);
+            *bytes = (*bytes + added).saturating_sub(removed);
+            *changed_bytes = (*changed_bytes + added).saturating_sub(if was_cached { 0 } else { removed });
             slot
         });
     }
@@ -310,7 +319,7 @@ fn payload_bytes(row: &Row) -> usize {
             | crate::state_machine::schema::row::StoredReply::Changed(_)
             | crate::state_machine::schema::row::StoredReply::FeedbackMoved(_) => 0,
         },
-        Row::Finished(runs) => runs.len() * 16,
+        Row::Finished(row) => row.runs.len() * 16,
         Row::Audit(row) => row.reason.len() + row.signed_by.len(),
         Row::Feedback(row) => row.result.len() + row.error.len() + row.handler_error.len(),
         Row::TrackerLabels(labels) => labels.iter().map(|(name, value)| name.len() + value.len()).sum(),

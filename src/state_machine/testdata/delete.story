@@ -35,4 +35,4 @@ at 2200 expire -> ok
 show rows
     | Active 1, Group 1, Job 1, JobLog 1, LogAge 2, NodeEvent 1, Periodic 1, TaskKey 1, Tracker 1
 show group trade
-    | Group(GroupRow { submitted: 6, dispatched: 2, succeeded: 0, failed: 0, dead: 1, cancelled: 2, skipped: 0, retried: 0, reclaimed: 0, stale: 0, exe_success: 0, exe_failed: 0, exe_later: 0, exe_exception: 1, log_lines_dropped: 0, retained: 0 })
+    | Group(GroupRow { submitted: 6, dispatched: 2, succeeded: 0, failed: 0, dead: 1, cancelled: 2, skipped: 0, retried: 0, reclaimed: 0, stale: 0, exe_success: 0, exe_failed: 0, exe_later: 0, exe_exception: 1, log_lines_dropped: 0, retained: 0, extension: {} })

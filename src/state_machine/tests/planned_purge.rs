@@ -1,6 +1,7 @@
 //! Tests purges that the leader's search plans: they save reads on the replicas, and all replicas purge the
 //! same rows whatever happens before the command is applied.
 
+mod batches;
 mod job_details;
 mod trees;
 

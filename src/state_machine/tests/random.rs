@@ -7,6 +7,7 @@
 
 mod commands;
 mod feedback;
+mod history_size;
 mod job_sets;
 mod jobs;
 mod manual_retries;

@@ -39,6 +39,8 @@ stories! {
     e2_cancel_in_every_state
     expiry
     feature_level
+    history_size_after_an_upgrade
+    history_size_limit
     job_log
     job_log_retention
     limits

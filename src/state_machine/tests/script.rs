@@ -593,6 +593,7 @@ impl<'a> CommandParser<'a> {
                 let mut extension = now.extension;
                 extension.dead_kept = self.duration("dead").unwrap_or(extension.dead_kept);
                 extension.dead_runs_max = self.number("deadruns").unwrap_or(extension.dead_runs_max);
+                extension.finished_bytes_max = self.number("bytes").unwrap_or(extension.finished_bytes_max);
                 extension
             },
             ..now

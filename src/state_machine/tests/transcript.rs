@@ -192,6 +192,13 @@ pub(super) fn show(machine: &StateMachine, words: &[&str]) -> Vec<String> {
             rows(tables, &from, &to).iter().map(node_event).collect()
         }
         ["counts", group] => vec![format!("{:?}", tables.indexes().group(&NodeGroup::new(group).unwrap()))],
+        ["bytes"] => {
+            vec![format!(
+                "{} of {}",
+                tables.history_bytes(),
+                tables.meta().limits.extension.finished_bytes_max
+            )]
+        }
         ["logbytes"] => vec![tables.meta().job_log_bytes.to_string()],
         ["due"] => {
             let due = machine.tables().indexes().due(Timestamp::MAX);

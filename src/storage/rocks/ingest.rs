@@ -3,7 +3,7 @@
 //! The rows are already sorted, so they need no memtable. A file whose keys follow all existing keys goes
 //! directly to the lowest level, where it is not compacted again.
 //!
-//! A file's level depends on its first and last key. A table with many rows in the buffer therefore gets its
+//! A file's level depends on its first and last key. A table with much data in the buffer therefore gets its
 //! own files, including one for the keys beyond all older rows; most new rows of tables keyed by id or time
 //! belong there. The other tables share files, which overlap older files and are soon compacted with them.
 //! Separate small files would accumulate by the thousand, and each would have to be opened for reads.
@@ -24,8 +24,8 @@ use crate::storage::files::remove_dir;
 
 /// The subdirectory in which SST files are built before ingestion. RocksDB ignores subdirectories.
 const DIR: &str = "incoming";
-/// A table with at least this many rows in a write buffer gets its own files.
-const OWN_FILES_ROWS_MIN: usize = 4_096;
+/// A table whose changes in a write buffer have at least this estimated size gets its own files. That is 4,096 small rows.
+const OWN_FILES_BYTES_MIN: usize = 640 << 10;
 
 /// Ingests write buffers into one database.
 pub(super) struct SstIngester {
@@ -39,7 +39,7 @@ pub(super) struct SstIngester {
 /// The kind of rows that one SST file holds. The `u8` identifies the table.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FileKind {
-    /// Tables with few rows.
+    /// Tables with little data.
     Shared,
     Deleted(u8),
     Changed(u8),
@@ -84,7 +84,7 @@ impl SstIngester {
             }
             if key[0] != table {
                 table = key[0];
-                has_own_files = buffer.len_of(table) >= OWN_FILES_ROWS_MIN;
+                has_own_files = buffer.changed_bytes_of(table) >= OWN_FILES_BYTES_MIN;
             }
             let kind = match files.kind {
                 // A range tombstone does not delete rows of its own file. That matches the write buffer,
@@ -219,6 +219,7 @@ mod tests {
     use crate::storage::engine::StateEngine as _;
 
     const LOWEST_LEVEL: i32 = 6;
+    const OWN_FILES_ROWS_MIN: usize = 4_096;
 
     fn job(number: u64) -> Key {
         Key::Job(JobId(Position::from_u64(number)))
@@ -232,7 +233,7 @@ mod tests {
         let rows = 2 * OWN_FILES_ROWS_MIN as u64;
         for round in 0..8_u64 {
             let new = (round * rows..(round + 1) * rows)
-                .map(|number| (job(number), Some(Row::Finished(Vec::new()))));
+                .map(|number| (job(number), Some(Row::finished(Vec::new(), 0))));
             // Among the oldest rows, one is deleted individually between two deleted ranges.
             let old = round.checked_sub(2).map(|old| old * rows);
             let ranges =
@@ -242,6 +243,23 @@ mod tests {
             base.write_durably(&buffer.with_deleted_ranges(ranges)).unwrap();
             let first_new = Some(job(round * rows).to_bytes());
             let file = base.db.live_files().unwrap().into_iter().find(|file| file.start_key == first_new);
+            assert_eq!(file.map(|file| file.level), Some(LOWEST_LEVEL), "round {round}");
+        }
+    }
+
+    #[test]
+    fn few_large_rows_reach_lowest_level() {
+        let dir = tempfile::tempdir().unwrap();
+        let base = RocksBase::open(dir.path()).unwrap();
+        base.db.set_options(&[("disable_auto_compactions", "true")]).unwrap();
+        for round in 0..4_u64 {
+            // An index row with this many runs has 64 KiB.
+            let row = || Some(Row::finished(vec![crate::domain::RunId::default(); 4_096], 0));
+            let jobs = (round * 16..(round + 1) * 16).map(|number| (job(number), row()));
+            let other_table = (Key::RaftMeta(0), Some(Row::RaftMeta(Bytes::new())));
+            base.write_durably(&WriteBuffer::from_changes(round + 1, jobs.chain([other_table]))).unwrap();
+            let first = Some(job(round * 16).to_bytes());
+            let file = base.db.live_files().unwrap().into_iter().find(|file| file.start_key == first);
             assert_eq!(file.map(|file| file.level), Some(LOWEST_LEVEL), "round {round}");
         }
     }

@@ -51,7 +51,7 @@ fn point_deletions_remove_exactly_their_rows() {
             let again = (0..random.u64(0..5)).map(|_| random.u64(0..=old));
             for number in again.chain(new.clone()).collect::<Vec<_>>() {
                 rows.insert(number);
-                changes.push((key(number), Some(Row::Finished(Vec::new()))));
+                changes.push((key(number), Some(Row::finished(Vec::new(), 0))));
             }
         }
         let buffer = WriteBuffer::from_changes(round, changes.into_iter());
@@ -84,7 +84,7 @@ fn range_deletions_remove_rows_except_in_open_views() {
         for (key, rows) in &mut tables {
             let old: Vec<u64> = rows.range(..new.start.saturating_sub(RETAINED_ROWS)).copied().collect();
             rows.extend(new.clone());
-            changes.extend(new.clone().map(|number| (key(number), Some(Row::Finished(Vec::new())))));
+            changes.extend(new.clone().map(|number| (key(number), Some(Row::finished(Vec::new(), 0)))));
             let retain_one_in = *random.choice(&[usize::MAX, 3_000, 100]).unwrap();
             let together: Vec<_> = old.split(|_| random.usize(0..retain_one_in) == 0).collect();
             for neighbours in together {
@@ -100,7 +100,7 @@ fn range_deletions_remove_rows_except_in_open_views() {
             if matches!(key(1), Key::TaskKey(..)) && random.u8(0..3) == 0 {
                 let number = random.u64(1..next);
                 reused += u32::from(rows.insert(number));
-                changes.push((key(number), Some(Row::Finished(Vec::new()))));
+                changes.push((key(number), Some(Row::finished(Vec::new(), 0))));
             }
         }
         let all = |base: &dyn crate::state_machine::BaseStore| {

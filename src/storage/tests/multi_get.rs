@@ -23,7 +23,7 @@ fn get_many_matches_point_lookups() {
     let mut random = fastrand::Rng::with_seed(seed("many rows at once"));
     let dir = tempfile::tempdir().unwrap();
     let base = RocksBase::open(dir.path()).unwrap();
-    let row = |number| Some(Row::Finished(vec![run(number)]));
+    let row = |number| Some(Row::finished(vec![run(number)], 0));
     base.write_durably(&WriteBuffer::from_changes(1, (0..ROWS).map(|number| (key(number), row(number)))))
         .unwrap();
     for round in 2..40 {

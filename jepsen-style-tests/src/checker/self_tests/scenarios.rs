@@ -51,9 +51,11 @@ fn the_model_tells_every_story_as_the_product_does() {
     for path in names.iter().filter(|path| path.extension().is_some_and(|end| end == "story")) {
         let name = path.file_name().unwrap().to_str().unwrap();
         let script = std::fs::read_to_string(path).unwrap();
-        // Scenarios at feature levels 8 and 9 are about job sets, revisions, alarms, workflows and routes, which
+        // Scenarios at these feature levels are about job sets, revisions, alarms, workflows, routes and sizes, which
         // the model does not have.
-        if BEYOND.contains(&name) || script.contains(" level 8") || script.contains(" level 9") {
+        if BEYOND.contains(&name)
+            || [8, 9, 11].iter().any(|level| script.contains(&format!(" level {level}")))
+        {
             continue;
         }
         let mut story = ScenarioRunner { name, ..ScenarioRunner::default() };

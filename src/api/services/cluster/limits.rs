@@ -86,7 +86,7 @@ fn limits_to_wire(limits: &Limits) -> Vec<pb::Limit> {
     let show = |field: &LimitField| pb::Limit {
         name: field.name.into(),
         value: field.get(limits),
-        default_value: field.get(&Limits::default()),
+        default_value: field.get(&Limits::of_new_cluster()),
         unit: unit(field.unit).into(),
         meaning: meaning(field).into(),
     };

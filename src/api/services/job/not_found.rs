@@ -30,6 +30,17 @@ fn retention(tracker: &JobTracker, group: Option<&NodeGroup>) -> String {
     let (limits, is_full) = tracker
         .with_state(|machine| (machine.tables().meta().limits, machine.tables().is_history_full(group)));
     let (max_age, runs_max) = (in_largest_unit(limits.finished_kept), limits.finished_runs_max);
+    let bytes_max = limits.extension.finished_bytes_max;
+    // The size falls a little below the limit with each purge.
+    if !is_full
+        && bytes_max > 0
+        && tracker.with_state(|machine| machine.tables().history_bytes()) >= bytes_max / 2
+    {
+        return format!(
+            "finished runs are removed after `finished_retention` = {max_age}, or earlier when they exceed \
+             `finished_bytes_max` = {bytes_max} bytes"
+        );
+    }
     if !is_full {
         return format!("finished runs are removed after `finished_retention` = {max_age}");
     }

@@ -441,11 +441,13 @@ impl LeaderState {
         let Some((group, _)) = tables.indexes().session(session) else { return };
         let ready = tables.indexes().unblocked_runs(group);
         let (retained, retained_max) = (tables.finished_runs(group), tables.meta().limits.finished_runs_max);
+        let is_too_large = tables.excess_history_bytes() > 0;
         let has_room = retained < retained_max.saturating_mul(RETENTION_OVERSHOOT_MAX)
+            && !is_too_large
             && !self.disk_low.load(Ordering::Relaxed);
         if ready > BACKLOG_RUNS && has_room {
             self.cleanup.postpone(now, started);
-        } else if retained >= retained_max {
+        } else if retained >= retained_max || is_too_large {
             self.cleanup.add_excess(started);
         }
     }

@@ -8,6 +8,7 @@ use std::ops::Bound;
 
 use crate::domain::{JobType, Millis, NodeGroup, Timestamp};
 use crate::state_machine::schema::command::{GroupSample, Stats};
+use crate::state_machine::schema::extension::GroupExtension;
 use crate::state_machine::schema::reply::Push;
 use crate::state_machine::schema::row::{GroupRow, Row};
 use crate::state_machine::schema::stats::{Histogram, SAMPLES_MAX};
@@ -100,7 +101,7 @@ impl StatsCollector {
             let (Key::Group(group), Row::Group(counts)) = row? else { continue };
             let (durations, depth) = (self.durations.remove(&group), depths.remove(&group));
             // Purging old runs does not count as activity.
-            let counts = GroupRow { retained: 0, ..*counts };
+            let counts = GroupRow { retained: 0, extension: GroupExtension::default(), ..*counts };
             let is_quiet = self.last_counts.get(&group) == Some(&counts);
             if durations.is_some() || depth.is_some() || !is_quiet {
                 let Durations { wait, run, cron_lateness } = durations.unwrap_or_default();

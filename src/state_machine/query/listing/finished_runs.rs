@@ -133,7 +133,7 @@ fn row_cursors(row: Result<(Key, Row), BaseError>) -> Vec<Result<EndCursor, Base
         Ok(row) => FinishedBatch::read(row),
         Err(error) => return vec![Err(error)],
     };
-    let Some(FinishedBatch { at, first, mut runs }) = row else { return Vec::new() };
+    let Some(FinishedBatch { at, first, mut runs, .. }) = row else { return Vec::new() };
     runs.sort_unstable();
     let runs = runs.into_iter().filter(|run| !run.is_whole());
     runs.map(|run| Ok(EndCursor { at, first, run })).collect()

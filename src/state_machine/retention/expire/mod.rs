@@ -1,4 +1,4 @@
-//! Retention cleanup. Purges finished runs (by age and by count per group), the remaining rows of deleted
+//! Retention cleanup. Purges finished runs (by age, by count per group and by size), the remaining rows of deleted
 //! jobs and purged workflows, job log lines, node events and audit records (by age and by size or count),
 //! request ids, client sessions, offline TaskTrackers, unacknowledged feedback, time series (by age and by
 //! count), recovered alarms and expired silences.
@@ -6,14 +6,17 @@
 //! Each command removes a bounded number of rows, and emits `Effect::MoreToExpire` if more remain.
 
 mod audit_records;
+mod batch_purge;
 mod dead_runs;
 mod deleted_job_runs;
 mod planned_purge;
 mod range_deletes;
+mod run_lines;
 mod unused_trees;
 
 use std::collections::BTreeMap;
 
+use super::oldest_runs::PURGE_BYTES_MAX;
 use super::remove_job_details;
 use crate::domain::{ClientId, JobId, Millis, NodeGroup, Position, RequestId, RunId, Timestamp};
 use crate::fault_injection::planted::{self, Bug};
@@ -22,7 +25,7 @@ use crate::state_machine::lifecycle::{active, dead_queue, end, feedback, requeue
 use crate::state_machine::schema::command::Purge;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::{RANGE_PURGE, WORKFLOWS};
+use crate::state_machine::schema::level::{BATCH_PURGE, RANGE_PURGE, WORKFLOWS};
 use crate::state_machine::schema::limits::{ALARM_RETENTION, EXPIRE_MAX, EXPIRE_RANGE_RUNS_MAX};
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::schema::row::{ActiveState, Row};
@@ -43,6 +46,9 @@ pub(crate) fn apply(change: &mut Change<'_>, plan: Option<&Purge>) -> Result<Rep
             purge_finished_runs(change)?;
         }
         None => purge_finished_runs(change)?,
+    }
+    if change.tables_before().excess_history_bytes() > PURGE_BYTES_MAX {
+        change.effect(Effect::MoreToExpire);
     }
     purge_deleted_jobs(change)?;
     unused_trees::purge(change)?;
@@ -103,6 +109,9 @@ struct RunPurge {
 /// Purges finished runs group by group, so that a large group does not hide another group that is over its
 /// limit.
 fn purge_finished_runs(change: &mut Change<'_>) -> Result<(), BaseError> {
+    if change.feature_level() >= BATCH_PURGE {
+        return batch_purge::purge(change);
+    }
     let mut purge = RunPurge::new();
     if change.feature_level() >= RANGE_PURGE {
         (purge.range_candidates, purge.budget) = (Some(Vec::new()), EXPIRE_RANGE_RUNS_MAX);
@@ -119,8 +128,9 @@ fn purge_finished_runs(change: &mut Change<'_>) -> Result<(), BaseError> {
     if purge.budget == 0 {
         change.effect(Effect::MoreToExpire);
     }
-    let others = range_deletes::purge_jobs(change, purge.range_candidates.take().unwrap_or_default())?;
-    purge.purge_individually(change, others)
+    let others = range_deletes::purge_jobs(change, purge.range_candidates.take().unwrap_or_default(), None)?;
+    let have_lines = purge.have_lines;
+    purge.purge_individually(change, others, |_| have_lines)
 }
 
 impl RunPurge {
@@ -193,8 +203,13 @@ impl RunPurge {
     }
 
     /// Purges runs whose log lines are already removed, and then every job that has no runs left.
-    fn purge_individually(self, change: &mut Change<'_>, runs: Vec<RunId>) -> Result<(), BaseError> {
-        let RunPurge { mut jobs, have_lines, .. } = self;
+    fn purge_individually(
+        self,
+        change: &mut Change<'_>,
+        runs: Vec<RunId>,
+        may_have_lines: impl Fn(JobId) -> bool,
+    ) -> Result<(), BaseError> {
+        let mut jobs = self.jobs;
         change.release_trees_of(&runs)?;
         for run in runs {
             change.delete(Key::History(run))?;
@@ -202,8 +217,9 @@ impl RunPurge {
         }
         // Check each job once, however many of its runs were purged.
         prefetch_jobs(change, &jobs)?;
-        jobs.into_iter()
-            .try_for_each(|(job, purged_number)| purge_job_if_empty(change, job, purged_number, have_lines))
+        jobs.into_iter().try_for_each(|(job, purged_number)| {
+            purge_job_if_empty(change, job, purged_number, may_have_lines(job))
+        })
     }
 
     /// Purges the remaining rows of a deleted job. Returns false if the budget is used up first.

@@ -6,12 +6,12 @@
 //! buffers show that nothing was added to the affected ranges since the search. Otherwise the replica reads
 //! the rows to verify the claim, and reaches the same result.
 
+use super::batch_purge::OldestRuns;
 use super::{RunPurge, range_deletes};
 use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 use crate::state_machine::lifecycle::active;
 use crate::state_machine::schema::command::{JobIdRange, Purge, PurgedTaskKeys};
 use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::finished_index::FinishedBatch;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::limits::{EXPIRE_MAX, PURGE_MAX, RANGE_DELETE_ROWS_MIN};
 use crate::state_machine::schema::row::Row;
@@ -25,10 +25,16 @@ pub(super) fn purge(change: &mut Change<'_>, plan: &Purge) -> Result<bool, BaseE
         return Ok(false);
     }
     let (mut groups, mut runs) = (Vec::new(), Vec::new());
+    let excess_bytes = change.tables_before().groups_to_purge();
     for (group, count) in &plan.runs {
-        let Some(oldest) = OldestRuns::take(change, group, *count as usize, &mut runs)? else {
+        let (count, before) = (*count as usize, runs.len());
+        let oldest = OldestRuns::take(change, group.clone(), count, &mut runs)?;
+        let excess_bytes = excess_bytes.get(group).copied().unwrap_or(0);
+        if runs.len() - before != count
+            || !are_expired(change, (group, excess_bytes), count, oldest.last_ended)?
+        {
             return Ok(false);
-        };
+        }
         groups.push(oldest);
     }
     runs.sort_unstable();
@@ -50,8 +56,8 @@ pub(super) fn purge(change: &mut Change<'_>, plan: &Purge) -> Result<bool, BaseE
     for run in with_lines {
         job_log::purge(change, run, Position::MIN, Position::MAX, EXPIRE_MAX)?;
     }
-    groups.into_iter().try_for_each(|oldest| oldest.purge(change))?;
-    RunPurge { have_lines, ..RunPurge::new() }.purge_individually(change, others)?;
+    let bytes = groups.into_iter().map(|oldest| oldest.purge(change)).sum::<Result<u64, _>>()?;
+    RunPurge::new().purge_individually(change, others, |_| have_lines)?;
     plan.jobs.iter().zip(single_runs).try_for_each(|(range, runs)| purge_jobs(change, range, runs))?;
     for free in &plan.tasks {
         free.ranges
@@ -59,67 +65,24 @@ pub(super) fn purge(change: &mut Change<'_>, plan: &Purge) -> Result<bool, BaseE
             .for_each(|(from, to)| change.delete_range(task_key(free, from), task_key(free, to)));
     }
     task_keys.into_iter().try_for_each(|key| change.delete(key))?;
+    range_deletes::cover_large_rows(change, &runs, bytes)?;
     if runs.len() == PURGE_MAX {
         change.effect(Effect::MoreToExpire);
     }
     Ok(true)
 }
 
-/// The oldest finished runs of a node group.
-struct OldestRuns<'a> {
-    group: &'a NodeGroup,
-    /// The rows of the finished-run index that lose all their runs.
-    emptied: Vec<Key>,
-    /// The remainder of the last row, if it loses only some of its runs.
-    rest: Option<FinishedBatch>,
+/// Whether all of a group's `count` oldest runs, the last of which ended at `last_ended`, exceed a limit.
+fn are_expired(
+    change: &Change<'_>,
+    (group, excess_bytes): (&NodeGroup, u64),
+    count: usize,
     last_ended: Timestamp,
-    /// The number of runs. It excludes the end markers of jobs, which the index also contains.
-    runs: u64,
-}
-
-impl<'a> OldestRuns<'a> {
-    /// Appends the group's `count` oldest runs to `runs`. Returns `None` if fewer are eligible for purging.
-    fn take(
-        change: &Change<'_>,
-        group: &'a NodeGroup,
-        count: usize,
-        runs: &mut Vec<RunId>,
-    ) -> Result<Option<OldestRuns<'a>>, BaseError> {
-        let (before, since) = (runs.len(), change.retained_runs().since(group));
-        let (mut emptied, mut rest, mut last_ended) = (Vec::new(), None, since);
-        for mut row in change.finished(group, since, Timestamp::MAX, count)? {
-            let purged = row.runs.len().min(before + count - runs.len());
-            runs.extend(row.runs.drain(..purged));
-            last_ended = row.at;
-            if row.runs.is_empty() {
-                emptied.push(Key::Finished(group.clone(), row.at, row.first));
-            } else {
-                rest = Some(row);
-            }
-        }
-        let too_many = change
-            .retained_runs()
-            .count_towards_limit(group, change.indexes().dead_runs())
-            .saturating_sub(change.limits().finished_runs_max);
-        let is_eligible =
-            count as u64 <= too_many || last_ended < change.now() - change.limits().finished_kept;
-        let taken = &runs[before..];
-        let runs = taken.iter().filter(|run| !run.is_whole()).count() as u64;
-        Ok((is_eligible && taken.len() == count).then_some(OldestRuns {
-            group,
-            emptied,
-            rest,
-            last_ended,
-            runs,
-        }))
-    }
-
-    fn purge(self, change: &mut Change<'_>) -> Result<(), BaseError> {
-        range_deletes::delete_adjacent(change, &self.emptied, Key::clone, None)?;
-        self.rest.map_or(Ok(()), |rest| change.rewrite_finished(self.group, rest))?;
-        change.retained_runs().set_since(self.group, self.last_ended);
-        change.count(self.group, |row| row.retained -= self.runs)
-    }
+) -> Result<bool, BaseError> {
+    let (tables, limits) = (change.tables_before(), change.limits());
+    Ok(count as u64 <= tables.finished_runs(group).saturating_sub(limits.finished_runs_max)
+        || last_ended < change.now() - limits.finished_kept
+        || excess_bytes > 0 && tables.runs_to_purge(group, excess_bytes, count)?.len() == count)
 }
 
 /// Splits `runs` into the runs of each job range and all other runs. Returns `None` unless each range

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId};
 use crate::state_machine::lifecycle::active;
 use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::level::BATCH_PURGE;
 use crate::state_machine::schema::limits::RANGE_DELETE_ROWS_MIN;
 use crate::state_machine::schema::row::JobHead;
 use crate::state_machine::tables::base_store::BaseError;
@@ -17,16 +18,22 @@ use crate::state_machine::tables::transaction::Change;
 
 /// The maximum number of jobs with additional rows to look for. Each one can cost a separate seek.
 const OBSTACLES_MAX: usize = 64;
+/// The average size from which runs count as large. It is small in tests so that their runs reach it.
+const LARGE_RUN_BYTES_MIN: u64 = if cfg!(any(test, feature = "simulation")) { 310 } else { 16 << 10 };
 
 /// Purges with range deletes, where possible, the jobs whose only runs are in `runs`. Returns the other runs,
-/// sorted.
-pub(super) fn purge_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Result<Vec<RunId>, BaseError> {
+/// sorted. `with_lines` holds those of their jobs that still have lines in the job log, if that is known.
+pub(super) fn purge_jobs(
+    change: &mut Change<'_>,
+    mut runs: Vec<RunId>,
+    with_lines: Option<&BTreeSet<JobId>>,
+) -> Result<Vec<RunId>, BaseError> {
     runs.sort_unstable();
     let (Some(first), Some(last)) = (runs.first(), runs.last()) else { return Ok(runs) };
     // Extend the range to the next existing job, so that the ranges of consecutive commands merge.
     let after = change.scan(&Key::Job(last.job.next()), &Key::Job(JobId(Position::MAX)), 1)?;
     let end = if let Some((Key::Job(id), _)) = after.first() { *id } else { last.job.next() };
-    let (obstacles, end) = find_obstacles(change, first.job, end)?;
+    let (obstacles, end) = find_obstacles(change, first.job, end, with_lines)?;
     let limit = 2 * runs.len();
     let jobs = change.job_heads(first.job, end, limit)?;
     let (is_complete, mut seen) = (jobs.len() < limit, first.job);
@@ -90,12 +97,32 @@ pub(super) fn delete_job_range(change: &mut Change<'_>, from: JobId, to: JobId) 
     change.release_trees_in(from, to)
 }
 
+/// Covers the rows of purged runs and their jobs with range deletes if the runs, which had a total size of `bytes`, were large.
+///
+/// RocksDB assumes that a single tombstone frees an average row, so it would compact large rows away only after gigabytes had
+/// accumulated. It measures what a range frees.
+pub(super) fn cover_large_rows(change: &mut Change<'_>, runs: &[RunId], bytes: u64) -> Result<(), BaseError> {
+    if bytes < LARGE_RUN_BYTES_MIN * runs.len() as u64 {
+        return Ok(());
+    }
+    for run in runs {
+        if !run.is_whole() {
+            change.delete_range(Key::History(*run), Key::History(RunId { number: run.number + 1, ..*run }));
+        }
+        if !change.has(&Key::Job(run.job))? {
+            change.delete_range(Key::Job(run.job), Key::Job(run.job.next()));
+        }
+    }
+    Ok(())
+}
+
 /// Finds the jobs from `first` on that have additional rows (log lines or a deletion marker). Also returns
 /// the id up to which the set is complete, which is at most `end`.
 fn find_obstacles(
     change: &Change<'_>,
     first: JobId,
     mut end: JobId,
+    with_lines: Option<&BTreeSet<JobId>>,
 ) -> Result<(BTreeSet<JobId>, JobId), BaseError> {
     let deleted = change.scan(&Key::Deleted(first), &Key::Deleted(end), OBSTACLES_MAX)?;
     let deleted =
@@ -103,6 +130,10 @@ fn find_obstacles(
     let mut found: BTreeSet<JobId> = deleted.collect();
     if found.len() == OBSTACLES_MAX {
         end = found.last().map_or(end, |last| *last);
+    }
+    if let Some(with_lines) = with_lines {
+        found.extend(with_lines);
+        return Ok((found, end));
     }
     let first_line = |job| Key::JobLog(RunId { job, number: 0 }, Position::MIN);
     let mut from = first;
@@ -123,9 +154,17 @@ fn free_task_keys(change: &mut Change<'_>, mut tasks: Vec<Task>) -> Result<(), B
     by_group.try_for_each(|tasks| free_group_task_keys(change, tasks))
 }
 
+fn key((group, task, _): &Task) -> Key {
+    Key::TaskKey(group.clone(), task.clone())
+}
+
 fn free_group_task_keys(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), BaseError> {
-    let key = |(group, task, _): &Task| Key::TaskKey(group.clone(), task.clone());
     let (Some(first), Some(last)) = (tasks.first(), tasks.last()) else { return Ok(()) };
+    // Random ids lie far apart, among the keys of jobs that stay. Half of their neighbours are older.
+    let descents = tasks.windows(2).filter(|pair| pair[0].2 > pair[1].2).count();
+    if change.feature_level() >= BATCH_PURGE && descents > tasks.len() * 2 / 5 {
+        return free_individually(change, tasks.iter());
+    }
     let group = &last.0;
     let (limit, end) = (2 * tasks.len(), Key::task_key_range(group).1);
     let mut holders = change.task_holders(group, (&key(first), &key(last)), limit)?;
@@ -148,6 +187,13 @@ fn free_group_task_keys(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), B
     }
     delete_adjacent(change, &holders[free_from..], key_of, Some(&end).filter(|_| is_complete))?;
     // The remaining keys are too far apart for a range scan.
+    free_individually(change, tasks)
+}
+
+fn free_individually<'a>(
+    change: &mut Change<'_>,
+    tasks: impl Iterator<Item = &'a Task> + Clone,
+) -> Result<(), BaseError> {
     let mut remaining: Vec<Key> = tasks.clone().map(key).collect();
     // The children of a workflow share its task id.
     remaining.dedup();

@@ -12,9 +12,8 @@ mod ranges;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
+use crate::domain::{JobId, NodeGroup, Position};
 use crate::state_machine::schema::command::Purge;
-use crate::state_machine::schema::finished_index::FinishedBatch;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::limits::{EXPIRE_MAX, PURGE_MAX};
 use crate::state_machine::tables::base_store::{BaseError, BaseStore};
@@ -39,35 +38,14 @@ pub(crate) struct PurgeCandidates {
 }
 
 impl Tables {
-    /// Whether any node group may have runs that exceed the retention time or count.
-    pub fn has_old_runs(&self) -> bool {
-        let limits = &self.meta.limits;
-        let (too_old, runs_max) = (self.meta.now - limits.finished_kept, limits.finished_runs_max);
-        !self.retained_runs.groups_to_purge(too_old, runs_max, self.indexes.dead_runs()).is_empty()
-    }
-
     pub(crate) fn expired_runs(&self) -> Result<ExpiredRuns, BaseError> {
-        let limits = &self.meta.limits;
-        let (too_old, runs_max) = (self.meta.now - limits.finished_kept, limits.finished_runs_max);
         let (mut of_groups, mut first_runs, mut left) = (Vec::new(), Vec::new(), PURGE_MAX);
-        for group in self.retained_runs.groups_to_purge(too_old, runs_max, self.indexes.dead_runs()) {
-            let too_many = self.finished_runs(&group).saturating_sub(runs_max);
-            let too_many = usize::try_from(too_many).unwrap_or(usize::MAX);
-            let at = |at| Key::Finished(group.clone(), at, RunId::default());
-            let mut taken = 0;
-            for row in self.scan(Bound::Included(&at(self.retained_runs.since(&group))), &at(Timestamp::MAX))
-            {
-                let Some(row) = FinishedBatch::read(row?) else { continue };
-                let purgeable = if row.at < too_old { left } else { left.min(too_many) };
-                let runs = &row.runs[..row.runs.len().min(purgeable.saturating_sub(taken))];
-                first_runs.extend(runs.iter().filter(|run| run.number == 0).map(|run| run.job));
-                taken += runs.len();
-                if runs.len() < row.runs.len() {
-                    break;
-                }
-            }
-            left -= taken;
-            of_groups.extend(u32::try_from(taken).ok().filter(|runs| *runs > 0).map(|runs| (group, runs)));
+        for (group, excess_bytes) in self.groups_to_purge() {
+            let runs = self.runs_to_purge(&group, excess_bytes, left)?;
+            first_runs.extend(runs.iter().filter(|run| run.number == 0).map(|run| run.job));
+            left -= runs.len();
+            of_groups
+                .extend(u32::try_from(runs.len()).ok().filter(|runs| *runs > 0).map(|runs| (group, runs)));
         }
         let (base, on_disk_up_to) = (Arc::clone(self.base()), self.on_disk_up_to());
         Ok(ExpiredRuns { base, on_disk_up_to, of_groups, first_runs })

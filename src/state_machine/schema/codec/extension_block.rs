@@ -16,8 +16,9 @@ use crate::domain::JobSpec;
 use crate::domain::extension::{Extension, FieldReader, FieldWriter};
 use crate::state_machine::schema::alarm::AlarmRow;
 use crate::state_machine::schema::command::{Plan, SetLimits, Submit, Update};
+use crate::state_machine::schema::finished_index::FinishedRow;
 use crate::state_machine::schema::job_set::ApplyJobs;
-use crate::state_machine::schema::row::{ActiveRun, HistoryRow, MetaRow, PeriodicRow};
+use crate::state_machine::schema::row::{ActiveRun, GroupRow, HistoryRow, MetaRow, PeriodicRow};
 
 /// No command, reply or row has this tag.
 pub(super) const BLOCK_TAG: u8 = u8::MAX;
@@ -197,16 +198,6 @@ impl Extended for SetLimits {
     }
 }
 
-impl Extended for ActiveRun {
-    fn visit(&self, visitor: &mut impl Visitor) {
-        visitor.section(&self.extension);
-    }
-
-    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
-        block.section(&mut self.extension)
-    }
-}
-
 impl Extended for Plan {
     fn visit(&self, visitor: &mut impl Visitor) {
         self.jobs.iter().for_each(|job| visitor.section(&job.extension));
@@ -217,35 +208,22 @@ impl Extended for Plan {
     }
 }
 
-impl Extended for PeriodicRow {
-    fn visit(&self, visitor: &mut impl Visitor) {
-        visitor.section(&self.extension);
-    }
+/// Implements [`Extended`] for rows that have one extension.
+macro_rules! with_one_extension {
+    ($($row:ty),*) => {$(
+        impl Extended for $row {
+            fn visit(&self, visitor: &mut impl Visitor) {
+                visitor.section(&self.extension);
+            }
 
-    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
-        block.section(&mut self.extension)
-    }
+            fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+                block.section(&mut self.extension)
+            }
+        }
+    )*};
 }
 
-impl Extended for HistoryRow {
-    fn visit(&self, visitor: &mut impl Visitor) {
-        visitor.section(&self.extension);
-    }
-
-    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
-        block.section(&mut self.extension)
-    }
-}
-
-impl Extended for AlarmRow {
-    fn visit(&self, visitor: &mut impl Visitor) {
-        visitor.section(&self.extension);
-    }
-
-    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
-        block.section(&mut self.extension)
-    }
-}
+with_one_extension!(ActiveRun, AlarmRow, FinishedRow, GroupRow, HistoryRow, PeriodicRow);
 
 impl Extended for MetaRow {
     fn visit(&self, visitor: &mut impl Visitor) {

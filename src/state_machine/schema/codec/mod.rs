@@ -21,12 +21,14 @@ use serde::{Deserialize, Serialize};
 use super::alarm::AlarmRow;
 use super::command::{Command, LogEntry};
 use super::command_table::CommandKind;
+use super::extension::FinishedExtension;
+use super::finished_index::FinishedRow;
 use super::key::tag;
 use super::reply::Reply;
 use super::revision::RevisionRow;
 use super::row::{
-    ActiveRun, ActiveRunHead, ActiveState, AddedToMeta, HistoryRow, JobFields, JobHead, MetaRow, PeriodicRow,
-    Row,
+    ActiveRun, ActiveRunHead, ActiveState, AddedToMeta, GroupRow, HistoryRow, JobFields, JobHead, MetaRow,
+    PeriodicRow, Row,
 };
 use super::workflow::{ChildRow, WorkflowRow};
 use crate::domain::{Actor, Item, JobId, NodeGroup, Timestamp, Workflow};
@@ -253,11 +255,13 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::Periodic(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::PERIODIC, r, &[])),
         Row::History(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::HISTORY, r, &[])),
         // An empty body is the original format, in which each run had its own row.
-        Row::Finished(r) if r.is_empty() => put_frame(out, tag::FINISHED, &(), &[]),
-        Row::Finished(r) => put_frame(out, tag::FINISHED, r, &[]),
+        Row::Finished(r) if r.runs.is_empty() => {
+            put_extended(out, r, |out| put_frame(out, tag::FINISHED, &(), &[]))
+        }
+        Row::Finished(r) => put_extended(out, r, |out| put_frame(out, tag::FINISHED, &r.runs, &[])),
         Row::JobLog(r) => put_frame(out, tag::JOB_LOG, r.as_ref(), &[]),
         Row::Tracker(r) => put_frame(out, tag::TRACKER, r, &[]),
-        Row::Group(r) => put_frame(out, tag::GROUP, r.as_ref(), &[]),
+        Row::Group(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::GROUP, r.as_ref(), &[])),
         Row::Client(r) => put_frame(out, tag::CLIENT, r, &[]),
         Row::SessionReply(r) => put_frame(out, tag::SESSION_REPLY, r.as_ref(), &[]),
         Row::Request(r) => put_frame(out, tag::REQUEST, r.as_ref(), &[]),
@@ -319,11 +323,14 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
         tag::ACTIVE => Row::Active(Arc::new(frame.extended(Frame::body::<ActiveRun>)?)),
         tag::PERIODIC => Row::Periodic(Arc::new(frame.extended(Frame::body::<PeriodicRow>)?)),
         tag::HISTORY => Row::History(Arc::new(frame.extended(Frame::body::<HistoryRow>)?)),
-        tag::FINISHED if frame.body.is_empty() => frame.body::<()>().map(|()| Row::Finished(Vec::new()))?,
-        tag::FINISHED => Row::Finished(frame.body()?),
+        tag::FINISHED => Row::Finished(frame.extended(|frame| {
+            let runs =
+                if frame.body.is_empty() { frame.body::<()>().map(|()| Vec::new()) } else { frame.body() }?;
+            Ok(FinishedRow { runs, extension: FinishedExtension::default() })
+        })?),
         tag::JOB_LOG => Row::JobLog(Box::new(frame.body()?)),
         tag::TRACKER => Row::Tracker(Arc::new(frame.body()?)),
-        tag::GROUP => Row::Group(Box::new(frame.body()?)),
+        tag::GROUP => Row::Group(Box::new(frame.extended(Frame::body::<GroupRow>)?)),
         tag::CLIENT => Row::Client(frame.body()?),
         tag::SESSION_REPLY => Row::SessionReply(Box::new(frame.body()?)),
         tag::REQUEST => Row::Request(Box::new(frame.body()?)),

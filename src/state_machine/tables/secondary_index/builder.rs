@@ -12,6 +12,7 @@ use super::segment::{FinalStateKind, FinalStateSet, IndexKey, IndexSegment};
 use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
 use crate::state_machine::collections::id_set::IdSet;
 use crate::state_machine::schema::finished_index::FinishedBatch;
+use crate::state_machine::schema::finished_index::FinishedRow;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::row::{Attempt, FinalState, HistoryRow, JobRow, Row};
 use crate::state_machine::tables::base_store::{BaseError, BaseStore};
@@ -176,7 +177,7 @@ impl SegmentBuilder {
                     self.add_finished_run(run.job, row);
                 }
             }
-            (Key::Finished(group, at, first), Some(Row::Finished(runs))) => {
+            (Key::Finished(group, at, first), Some(Row::Finished(FinishedRow { runs, .. }))) => {
                 // The command that finished a run wrote both its history row and this row.
                 let runs = if runs.is_empty() { slice::from_ref(first) } else { runs };
                 let states = FinalStateSet::of(runs.iter().map(|run| self.final_state(*run)));

@@ -3,6 +3,7 @@
 //! Reads see the command's own writes, but the indexes show the state before the command. The overlay is
 //! committed as a whole when the command finishes, so a command is never partially applied.
 
+mod finished_runs;
 mod partial_reads;
 mod trees;
 
@@ -29,7 +30,6 @@ use crate::state_machine::schema::audit::{AuditRange, AuditRow};
 use crate::state_machine::schema::calendar::CalendarRow;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::extension::MetaExtension;
-use crate::state_machine::schema::finished_index::FinishedBatch;
 use crate::state_machine::schema::gate::{GateKeyRow, GateRow};
 use crate::state_machine::schema::job_set::SetMemberRow;
 use crate::state_machine::schema::key::Key;
@@ -212,6 +212,11 @@ impl<'a> Change<'a> {
     /// The rows as they were before this command.
     pub(crate) fn rows_before(&self) -> &'a Rows<'static> {
         &self.tables.rows
+    }
+
+    /// The tables as they were before this command.
+    pub(crate) fn tables_before(&self) -> &'a Tables {
+        self.tables
     }
 
     /// The indexes as they were before this command.
@@ -607,51 +612,6 @@ impl Change<'_> {
             return Ok(Arc::clone(&newest.spec));
         }
         self.old_spec(job, revision)?.map(|old| old.spec).ok_or_else(missing)
-    }
-
-    /// Adds a run that has just finished to the index of finished runs.
-    pub(crate) fn put_finished(&mut self, group: &NodeGroup, run: RunId) -> Result<(), BaseError> {
-        // A batch finishes many runs of one group, and they share a row.
-        if let Some(position) = self.finished
-            && let Some((Key::Finished(begun, _, first), Write { new: Some(Row::Finished(runs)), .. })) =
-                self.writes.at(position)
-            && begun == group
-        {
-            if runs.is_empty() {
-                runs.push(*first);
-            }
-            runs.push(run);
-            return Ok(());
-        }
-        let key = Key::Finished(group.clone(), self.now(), run);
-        self.put(key.clone(), Row::Finished(Vec::new()))?;
-        self.finished = self.writes.position(&key);
-        Ok(())
-    }
-
-    /// Returns the oldest rows of a group's runs that finished in the time range `from..to`, until they hold
-    /// `limit` runs.
-    pub(crate) fn finished(
-        &self,
-        group: &NodeGroup,
-        from: Timestamp,
-        to: Timestamp,
-        limit: usize,
-    ) -> Result<Vec<FinishedBatch>, BaseError> {
-        let at = |at| Key::Finished(group.clone(), at, RunId::default());
-        let runs = |row: &Row| if let Row::Finished(runs) = row { runs.len().max(1) } else { 1 };
-        let rows = self.scan_weighted(&at(from), &at(to), limit, runs)?;
-        Ok(rows.into_iter().filter_map(FinishedBatch::read).collect())
-    }
-
-    /// Rewrites a row of finished runs with the runs that remain in it, or deletes it if none do.
-    pub(crate) fn rewrite_finished(
-        &mut self,
-        group: &NodeGroup,
-        left: FinishedBatch,
-    ) -> Result<(), BaseError> {
-        let key = Key::Finished(group.clone(), left.at, left.first);
-        if left.runs.is_empty() { self.delete(key) } else { self.put(key, Row::Finished(left.runs)) }
     }
 
     /// Whether the node group has any job, active or finished.

@@ -83,7 +83,7 @@ impl Change<'_> {
         }
     }
 
-    fn tree_bytes(&self, tree: TreeId) -> Result<u64, BaseError> {
+    pub(crate) fn tree_bytes(&self, tree: TreeId) -> Result<u64, BaseError> {
         let key = Key::Tree(tree, TreePart::Bytes);
         match self.get(&key)? {
             Some(Row::TreeBytes(bytes)) => Ok(bytes),

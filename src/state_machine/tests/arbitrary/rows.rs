@@ -235,6 +235,7 @@ pub(super) fn group_row() -> BoxedStrategy<GroupRow> {
             exe_exception: n[13],
             log_lines_dropped: n[14],
             retained: n[15],
+            extension: Default::default(),
         })
         .boxed()
 }
@@ -359,7 +360,7 @@ pub(in crate::state_machine::tests) fn row() -> BoxedStrategy<Row> {
         active_run().prop_map(|row| Row::Active(Arc::new(row))),
         periodic().prop_map(|row| Row::Periodic(Arc::new(row))),
         history_row().prop_map(|row| Row::History(Arc::new(row))),
-        vec(run(), 0..4).prop_map(Row::Finished),
+        vec(run(), 0..4).prop_map(|runs| Row::finished(runs, 0)),
         job_log().prop_map(|row| Row::JobLog(Box::new(row))),
     ];
     let rest = prop_oneof![

@@ -3,6 +3,7 @@
 mod codec;
 mod gates;
 mod golden_retries;
+mod history_size;
 mod job_sets;
 pub(super) mod released;
 mod workflows;
