@@ -33,8 +33,8 @@ pub struct RaftConfig {
     /// The number of entries retained in the log behind a snapshot, so that a follower can catch up from a
     /// short outage without one.
     pub keep_entries: u64,
-    /// Enables fast failover: when the leader's process has exited, a follower starts an election without
-    /// waiting for the timeout.
+    /// Enables fast failover: when the leader's process has exited or has stopped responding, a follower
+    /// starts an election without waiting for the lease.
     pub fast_failover: bool,
     /// During fast failover, how long each follower waits for the one ranked before it.
     pub fast_failover_step: Millis,

@@ -62,7 +62,7 @@ pub use forward::{Digest, ForwardTarget, Forwarded};
 pub use identity::{IdentityError, PeerIdentity, PersistClusterId};
 pub use leadership::{Leader, Leadership};
 pub use membership::HandshakeInfo;
-pub use node::{PendingProposal, RaftNode, RaftSetup};
+pub use node::{LEADER_REPLACED, PendingProposal, RaftNode, RaftSetup};
 pub use probe::BrokenConnection;
 pub use repair::{FinishRepair, PendingRepair, RepairTimeout};
 pub use status::{NodeMetrics, PeerStatus, Role};

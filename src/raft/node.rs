@@ -18,7 +18,7 @@ use futures_util::FutureExt;
 use openraft::Raft;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use openraft::storage::{RaftLogStorage, RaftStateMachine};
+use openraft::storage::RaftStateMachine;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -47,7 +47,10 @@ use super::transport::snapshot_traits::{SendableSnapshot, SnapshotSink};
 use crate::domain::{Actor, Clock, Timestamp};
 use crate::state_machine::schema::command::RequestKey;
 use crate::state_machine::{Command, LogEntry};
-use crate::storage::{Applied, NodeId, Proposal, Types};
+use crate::storage::{Applied, LogStore, NodeId, Proposal, Types};
+
+/// Why a call ended that [`RaftNode::unless_replaced`] gave up on.
+pub const LEADER_REPLACED: &str = "the leader stopped responding and was replaced";
 
 /// A node's configuration and dependencies, other than its storage.
 #[derive(Clone, Debug)]
@@ -75,7 +78,7 @@ pub(super) struct Shared {
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) repair: RepairGate,
     reads: ReadIndexBatcher,
-    leader_contact: LeaderContact,
+    leader_contact: Arc<LeaderContact>,
     removal: Arc<RemovalTracker>,
     /// Ensures that the warning about lost acknowledged entries is logged only once.
     lost_entries_warning: Once,
@@ -99,7 +102,8 @@ impl Shared {
     /// Records an append or a heartbeat from the leader.
     pub(super) fn record_append(&self, append: &Append) {
         let committed = append.leader_commit.as_ref().map_or(0, |committed| committed.index);
-        self.leader_contact.record(committed, self.applied(), self.peers.local_clock.monotonic());
+        let now = self.peers.local_clock.monotonic();
+        self.leader_contact.record(append.vote.leader_id.term, committed, self.applied(), now);
         self.removal.record_leader_contact();
     }
 
@@ -133,14 +137,13 @@ impl RaftNode {
     ///
     /// # Errors
     /// If the configuration is invalid or the storage cannot be read.
-    pub async fn start<L, S, I>(
+    pub async fn start<S, I>(
         setup: RaftSetup,
-        log: L,
+        log: LogStore,
         state_machine: S,
         snapshot_sink: I,
     ) -> Result<RaftNode, StartError>
     where
-        L: RaftLogStorage<Types>,
         S: RaftStateMachine<Types, SnapshotData: SendableSnapshot>,
         I: SnapshotSink<Snapshot = S::SnapshotData>,
     {
@@ -148,7 +151,7 @@ impl RaftNode {
         let openraft_config = config.to_openraft("raftsman").map_err(StartError::Config)?;
         let id = identity.id;
         let peers = Peers::new(identity, clock, dial);
-        let network = Network::<S::SnapshotData>::new(peers.clone());
+        let network = Network::<S::SnapshotData>::new(peers.clone(), log.watch_appended());
         let raft = Raft::new(id, openraft_config, network, log, state_machine);
         let raft = raft.await.map_err(|error| StartError::Storage(error.to_string()))?;
         let node = RaftNode::run(
@@ -190,10 +193,12 @@ impl RaftNode {
             Arc::clone(&copy_fault),
             stop.clone(),
         ));
+        let leader_contact = Arc::new(LeaderContact::default());
         if config.fast_failover {
-            let step = config.fast_failover_step.into();
+            let (step, timeout) = (config.fast_failover_step.into(), config.election_timeout_min.into());
+            let contact = Arc::clone(&leader_contact);
             let (core, peers, leadership) = (core.clone(), peers.clone(), leadership.clone());
-            tasks.spawn(FastFailover { core, peers, leadership, step }.run(stop.clone()));
+            tasks.spawn(FastFailover { core, peers, leadership, contact, step, timeout }.run(stop.clone()));
         }
         tasks.close();
         let incarnation = fastrand::u64(1..);
@@ -205,7 +210,7 @@ impl RaftNode {
                 leadership,
                 repair: RepairGate::new(repair, incarnation),
                 reads,
-                leader_contact: LeaderContact::default(),
+                leader_contact,
                 removal,
                 lost_entries_warning: Once::new(),
                 started,
@@ -265,7 +270,7 @@ impl RaftNode {
         Ok(index)
     }
 
-    fn is_leader(&self) -> bool {
+    pub(super) fn is_leader(&self) -> bool {
         self.shared.leadership.borrow().leader.as_ref().is_some_and(|leader| leader.id == self.id())
     }
 
@@ -278,8 +283,28 @@ impl RaftNode {
         let peers = &self.shared.peers;
         let mut client = peers.client(leader.id, &leader.node.peer_addr, ConnectionKind::Forward);
         let call = client.read_index(peers.request(leader.id, pb::ReadIndexRequest {}));
-        let result = peers.call(leader.id, timeout, call).await;
+        let result = self.unless_replaced(&leader, peers.call(leader.id, timeout, call)).await;
+        let result = result.ok_or_else(|| ReadError::Leader(LEADER_REPLACED.into()))?;
         result.map(|response| response.index).map_err(|error| ReadError::Leader(error.to_string()))
+    }
+
+    /// Awaits a call to another node that leads. Returns `None` as soon as that node has fallen silent and another one has taken
+    /// over. A leader that hands over in good order still responds, so the call then continues.
+    pub async fn unless_replaced<T>(&self, leader: &Leader, call: impl Future<Output = T>) -> Option<T> {
+        let replaced = async {
+            let has_successor =
+                |seen: &Leadership| seen.leader.as_ref().is_some_and(|new| new.term > leader.term);
+            let is_running = self.leadership().wait_for(has_successor).await.is_ok();
+            let Shared { leader_contact, peers, config, .. } = &*self.shared;
+            let silence = leader_contact.silence_of(leader.term, peers.local_clock.monotonic());
+            is_running
+                && silence.is_some_and(|silence| silence >= Duration::from(config.election_timeout_min))
+        };
+        tokio::select! {
+            biased;
+            response = call => Some(response),
+            true = replaced => None,
+        }
     }
 
     /// Waits until an index is applied on this node.
@@ -312,7 +337,9 @@ impl RaftNode {
             return Err(ForwardError::NotApplied { cause: NotApplied::LeaderUnavailable, reason });
         };
         let request = forward::encode_request(request, actor, command, deadline);
-        forward::send(&self.shared.peers, leader.id, &leader.node.peer_addr, request).await
+        let call = forward::send(&self.shared.peers, leader.id, &leader.node.peer_addr, request);
+        let replaced = || Err(ForwardError::Unknown { reason: LEADER_REPLACED.into() });
+        self.unless_replaced(&leader, call).await.unwrap_or_else(replaced)
     }
 
     /// Returns a watch channel with the current leadership.

@@ -9,12 +9,31 @@ use super::leader_location::{LeaderLocation, locate_leader, not_leader};
 use super::peer_calls;
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
-use crate::raft::Leader;
+use crate::raft::{LEADER_REPLACED, Leader};
 
 /// Where a call is served.
-pub(crate) enum Route {
+pub(crate) enum Route<'a> {
     Local(LeaderHandle),
-    Remote(Channel),
+    Remote(RemoteLeader<'a>),
+}
+
+/// The leader, if it is another node.
+pub(crate) struct RemoteLeader<'a> {
+    tracker: &'a JobTracker,
+    leader: Leader,
+    channel: Channel,
+}
+
+impl RemoteLeader<'_> {
+    pub(crate) fn channel(&self) -> Channel {
+        self.channel.clone()
+    }
+
+    /// Awaits a forwarded call, but not beyond the replacement of a leader that has stopped responding.
+    pub(crate) async fn wait<T>(&self, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+        let response = self.tracker.raft().unless_replaced(&self.leader, call).await;
+        response.unwrap_or_else(|| Err(Status::unavailable(LEADER_REPLACED))).map_err(peer_calls::call_error)
+    }
 }
 
 pub(crate) struct LeaderRouter {
@@ -29,7 +48,7 @@ impl LeaderRouter {
         LeaderRouter { tracker: tracker.clone(), connection: Mutex::default() }
     }
 
-    pub(crate) async fn route<T>(&self, request: &Request<T>) -> Result<Route, Status> {
+    pub(crate) async fn route<T>(&self, request: &Request<T>) -> Result<Route<'_>, Status> {
         let leader = match locate_leader(&self.tracker).await? {
             LeaderLocation::Local(leader) => return Ok(Route::Local(leader)),
             LeaderLocation::Remote(_) if peer_calls::is_forwarded(request) => {
@@ -41,12 +60,15 @@ impl LeaderRouter {
         };
         let address = &leader.node.client_addr;
         let cached = self.connection.lock().clone().filter(|(to, _)| to == address);
-        if let Some((_, channel)) = cached {
-            return Ok(Route::Remote(channel));
-        }
-        let channel = connect(&self.tracker, &leader).await?;
-        *self.connection.lock() = Some((address.clone(), channel.clone()));
-        Ok(Route::Remote(channel))
+        let channel = match cached {
+            Some((_, channel)) => channel,
+            None => {
+                let channel = connect(&self.tracker, &leader).await?;
+                *self.connection.lock() = Some((address.clone(), channel.clone()));
+                channel
+            }
+        };
+        Ok(Route::Remote(RemoteLeader { tracker: &self.tracker, leader, channel }))
     }
 }
 

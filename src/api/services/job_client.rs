@@ -80,9 +80,9 @@ impl JobClientService for JobClientHandler {
                 self.feedback_polls.poll(&leader, &poll).await.map(Response::new)
             }
             Route::Remote(leader) => {
-                let mut leader =
-                    JobClientServiceClient::new(leader).max_decoding_message_size(SESSION_BYTES_MAX);
-                leader.hear(peer_calls::forwarded_request(request)).await.map_err(peer_calls::call_error)
+                let mut client = JobClientServiceClient::new(leader.channel())
+                    .max_decoding_message_size(SESSION_BYTES_MAX);
+                leader.wait(client.hear(peer_calls::forwarded_request(request))).await
             }
         }
     }

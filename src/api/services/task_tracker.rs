@@ -21,7 +21,7 @@ use crate::protocol::pb;
 use crate::protocol::pb::session_request::Message;
 use crate::protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
 use crate::protocol::pb::task_tracker_service_server::TaskTrackerService;
-use crate::raft::Leader;
+use crate::raft::{LEADER_REPLACED, Leader};
 
 type Client = TaskTrackerServiceClient<Channel>;
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -53,40 +53,44 @@ impl TaskTrackerService for TaskTrackerHandler {
                 let poll = pb::PollRequest { kinds, ..request.into_inner() };
                 self.polls.poll(&leader, poll).await.map(Response::new)
             }
-            Route::Remote(leader) => client(leader)
-                .poll(peer_calls::forwarded_request(request))
-                .await
-                .map_err(peer_calls::call_error),
+            Route::Remote(leader) => {
+                Box::pin(leader.wait(client(leader.channel()).poll(peer_calls::forwarded_request(request))))
+                    .await
+            }
         }
     }
 
     async fn report(&self, request: Request<pb::ReportRequest>) -> RpcResult<pb::ReportResponse> {
         match self.router.route(&request).await? {
             Route::Local(_) => self.polls.report(request.into_inner()).await.map(Response::new),
-            Route::Remote(leader) => client(leader)
-                .report(peer_calls::forwarded_request(request))
-                .await
-                .map_err(peer_calls::call_error),
+            Route::Remote(leader) => {
+                Box::pin(leader.wait(client(leader.channel()).report(peer_calls::forwarded_request(request))))
+                    .await
+            }
         }
     }
 
     async fn complete(&self, request: Request<pb::CompleteRequest>) -> RpcResult<pb::CompleteResponse> {
         match self.router.route(&request).await? {
             Route::Local(_) => self.polls.complete(request.into_inner()).await.map(Response::new),
-            Route::Remote(leader) => client(leader)
-                .complete(peer_calls::forwarded_request(request))
+            Route::Remote(leader) => {
+                Box::pin(
+                    leader.wait(client(leader.channel()).complete(peer_calls::forwarded_request(request))),
+                )
                 .await
-                .map_err(peer_calls::call_error),
+            }
         }
     }
 
     async fn r#return(&self, request: Request<pb::ReturnRequest>) -> RpcResult<pb::ReturnResponse> {
         match self.router.route(&request).await? {
             Route::Local(_) => self.polls.return_executions(request.into_inner()).await.map(Response::new),
-            Route::Remote(leader) => client(leader)
-                .r#return(peer_calls::forwarded_request(request))
+            Route::Remote(leader) => {
+                Box::pin(
+                    leader.wait(client(leader.channel()).r#return(peer_calls::forwarded_request(request))),
+                )
                 .await
-                .map_err(peer_calls::call_error),
+            }
         }
     }
 
@@ -136,9 +140,14 @@ impl TaskTrackerHandler {
         };
         let request = peer_calls::forwarded_request(request.map(until_error));
         let mut client = client(connect(&self.tracker, leader).await?);
-        let responses = client.session(request).await.map_err(peer_calls::stream_error)?.into_inner();
-        let responses = responses.map(|response| response.map_err(peer_calls::stream_error));
-        Ok(Box::pin(responses.take_until(self.tracker.stopping().clone().cancelled_owned())))
+        let opened = self.tracker.raft().unless_replaced(leader, client.session(request)).await;
+        let responses =
+            opened.ok_or_else(|| not_leader(LEADER_REPLACED))?.map_err(peer_calls::stream_error)?;
+        let responses = responses.into_inner().map(|response| response.map_err(peer_calls::stream_error));
+        let (tracker, leader) = (self.tracker.clone(), leader.clone());
+        let ended =
+            async move { tracker.raft().unless_replaced(&leader, tracker.stopping().cancelled()).await };
+        Ok(Box::pin(responses.take_until(ended)))
     }
 }
 

@@ -164,8 +164,8 @@ settings! {
         election_timeout_min: Millis = Millis::new(500),
         /// The upper bound of the randomized election timeout. It is also the duration of the leader's lease.
         election_timeout_max: Millis = Millis::new(1_000),
-        /// Enables fast failover: when the leader's process has exited, another JobTracker takes over without
-        /// waiting for the election timeout.
+        /// Enables fast failover: another JobTracker takes over at once when the leader's process has exited,
+        /// and after 1.5 times `election_timeout_min` when the leader has stopped responding.
         fast_failover: bool = true,
         /// The delay between successive candidates in a fast failover. Each surviving JobTracker waits this
         /// long for the previous one to take over.

@@ -624,6 +624,10 @@ pub struct StandingResponse {
     /// True if the responding node is shutting down or awaits repair, and so cannot become the leader.
     #[prost(bool, tag = "8")]
     pub declines_leadership: bool,
+    /// How long ago the responding node last received a message from a leader, in milliseconds. It is 0 if the node never did, if it
+    /// is the leader, and in older releases.
+    #[prost(uint64, tag = "9")]
+    pub leader_silence_ms: u64,
 }
 /// Request message for PeerService.Watch.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

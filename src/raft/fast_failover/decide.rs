@@ -1,4 +1,4 @@
-//! Decides which surviving voter starts an election after the leader's process has exited, and when. Pure.
+//! Decides which surviving voter starts an election after the leader has failed, and when. Pure.
 //!
 //! The voter with the most up-to-date log goes first, because only it is certain to be electable. Ties go to
 //! the lowest node id. Each further voter waits one more step. The Raft election still decides, so a wrong
@@ -23,7 +23,7 @@ impl ElectionState {
     }
 }
 
-/// This node's reaction to the exit of the leader.
+/// This node's reaction to the failure of the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
     /// A leader of a later term has already been elected.
@@ -70,8 +70,7 @@ pub(super) enum Liveness {
     /// The port accepts connections: the leader restarted, the error was transient, or the listener is about
     /// to close. Check again.
     Listening,
-    /// A timeout or another error proves nothing, since the leader may be slow, paused or partitioned. The
-    /// election timeout applies.
+    /// A timeout or another error proves nothing, since the leader may be slow, paused or partitioned.
     Unknown,
 }
 

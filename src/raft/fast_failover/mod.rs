@@ -1,15 +1,16 @@
-//! Fast failover: elects a new leader without waiting for the election timeout when the leader's process has
-//! provably exited.
+//! Fast failover: elects a new leader without waiting for its lease and the election timeout, when its process
+//! has exited or has stopped responding.
 //!
 //! Each follower keeps a watch stream open to its leader. If the stream breaks *and* the leader's host
-//! refuses a new connection, the process has exited, as opposed to being slow, paused or partitioned. A
-//! changed incarnation id proves the same. A timeout never triggers fast failover.
+//! refuses a new connection, the process has exited. A changed incarnation id proves the same. The `silence`
+//! module detects a leader that is frozen or cut off, which takes longer.
 //!
 //! A surviving voter then starts the leadership transfer that the leader would have requested in a graceful
 //! shutdown. Votes and logs decide the election as usual, so a wrong diagnosis cannot violate safety.
 //! However, the election happens within the old leader's lease, so reads must never rely on a lease.
 
 mod decide;
+mod silence;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::decide::{Decision, ElectionState, Liveness, WatchOutcome, decide, election_wait, voted_for_other};
 use super::core::RaftCore;
+use super::leader_contact::LeaderContact;
 use super::leadership::{Leader, Leadership};
 use super::pb;
 use super::transport::convert;
@@ -43,12 +45,15 @@ const REWATCH_DELAY: Duration = Duration::from_millis(200);
 /// The timeout for opening the watch stream.
 const WATCH_OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The task that watches the leader and starts an election when its process exits.
+/// The task that watches the leader and starts an election when it fails.
 pub(super) struct FastFailover {
     pub(super) core: Arc<dyn RaftCore>,
     pub(super) peers: Arc<Peers>,
     pub(super) leadership: watch::Receiver<Leadership>,
+    pub(super) contact: Arc<LeaderContact>,
     pub(super) step: Duration,
+    /// The minimum election timeout.
+    pub(super) timeout: Duration,
 }
 
 impl FastFailover {
@@ -87,18 +92,27 @@ impl FastFailover {
         self.step.max(2 * self.peers.round_trips.lock().longest())
     }
 
-    /// Watches one leader until its process exits, and then starts an election. The future is dropped as soon
-    /// as another node leads.
+    /// Watches one leader until it fails, and then starts an election. The future is dropped as soon as another
+    /// node leads.
     async fn watch_leader(&self, leader: &Leader) {
+        let failure = tokio::select! {
+            biased;
+            () = self.wait_for_exit(leader) => "the leader's process has exited",
+            () = self.wait_for_silence(leader) => "the leader has stopped responding",
+        };
+        self.fail_over(leader, failure).await;
+    }
+
+    async fn wait_for_exit(&self, leader: &Leader) {
         let (mut incarnation, mut reconnects) = (None, 0);
         loop {
             match self.read_watch_stream(leader, incarnation).await {
-                WatchOutcome::Restarted => return self.fail_over(leader).await,
+                WatchOutcome::Restarted => return,
                 WatchOutcome::Ended(seen) => (incarnation, reconnects) = (Some(seen), 0),
                 WatchOutcome::NotOpened => {}
             }
             match self.check_liveness(leader).await {
-                Liveness::Exited => return self.fail_over(leader).await,
+                Liveness::Exited => return,
                 Liveness::Unknown => tokio::time::sleep(REWATCH_DELAY).await,
                 Liveness::Listening => {
                     reconnects += 1;
@@ -135,7 +149,7 @@ impl FastFailover {
         }
     }
 
-    async fn fail_over(&self, gone: &Leader) {
+    async fn fail_over(&self, gone: &Leader, failure: &str) {
         failpoint!("hand_over::before_take_over");
         for attempt in 0..ATTEMPTS_MAX {
             let Some(before) = self.local_election_state().await else { return };
@@ -152,7 +166,7 @@ impl FastFailover {
                 tracing::info!(
                     gone = gone.id,
                     term = gone.term,
-                    "fast failover: the leader's process has exited; starting an election"
+                    "fast failover: {failure}; starting an election"
                 );
                 if !self.start_election().await {
                     return;

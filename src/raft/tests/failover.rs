@@ -235,7 +235,7 @@ fn partitioned_leader_cannot_commit_and_majority_continues() {
         let new = &cluster.nodes[cluster.leader_among(|id| id != old.id()).await];
         assert!(
             start.elapsed() > Duration::from(RaftConfig::default().election_timeout_min),
-            "a partition must not trigger fast failover"
+            "a partition must not be mistaken for an exit"
         );
         let written =
             new.node.propose(entry(new, "kept")).await.expect("the majority must commit the entry").index;
@@ -248,6 +248,38 @@ fn partitioned_leader_cannot_commit_and_majority_continues() {
         cluster.network.heal();
         assert_eq!(pending.await.map(|applied| applied.index), Err(ProposeError::Unknown));
         cluster.assert_converged(written).await;
+    });
+}
+
+/// The election timers would take longer than the test waits.
+#[test]
+fn silent_leader_is_replaced_before_its_lease_ends() {
+    run_scenario(async {
+        let config = RaftConfig { election_timeout_max: Millis::from_secs(60), ..RaftConfig::default() };
+        let cluster = Cluster::start(3, config).await;
+        cluster.assert_converged(cluster.apply("before").await).await;
+        let old = cluster.leader().await;
+        let follower = &cluster.nodes[(old + 1) % 3].node;
+        let leader = follower.leadership().borrow().leader.clone().expect("the follower knows its leader");
+        cluster.network.isolate(leader.id);
+        let call = follower.unless_replaced(&leader, std::future::pending::<()>());
+        assert_eq!(tokio::time::timeout(TIMEOUT, call).await, Ok(None));
+        cluster.leader_among(|id| id != leader.id).await;
+    });
+}
+
+#[test]
+fn follower_that_is_cut_off_starts_no_election() {
+    run_scenario(async {
+        let config = RaftConfig { election_timeout_max: Millis::from_secs(60), ..RaftConfig::default() };
+        let cluster = Cluster::start(3, config).await;
+        cluster.assert_converged(cluster.apply("before").await).await;
+        let follower = &cluster.nodes[(cluster.leader().await + 1) % 3];
+        let term = follower.node.leadership().borrow().term;
+        cluster.network.isolate(follower.id());
+        // Twice the time after which it suspects the leader. A slow machine cannot fail this check.
+        tokio::time::sleep(3 * Duration::from(RaftConfig::default().election_timeout_min)).await;
+        assert_eq!(follower.node.leadership().borrow().term, term);
     });
 }
 

@@ -1,4 +1,5 @@
-//! Briefly delays commit notifications (appends without entries), so that the leader can dispatch jobs first.
+//! Holds back commit notifications (appends without entries): while earlier appends are unacknowledged, and briefly
+//! after that, so that the leader can dispatch jobs first.
 //!
 //! openraft notifies every follower of each commit immediately, just before the leader sends out the jobs
 //! that the commit starts. Followers that apply the commit then compete with those jobs for CPU time,
@@ -12,12 +13,38 @@
 use std::task::Poll;
 
 use futures_util::stream::{self, Stream, StreamExt};
+use tokio::sync::watch;
 
 use crate::raft::core::Append;
 
 /// The number of runtime scheduling rounds needed to send the jobs: one each for the leader's loop, the
 /// session and the connection.
 const DELAY_ROUNDS: u32 = 3;
+
+/// Passes `appends` through and counts them in `unacknowledged`. While that is not 0, it asks openraft for another append only if the
+/// log has new entries, so openraft creates no notification. Under load, the next entries then carry the commit.
+///
+/// Reads depend on this. openraft treats a response as the acknowledgement of all appends that end at the same entry. An old
+/// response would thus count for a later notification, and could confirm a leader that has been replaced meanwhile.
+pub(crate) fn hold_while_unacknowledged(
+    appends: impl Stream<Item = Append> + Unpin,
+    unacknowledged: watch::Sender<usize>,
+    appended: watch::Receiver<Option<u64>>,
+) -> impl Stream<Item = Append> {
+    let state = (appends, unacknowledged.subscribe(), unacknowledged, appended, None);
+    stream::unfold(state, |(mut appends, mut count, unacknowledged, mut appended, sent)| async move {
+        tokio::select! {
+            biased;
+            _ = count.wait_for(|count| *count == 0) => {}
+            _ = appended.wait_for(|last| *last > sent) => {}
+        }
+        let append: Append = appends.next().await?;
+        unacknowledged.send_modify(|count| *count += 1);
+        let sent =
+            append.entries.last().map(|entry| entry.log_id).or(append.prev_log_id).map(|last| last.index);
+        Some((append, (appends, count, unacknowledged, appended, sent)))
+    })
+}
 
 /// Passes `appends` through, but delays an append without entries for a few rounds. If another append arrives
 /// in the meantime, it supersedes the delayed one.
@@ -68,6 +95,23 @@ mod tests {
     /// Returns an append's commit index and its number of entries.
     fn commit_and_count(append: Append) -> (u64, usize) {
         (append.leader_commit.expect("the test append has a commit index").index(), append.entries.len())
+    }
+
+    #[tokio::test]
+    async fn only_new_entries_are_requested_while_an_append_is_unacknowledged() {
+        let (unacknowledged, appended) = (watch::Sender::new(0), watch::Sender::new(Some(5)));
+        let requested = std::cell::Cell::new(0);
+        let all = stream::iter([append(4, 1), append(5, 1), append(6, 0)])
+            .inspect(|_| requested.set(requested.get() + 1));
+        let appends = hold_while_unacknowledged(all, unacknowledged.clone(), appended.subscribe());
+        let mut appends = std::pin::pin!(appends.map(commit_and_count));
+        assert_eq!(appends.next().now_or_never(), Some(Some((4, 1))));
+        assert_eq!((appends.next().now_or_never(), requested.get()), (None, 1));
+        appended.send_replace(Some(6));
+        assert_eq!(appends.next().now_or_never(), Some(Some((5, 1))));
+        assert_eq!((appends.next().now_or_never(), requested.get(), *unacknowledged.borrow()), (None, 2, 2));
+        unacknowledged.send_replace(0);
+        assert_eq!(appends.next().now_or_never(), Some(Some((6, 0))));
     }
 
     #[tokio::test]

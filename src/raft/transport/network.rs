@@ -9,7 +9,7 @@
 use std::future::Future;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::Stream;
@@ -47,12 +47,14 @@ type AppendResult = Result<StreamAppendResult<Types>, RPCError<Types>>;
 /// Creates the peer clients of one node. `P` is the storage's snapshot type.
 pub(crate) struct Network<P> {
     peers: Arc<Peers>,
+    /// The last index that was appended to this node's log.
+    appended: watch::Receiver<Option<u64>>,
     snapshot_type: PhantomData<fn() -> P>,
 }
 
 impl<P> Network<P> {
-    pub(crate) fn new(peers: Arc<Peers>) -> Network<P> {
-        Network { peers, snapshot_type: PhantomData }
+    pub(crate) fn new(peers: Arc<Peers>, appended: watch::Receiver<Option<u64>>) -> Network<P> {
+        Network { peers, appended, snapshot_type: PhantomData }
     }
 
     /// Sends the snapshot that repairs `member`, and returns the member's vote after it.
@@ -73,7 +75,8 @@ impl<P> Network<P> {
     fn client_for(&self, target: NodeId, node: &Node, kind: ConnectionKind) -> RaftClient<P> {
         let address = node.peer_addr.clone();
         let rejected = AtomicBool::new(false);
-        RaftClient { peers: self.peers.clone(), target, address, kind, rejected, snapshot_type: PhantomData }
+        let (peers, appended) = (self.peers.clone(), self.appended.clone());
+        RaftClient { peers, appended, target, address, kind, rejected, snapshot_type: PhantomData }
     }
 }
 
@@ -96,6 +99,7 @@ impl<P: SendableSnapshot> RaftNetworkFactory<Types> for Network<P> {
 /// openraft's client for one peer and one connection kind.
 pub(crate) struct RaftClient<P> {
     peers: Arc<Peers>,
+    appended: watch::Receiver<Option<u64>>,
     target: NodeId,
     address: String,
     kind: ConnectionKind,
@@ -235,16 +239,19 @@ impl<P: SendableSnapshot> RaftClient<P> {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         let Some(first) = input.next().await else { return Ok(futures_util::stream::empty().boxed()) };
-        let unacknowledged = Arc::new(AtomicUsize::new(0));
-        let sent = Arc::clone(&unacknowledged);
+        let unacknowledged = watch::Sender::new(0);
         let rejected = self.rejected.load(Ordering::Relaxed);
         let requests = futures_util::stream::once(std::future::ready(first))
-            .chain(commit_notification::delay_empty_appends(input))
-            .map(move |request| {
-                sent.fetch_add(1, Ordering::Relaxed);
-                let request = if rejected { request } else { strip_older_terms(request) };
-                pb::StreamAppendRequest { append: Some(convert::append_out(&request)) }
-            });
+            .chain(commit_notification::delay_empty_appends(input));
+        let requests = commit_notification::hold_while_unacknowledged(
+            requests,
+            unacknowledged.clone(),
+            self.appended.clone(),
+        )
+        .map(move |request| {
+            let request = if rejected { request } else { strip_older_terms(request) };
+            pb::StreamAppendRequest { append: Some(convert::append_out(&request)) }
+        });
         let mut client = self.peers.client(self.target, &self.address, ConnectionKind::Append);
         let opening = client.stream_append(self.peers.request(self.target, requests));
         let opened = tokio::time::timeout(open_timeout, opening).await;
@@ -336,14 +343,17 @@ fn strip_older_terms(mut request: AppendEntriesRequest<Types>) -> AppendEntriesR
 /// purged.
 fn fail_if_unacknowledged<'s>(
     responses: impl Stream<Item = AppendResult> + Send + 's,
-    unacknowledged: Arc<AtomicUsize>,
+    unacknowledged: watch::Sender<usize>,
     closed_error: RPCError<Types>,
 ) -> impl Stream<Item = AppendResult> + Send + 's {
-    let left = Arc::clone(&unacknowledged);
+    let left = unacknowledged.subscribe();
     let responses = responses.inspect(move |_| {
-        unacknowledged.fetch_sub(1, Ordering::Relaxed);
+        unacknowledged.send_if_modified(|count| {
+            *count = count.saturating_sub(1);
+            *count == 0
+        });
     });
-    let missing = async move { (left.load(Ordering::Relaxed) > 0).then_some(Err(closed_error)) };
+    let missing = async move { (*left.borrow() > 0).then_some(Err(closed_error)) };
     responses.chain(futures_util::stream::once(missing).filter_map(std::future::ready))
 }
 
@@ -394,7 +404,7 @@ mod tests {
     async fn session(sent: usize, responses: Vec<AppendResult>) -> Vec<AppendResult> {
         let closed_error = RPCError::Network(NetworkError::from_string("hung up"));
         let responses = futures_util::stream::iter(responses);
-        until_first_error(fail_if_unacknowledged(responses, Arc::new(AtomicUsize::new(sent)), closed_error))
+        until_first_error(fail_if_unacknowledged(responses, watch::Sender::new(sent), closed_error))
             .collect()
             .await
     }

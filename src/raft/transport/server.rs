@@ -361,7 +361,10 @@ impl PeerService for PeerPort {
         let leads_without_you = self.shared().is_leader_excluding(from);
         let declines_leadership =
             self.shared().is_stopping.load(Ordering::Relaxed) || self.node.awaits_repair().is_some();
+        let silence =
+            self.node.time_since_leader_contact().filter(|_| !self.node.is_leader()).unwrap_or_default();
         Ok(Response::new(pb::StandingResponse {
+            leader_silence_ms: u64::try_from(silence.as_millis()).unwrap_or(u64::MAX),
             wall_ms: self.wall_ms(),
             vote,
             last_log,

@@ -23,7 +23,7 @@ use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 use parking_lot::RwLock;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 pub use disk::LogError;
 pub use flushed_index::FlushedIndex;
@@ -68,6 +68,7 @@ struct Inner {
     state: Arc<DurableIndex>,
     on_fatal: OnFatal,
     appended_bytes: AtomicU64,
+    appended: watch::Sender<Option<u64>>,
 }
 
 /// The in-memory log state that readers and the writer share.
@@ -95,6 +96,11 @@ impl LogStore {
         on_fatal: OnFatal,
     ) -> Result<LogStore, LogError> {
         LogStore::open_on(super::engine::Engines::open_log(&super::RocksEngines, path)?, state, on_fatal)
+    }
+
+    /// Watches the last index of the most recent append.
+    pub fn watch_appended(&self) -> watch::Receiver<Option<u64>> {
+        self.inner.appended.subscribe()
     }
 
     /// Opens the log that is stored in `engine`.
@@ -137,7 +143,8 @@ impl LogStore {
             truncations: 0,
         };
         let (memory, appended_bytes) = (RwLock::new(memory), AtomicU64::new(0));
-        let inner = Inner { writer, disk, memory, flushed, state, on_fatal, appended_bytes };
+        let appended = watch::Sender::new(None);
+        let inner = Inner { writer, disk, memory, flushed, state, on_fatal, appended_bytes, appended };
         Ok(LogStore { inner: Arc::new(inner) })
     }
 
@@ -470,6 +477,7 @@ impl RaftLogStorage<Types> for LogStore {
         let epoch = self.inner.flushed.epoch();
         let ops = records.into_iter().map(|(index, record)| WriteOp::entry(index, record)).collect();
         self.inner.writer.write(ops, Completion::Appended { last, epoch, permits, done: callback });
+        self.inner.appended.send_replace(last.map(|last| last.index));
         Ok(())
     }
 

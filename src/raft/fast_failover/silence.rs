@@ -1,0 +1,69 @@
+//! Detects a leader that is frozen, cut off or without power. Its host rejects no connection, so only its silence shows it.
+//!
+//! Three conditions must hold, which takes one and a half election timeouts:
+//!
+//! 1. This node has received nothing from the leader for half a timeout.
+//! 2. The leader then fails to answer a probe within a whole timeout. The probe involves neither Raft nor the disk, so a
+//!    leader that is merely busy answers it. So does a healthy leader after this node itself was paused.
+//! 3. A majority of the voters has received nothing from it for a timeout. A follower that is cut off alone therefore
+//!    disturbs nobody, as with a pre-vote.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::{FastFailover, request_election_state};
+use crate::raft::leadership::Leader;
+use crate::raft::pb;
+use crate::raft::transport::peers::ConnectionKind;
+use crate::storage::NodeId;
+
+impl FastFailover {
+    /// Returns when all three conditions hold.
+    pub(super) async fn wait_for_silence(&self, leader: &Leader) {
+        loop {
+            let silence = self.silence_of(leader);
+            if silence < self.timeout / 2 {
+                tokio::time::sleep(self.timeout / 2 - silence).await;
+            } else if self.answers_probe(leader).await {
+                tokio::time::sleep(self.timeout / 2).await;
+            } else if self.silence_of(leader) >= self.timeout && self.majority_agrees(leader).await {
+                return;
+            }
+        }
+    }
+
+    /// A leader that this node has never heard from, as after a restart, is left to the election timers.
+    fn silence_of(&self, leader: &Leader) -> Duration {
+        self.contact.silence_of(leader.term, self.peers.local_clock.monotonic()).unwrap_or_default()
+    }
+
+    /// Opens a watch stream. A failure counts only at the end of the timeout, because the connection may just have broken.
+    async fn answers_probe(&self, leader: &Leader) -> bool {
+        let probing = async {
+            let mut client = self.peers.client(leader.id, &leader.node.peer_addr, ConnectionKind::Watch);
+            while client.watch(self.peers.request(leader.id, pb::WatchRequest {})).await.is_err() {
+                tokio::time::sleep(self.timeout / 4).await;
+            }
+        };
+        tokio::time::timeout(self.timeout, probing).await.is_ok()
+    }
+
+    async fn majority_agrees(&self, leader: &Leader) -> bool {
+        let membership = self.core.metrics().membership_config.membership().clone();
+        let membership = &membership;
+        let agrees = |id: NodeId| async move {
+            let address = &membership.get_node(&id)?.peer_addr;
+            let response = request_election_state(&self.peers, id, address, 2 * self.step()).await.ok()?;
+            (Duration::from_millis(response.leader_silence_ms) >= self.timeout).then_some(id)
+        };
+        let others: Vec<NodeId> =
+            membership.voter_ids().filter(|id| ![self.me(), leader.id].contains(id)).collect();
+        let agreeing = join_all(others.into_iter().map(agrees)).await;
+        let agreeing: BTreeSet<NodeId> = agreeing.into_iter().flatten().chain([self.me()]).collect();
+        // During a membership change there are two sets of voters.
+        let mut configurations = membership.get_joint_config().iter();
+        configurations.all(|voters| 2 * voters.intersection(&agreeing).count() > voters.len())
+    }
+}
