@@ -61,6 +61,7 @@ class Submitter:
                     await submit_one(connection, make(first))
                 else:
                     await submit_batch(connection, [make(number) for number in range(first, min(count, first + self.batch))])
+            connection.close()
 
         await asyncio.gather(*(call_repeatedly() for _ in range(self.callers)))
 

@@ -8,6 +8,7 @@ from .scenarios.cron_burst import CronBurst
 from .scenarios.fleet import FleetRatio, IdleFleet, SerialJobs
 from .scenarios.flow import Flow, SteadyRate, WriteAmplification
 from .scenarios.frozen_leader import FrozenLeader
+from .scenarios.overload import Overload
 from .submitter import Jobs, Submitter
 from .tasktracker import Behaviour
 
@@ -134,11 +135,12 @@ NETWORKS = {
         "As backlog, with 10,000 jobs and a 10 ms round trip", Backlog(10_000, losses=1, round_trip_ms=10), "jobs_per_second"
     ),
     "rtt-10-poison": Workload("As poison-10k, with a 10 ms round trip", Backlog(10_000, losses=2, round_trip_ms=10), "jobs_per_second"),
-    "frozen-leader-300ms": Workload(
-        "As frozen-leader, with election timeouts of 300 to 400 ms",
-        FrozenLeader(settings=("raft.election_timeout_min=300ms", "raft.election_timeout_max=400ms")),
-        "job_start_ms",
+    "rtt-150-frozen": Workload("As frozen-leader, with a 150 ms round trip", FrozenLeader(round_trip_ms=150), "job_start_ms"),
+    "rtt-150-steady": Workload(
+        "100 single submits per second, with a 150 ms round trip", SteadyRate(100, seconds=20, round_trip_ms=150), "start_p50_ms"
     ),
 }
 
-WORKLOADS = MAIN | JOB_VARIANTS | FLEETS | BURSTS | NETWORKS
+LONG = {"overload": Workload("Small, typical and large jobs at full load for 30 minutes", Overload(1800), "elections")}
+
+WORKLOADS = MAIN | JOB_VARIANTS | FLEETS | BURSTS | NETWORKS | LONG
