@@ -172,6 +172,8 @@ class Session:
                     grace = parse_duration(stop_request.get("grace"), self._grace)
                     execution.stop(StopCause.TERMINATED, stop_request.get("reason", ""), grace)
         self._ready.set()
+        # Preparing the next poll would otherwise delay the new jobs.
+        self._worker_pool.let_tasks_start()
         return False
 
     def _send_poll(self, body: dict[str, Any]) -> Any:
