@@ -29,10 +29,12 @@ pub(super) fn of_run(
         Some(id) if change.tree_owned_by(run)?.is_some() => change.tree_bytes(id.tree)?,
         Some(_) | None => 0,
     };
-    Ok(own as u64 + tree + job.filter(|job| !job.spec.is_periodic()).map_or(0, |job| of_job(change, job)))
+    // A replacement ends the run of the previous revision, so each of those runs counts one revision.
+    let spec = job.filter(|job| !job.spec.is_periodic()).map_or(0, |job| spec_bytes(&job.spec));
+    Ok((own + spec) as u64 + tree)
 }
 
-/// Returns the size of a job. Its retained revisions are assumed to be as large as the newest.
+/// Returns the size of a periodic job that has ended. Its retained revisions are assumed to be as large as the newest.
 pub(super) fn of_job(change: &Change<'_>, job: &JobRow) -> u64 {
     if change.feature_level() < HISTORY_BYTES {
         return 0;

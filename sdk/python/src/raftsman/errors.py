@@ -11,8 +11,8 @@ _TOKEN_SECRET = re.compile(r"(rft_[^_\s]+_)[0-9A-Fa-f]{8,}")
 _HINTS = {
     "UNAUTHENTICATED": "set RAFTSMAN_TOKEN_FILE to the file that contains your token",
     "PERMISSION_DENIED": "ask an admin for a token with the required permission",
-    "JOB_NOT_FOUND": "finished jobs are removed by age and by count; see `raftsman cluster limits`",
-    "RUN_NOT_FOUND": "finished runs are removed by age and by count; see `raftsman cluster limits`",
+    "JOB_NOT_FOUND": "finished jobs are removed by age, count and size; see `raftsman cluster limits`",
+    "RUN_NOT_FOUND": "finished runs are removed by age, count and size; see `raftsman cluster limits`",
     "GATE_NOT_FOUND": "in Python, gate=Gate(name, ...) declares a gate and client.gates().set(...) creates one",
     "CALENDAR_NOT_FOUND": "in Python, client.calendars().set(...) creates a calendar",
     "JOB_EXISTS": "cancel the existing job, use another task_id, or submit with on_conflict='REPLACE'",

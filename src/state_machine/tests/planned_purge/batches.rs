@@ -84,3 +84,15 @@ fn isolated_large_job_is_deleted_as_a_range() {
         assert_eq!(cluster.leader.machine.seal().unwrap().deleted_ranges().count(), ranges);
     }
 }
+
+#[test]
+fn each_replaced_revision_counts_once() {
+    let mut cluster = cluster("bytes=0", ascending, |_| 0);
+    let before = cluster.leader.machine.tables().history_bytes();
+    for revision in 0..=10 {
+        let payload = format!("{revision:02}{}", "x".repeat(9_998));
+        cluster.play(&format!("submit often trade replace payload={payload}"));
+    }
+    let added = cluster.leader.machine.tables().history_bytes() - before;
+    assert!((100_000..105_000).contains(&added), "ten replaced runs count {added} bytes");
+}
