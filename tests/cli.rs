@@ -437,6 +437,8 @@ fn a_configuration_is_explained_and_checked() {
         "--set",
         "raft.heartbeat=1s",
         "--set",
+        "raft.election_timeout_min=500ms",
+        "--set",
         "raft.heartbaet=1s",
         "--set",
         "tls.peer_mode=require",

@@ -18,9 +18,9 @@ const HEARTBEATS_BEFORE_STOP: u64 = 3;
 /// after it starts to stop them.
 const STOP_MARGIN: Millis = Millis::from_secs(1);
 /// A single lost heartbeat must not trigger an election.
-const HEARTBEATS_BEFORE_ELECTION: u64 = 3;
+pub(super) const HEARTBEATS_BEFORE_ELECTION: u64 = 3;
 /// The longest election timeout that is still useful.
-const ELECTION_TIMEOUT_MAX: Millis = Millis::from_secs(60);
+pub(super) const ELECTION_TIMEOUT_MAX: Millis = Millis::from_secs(60);
 /// A join list that is longer than this is almost certainly a mistake.
 const JOIN_MAX: usize = 32;
 

@@ -11,6 +11,7 @@ mod constraints;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
 mod old_keys;
+mod raft_timers;
 mod reference;
 mod setting;
 mod sources;
@@ -593,11 +594,14 @@ fn resolve(mut given: Vec<Vec<SourceValue>>) -> Result<LoadedConfig, ConfigError
     let known =
         given.into_iter().map(|source| source.into_iter().filter(|given| is_known(&given.key)).collect());
     let merged = sources::merge(known.collect())?;
-    let origins: BTreeMap<String, String> =
+    let mut origins: BTreeMap<String, String> =
         merged.iter().map(|(key, value)| (key.clone(), origin(value))).collect();
 
     let mut unreadable = Vec::new();
-    let config = Config::read(&merged, &mut unreadable);
+    let mut config = Config::read(&merged, &mut unreadable);
+    let derived = raft_timers::derive(&mut config.raft, |key| merged.contains_key(key));
+    origins
+        .extend(derived.into_iter().map(|key| (key.to_owned(), "derived from the other timers".to_owned())));
     let readable = unreadable.is_empty();
     // An unparsable value is replaced by its default, and constraint errors about that default would be
     // confusing.

@@ -116,14 +116,31 @@ fn all_errors_are_reported_with_their_origin() {
 #[test]
 fn timer_constraints_are_enforced() {
     let file = "[raft]\nheartbeat = \"200ms\"\nelection_timeout_max = \"400ms\"\nfast_failover_step = \"600ms\"\n\
-                [scheduler]\nsession_heartbeat = \"3s\"\nreclaim_after = \"7s\"\n";
+                election_timeout_min = \"500ms\"\n[scheduler]\nsession_heartbeat = \"3s\"\nreclaim_after = \"7s\"\n";
     expect_test::expect![[r#"
-        raft.election_timeout_min: is 500ms; must be at least 3 x raft.heartbeat (600ms) (default)
+        raft.election_timeout_min: is 500ms; must be at least 3 x raft.heartbeat (600ms) (raftsman.toml:5)
         raft.election_timeout_max: is 400ms; must be more than raft.election_timeout_min (500ms) (raftsman.toml:3)
         raft.fast_failover_step: is 600ms; must be at least 1ms and less than raft.election_timeout_min (500ms), or a normal election would be faster (raftsman.toml:4)
         scheduler.stop_working_after: is 7s; must be at least 3 x scheduler.session_heartbeat, 9s (default)
-        scheduler.reclaim_after: is 7s; must be at least 1s more than scheduler.stop_working_after, 8s, or a run could execute twice concurrently (raftsman.toml:7)"#]]
+        scheduler.reclaim_after: is 7s; must be at least 1s more than scheduler.stop_working_after, 8s, or a run could execute twice concurrently (raftsman.toml:8)"#]]
     .assert_eq(&errors_of(file));
+}
+
+#[test]
+fn unset_timers_adapt_only_if_their_defaults_conflict() {
+    for (key, value, expected) in [
+        ("raft.election_timeout_min", "900ms", [100, 900, 1_000]),
+        ("raft.election_timeout_min", "2s", [100, 2_000, 4_000]),
+        ("raft.election_timeout_min", "50ms", [10, 50, 1_000]),
+        ("raft.election_timeout_max", "400ms", [40, 200, 400]),
+        ("raft.heartbeat", "150ms", [150, 500, 1_000]),
+        ("raft.heartbeat", "1s", [1_000, 3_000, 6_000]),
+    ] {
+        let (_directory, sources) = sources("", &[], &[("--set", key, value)]);
+        let raft = load(&sources).unwrap().config.raft;
+        let timers = [raft.heartbeat, raft.election_timeout_min, raft.election_timeout_max];
+        assert_eq!(timers.map(|timer| timer.get()), expected, "{key}={value}");
+    }
 }
 
 #[test]
