@@ -347,14 +347,8 @@ async fn finish_upgrade(global: &GlobalOptions) -> CommandResult {
             response.feature_level, newer.name, newer.feature_level_max
         )));
     }
-    let get_limits = async |via, request| cluster(via).get_limits(request).await;
-    let request = pb::GetLimitsRequest { consistency: pb::Consistency::Linearizable.into() };
-    let limits = client.read(request, get_limits).await?.limits;
-    if limits.iter().any(|limit| limit.name == "finished_bytes_max" && limit.value == 0) {
-        print_stderr(
-            "finished runs have no size limit and can fill the disk; set one with `raftsman cluster limits --set \
-             finished_bytes_max=SIZE`",
-        );
+    if super::limits::lacks_history_limit(&client).await.unwrap_or(false) {
+        print_stderr(super::limits::NO_HISTORY_LIMIT);
     }
     let (level, result) =
         (response.feature_level.to_string(), if response.already { "unchanged" } else { "raised" });

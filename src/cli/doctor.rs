@@ -149,6 +149,10 @@ async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> 
     let groups =
         client.read(request, async |via, request| nodes(via).list_node_groups(request).await).await?;
     findings.extend(groups.node_groups.iter().map(check_group));
+    // A missing limit is no failure, because the exit status of a healthy cluster must not change with an upgrade.
+    if super::limits::lacks_history_limit(&client).await.unwrap_or(false) {
+        findings.push(Finding::passed("history", "", super::limits::NO_HISTORY_LIMIT));
+    }
     let call = async |via, request| AccessServiceClient::new(via).list_tokens(request).await;
     // Only admins may list tokens, and the first release has none. Other callers see the alarm.
     if let Ok(listed) = client.read(pb::ListTokensRequest {}, call).await {

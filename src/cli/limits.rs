@@ -5,6 +5,7 @@ use super::common::connect::{cluster, new_idempotency};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{JsonObject, to_json};
 use super::common::output::{Row, Shape, column, wide};
+use crate::client::JobClient;
 use crate::domain::Millis;
 use crate::protocol::{display_limit_meaning, is_limit_name, limit_display_name, pb};
 
@@ -36,6 +37,17 @@ impl LimitsCommand {
         let rows: Vec<_> = limits.iter().map(row).collect();
         Ok(global.output().print(Shape::Many, &columns, &rows)?)
     }
+}
+
+pub(super) const NO_HISTORY_LIMIT: &str =
+    "finished runs have no size limit; set one with `raftsman cluster limits --set finished_bytes_max=SIZE`";
+
+/// Whether the JobTracker knows `finished_bytes_max`, and it is unlimited.
+pub(super) async fn lacks_history_limit(client: &JobClient) -> Result<bool, Failure> {
+    let get = async |via, request| cluster(via).get_limits(request).await;
+    let request = pb::GetLimitsRequest { consistency: pb::Consistency::Stale.into() };
+    let limits = client.read(request, get).await?.limits;
+    Ok(limits.iter().any(|limit| limit.name == "finished_bytes_max" && limit.value == 0))
 }
 
 fn row(limit: &pb::Limit) -> Row<JsonObject> {

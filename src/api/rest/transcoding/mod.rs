@@ -17,9 +17,9 @@ mod routes;
 mod sse;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::HttpBody as _;
 use axum::extract::Request;
-use axum::http::header::{ALLOW, CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{ALLOW, CACHE_CONTROL, CONTENT_LENGTH, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderValue, Method};
 use axum::response::{IntoResponse, Response};
 
@@ -45,7 +45,8 @@ pub(crate) async fn handle(calls: &CallRouter, request: Request) -> Response {
     let is_head = request.method() == Method::HEAD;
     let mut response = transcode(calls, request).await.unwrap_or_else(IntoResponse::into_response);
     if is_head {
-        *response.body_mut() = Body::empty();
+        let length = std::mem::take(response.body_mut()).size_hint().exact();
+        response.headers_mut().extend(length.map(|length| (CONTENT_LENGTH, HeaderValue::from(length))));
     }
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
