@@ -95,8 +95,15 @@ mod tests {
             return String::new();
         };
         let violation = |value: &str| {
-            let flag = Flag { name: "--set".into(), key: key.into(), value: value.into() };
-            match load(&ConfigSources { flags: vec![flag], ..ConfigSources::default() }) {
+            // The other timers are set, because they would otherwise adapt to the extreme value.
+            let timers = [("raft.heartbeat", "100ms"), ("raft.election_timeout_min", "500ms")];
+            let given = timers.into_iter().filter(|(timer, _)| *timer != key).chain([(key, value)]);
+            let flag = |(key, value): (&str, &str)| Flag {
+                name: "--set".into(),
+                key: key.into(),
+                value: value.into(),
+            };
+            match load(&ConfigSources { flags: given.map(flag).collect(), ..ConfigSources::default() }) {
                 Err(ConfigError::Invalid(wrong)) => wrong.into_iter().find(|wrong| wrong.key == key),
                 _ => None,
             }
