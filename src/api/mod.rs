@@ -191,6 +191,12 @@ impl Handlers {
     }
 }
 
+impl transcoding::GrpcServices for CallRouter {
+    fn serve(&self, request: Request) -> impl Future<Output = Response> + Send {
+        self.call(Transport::Http, request)
+    }
+}
+
 /// The gRPC reflection service, which tools such as grpcurl use to discover the API.
 fn reflection() -> ServerReflectionServer<impl ServerReflection> {
     let protocol = Builder::configure().register_encoded_file_descriptor_set(DESCRIPTORS);

@@ -48,6 +48,10 @@ pub use time::{duration, read_duration, read_timestamp, timestamp};
 /// 16 KiB a batch of jobs would need several frames.
 pub const FRAME_BYTES: u32 = 256 << 10;
 
+/// The size of the prefix of each gRPC message: a compression flag and the length.
+#[cfg(feature = "server")]
+pub(crate) const FRAME_HEADER_BYTES: usize = 5;
+
 /// The public protocol, generated from `proto/raftsman/v1`.
 #[rustfmt::skip]
 #[path = "generated/raftsman.v1.rs"]

@@ -21,13 +21,12 @@ use super::request_targets::RequestTargets;
 use super::token_revocation;
 use crate::api::common::handler_support;
 use crate::api::common::http_errors;
-use crate::api::common::request_limits::FRAME_HEADER_BYTES;
 use crate::api::forwarding::peer_calls;
 use crate::domain::{Kind, NodeGroup, Principal, Right};
 use crate::jobtracker::{AuthError, Caller, CallerContext, CommandError, JobTracker};
 use crate::net::listener::ConnectionInfo;
 use crate::protocol::limits::REQUEST_BYTES_MAX;
-use crate::protocol::{Reason, RpcError};
+use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 
 /// The name of the cookie that holds the console's token.
 pub(crate) const COOKIE_NAME: &str = "raftsman-token";

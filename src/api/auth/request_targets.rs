@@ -6,11 +6,10 @@ use axum::body::Bytes;
 use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 
 use crate::api::common::handler_support::DEADLINE;
-use crate::api::common::request_limits::FRAME_HEADER_BYTES;
 use crate::domain::{JobId, JobSpec, Kind, NodeGroup, RunId, Scope, TaskId};
 use crate::jobtracker::JobTracker;
 use crate::protocol::json::PROTOCOL;
-use crate::protocol::{Reason, RpcError};
+use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 use crate::state_machine::schema::reply::NO_JOB_IN_SCOPE;
 
 /// The resources that a request message names.

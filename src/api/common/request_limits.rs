@@ -16,10 +16,7 @@ use crate::jobtracker::JobTracker;
 use crate::net::http_guard;
 use crate::net::listener::{ConnectionInfo, UploadGuard, client_address};
 use crate::protocol::limits::{CallLimits, REQUEST_BYTES_MAX, too_many_bytes};
-use crate::protocol::{Reason, RpcError};
-
-/// The size of the prefix of each gRPC message: a compression flag and the length.
-pub(crate) const FRAME_HEADER_BYTES: usize = 5;
+use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 
 /// Marks a request that came directly from this host, over loopback and through no proxy.
 #[derive(Clone, Copy, Debug)]

@@ -9,27 +9,30 @@ use std::pin::Pin;
 use axum::body::{Body, Bytes, HttpBody as _};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Version};
+use axum::response::Response;
 use futures_util::{TryFutureExt as _, stream};
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tonic::codec::{DecodeBuf, Decoder};
 use tonic::{Code, Status, Streaming};
 
 use super::requests::PendingRequest;
-use crate::api::common::call_metrics::Transport;
-use crate::api::common::request_limits::FRAME_HEADER_BYTES;
-use crate::api::services::call_router::CallRouter;
-use crate::protocol::{Reason, RpcError};
+use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 
 /// The W3C trace context headers.
 static TRACE_CONTEXT: [HeaderName; 2] =
     [HeaderName::from_static("traceparent"), HeaderName::from_static("tracestate")];
+
+/// The gRPC services of the client port, including the checks that all calls share.
+pub(crate) trait GrpcServices {
+    fn serve(&self, request: Request<Body>) -> impl Future<Output = Response> + Send;
+}
 
 /// The responses of a call, as gRPC frames.
 pub(super) struct Replies(Body);
 
 /// Makes a call. `extensions` holds the caller's identity.
 pub(super) async fn call(
-    calls: &CallRouter,
+    calls: &impl GrpcServices,
     pending: PendingRequest,
     extensions: Extensions,
     body: Body,
@@ -44,7 +47,7 @@ pub(super) async fn call(
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     *request.extensions_mut() = extensions;
     *request.body_mut() = Body::from_stream(stream::once(pending.into_frame(body).map_err(Status::from)));
-    let (head, body) = calls.call(Transport::Http, request).await.into_parts();
+    let (head, body) = calls.serve(request).await.into_parts();
     check_status(&head.headers).map(|()| Replies(body))
 }
 

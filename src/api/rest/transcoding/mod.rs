@@ -23,12 +23,12 @@ use axum::http::header::{ALLOW, CACHE_CONTROL, CONTENT_LENGTH, X_CONTENT_TYPE_OP
 use axum::http::{HeaderValue, Method};
 use axum::response::{IntoResponse, Response};
 
+pub(crate) use grpc_call::GrpcServices;
 use preconditions::Handling;
 use requests::PendingRequest;
 use routes::{RULES, RouteMatch};
 
 use crate::api::common::http_errors::{ErrorResponse, error_response};
-use crate::api::services::call_router::CallRouter;
 use crate::protocol::{Reason, RpcError};
 
 /// Whether the path belongs to the HTTP API.
@@ -41,7 +41,7 @@ pub(crate) fn docs_routes() -> Router {
     docs_page::routes()
 }
 
-pub(crate) async fn handle(calls: &CallRouter, request: Request) -> Response {
+pub(crate) async fn handle(calls: &impl GrpcServices, request: Request) -> Response {
     let is_head = request.method() == Method::HEAD;
     let mut response = transcode(calls, request).await.unwrap_or_else(IntoResponse::into_response);
     if is_head {
@@ -54,7 +54,7 @@ pub(crate) async fn handle(calls: &CallRouter, request: Request) -> Response {
     response
 }
 
-async fn transcode(calls: &CallRouter, request: Request) -> Result<Response, ErrorResponse> {
+async fn transcode(calls: &impl GrpcServices, request: Request) -> Result<Response, ErrorResponse> {
     let (head, body) = request.into_parts();
     let path = head.uri.path();
     let (rule, values) = match RULES.find(&head.method, path) {

@@ -13,14 +13,13 @@ use tokio::sync::Semaphore;
 use super::preconditions;
 use super::routes::{DirectBody, PathValues, Rule};
 use super::sse::RESUME_FIELDS;
-use crate::api::common::request_limits::FRAME_HEADER_BYTES;
 use crate::domain::FieldError;
 use crate::protocol::json::direct::put_delimited;
 use crate::protocol::json::{
     Members, PROTOCOL, present_field_paths, read_request, read_text_at, request_members,
 };
 use crate::protocol::limits::{bytes_max, too_many_bytes};
-use crate::protocol::{Reason, RpcError};
+use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 
 /// Enough for the JSON form of a 4 MiB request, which is the limit of a call.
 const BODY_BYTES_MAX: usize = 12 << 20;
