@@ -40,7 +40,7 @@ unexport MAKEFLAGS
 .PHONY: test-console test-sdk test-examples test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long simulation test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench bench-e2e bench-aged bench-failover bench-scale bench-realistic bench-peers bench-python bench-long
-.PHONY: claim fault-binaries simulation-binary planted-tests hurt
+.PHONY: jepsen-simulated jepsen-clusters claim fault-binaries simulation-binary planted-tests hurt
 .DEFAULT_GOAL := help
 
 # Prints each "##@" heading and each target with a "##" description, in the order of this file.
@@ -150,11 +150,16 @@ long: setup ## run the randomized and crash tests for much longer than `make tes
 SIMULATION_SECONDS := 90
 CLUSTER_SECONDS := 270
 PLANTED_TESTS := cargo test --no-default-features --features machine,planted-bugs --lib
-jepsen: fault-binaries simulation-binary ## run the simulation, real clusters under faults, failpoints and planted bugs; 8 min, needs root (SEED=)
+jepsen: jepsen-simulated jepsen-clusters ## run the simulation, real clusters under faults, failpoints and planted bugs; 8 min, needs root (SEED=)
+
+# Each half needs about one core, so `make -j2 jepsen` runs them side by side. This one uses virtual time and can yield the CPU.
+jepsen-simulated: simulation-binary
+	nice -n 19 $(PLANTED_TESTS) simulation::planted
+	nice -n 19 $(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds $(SIMULATION_SECONDS) --at-least 40 --from 0 --minimise
+
+jepsen-clusters: fault-binaries
 	scripts/test/setup-faults.sh
-	$(PLANTED_TESTS) simulation::planted
 	@echo "seed $(SEED)"
-	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds $(SIMULATION_SECONDS) --at-least 40 --from 0 --minimise
 	$(FAULT_BINARIES)/jst ci --seconds $(CLUSTER_SECONDS) --seed $(SEED) --binary $(RAFTSMAN) --hurt-binary $(FAULT_BINARIES)/raftsman
 
 jepsen-long: SIMULATION_SECONDS := 600
