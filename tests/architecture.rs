@@ -24,6 +24,7 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
     ("net/tls", &["domain", "net/rejection_log"]),
     ("net/listener", &["net/tls"]),
     ("net/http_client", &["net/tls"]),
+    ("net/oidc", &["net/http_client", "net/tls"]),
     ("calendar", &["domain"]),
     ("protocol", &["domain"]),
     ("state_machine", &["domain", "fault_injection/planted"]),
@@ -47,7 +48,7 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
     ("jobtracker/dispatch", &["domain", "calendar", "state_machine", "fault_injection/planted"]),
     ("jobtracker", &[
         "domain", "platform", "calendar", "protocol", "state_machine", "storage", "raft", "jobtracker/dispatch",
-        "net/http_client", "net/listener", "net/rejection_log", "net/tls",
+        "net/http_client", "net/listener", "net/oidc", "net/rejection_log", "net/tls",
         "fault_injection/failpoint", "fault_injection/planted",
     ]),
     ("api/console", &[]),
@@ -55,8 +56,8 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
     ("api/rest/transcoding", &["domain", "protocol", "api/common/http_errors"]),
     ("api", &[
         "domain", "platform", "calendar", "protocol", "state_machine", "storage", "raft", "jobtracker", "import/lts",
-        "api/common/http_errors", "api/console", "api/rest/transcoding", "net/http_guard", "net/listener", "net/tls",
-        "fault_injection/planted",
+        "api/common/http_errors", "api/console", "api/rest/transcoding", "net/http_guard", "net/listener", "net/oidc",
+        "net/tls", "fault_injection/planted",
     ]),
     ("simulation", &[
         "domain", "calendar", "state_machine", "storage", "raft", "jobtracker", "jobtracker/dispatch",
@@ -108,6 +109,7 @@ const RESTRICTED_CRATES: &[(&str, &[&str])] = &[
     ("cron", &["calendar"]),
     ("croner", &["calendar"]),
     ("chrono", &["calendar"]),
+    ("jsonwebtoken", &["net/oidc"]),
     ("clap", &["cli"]),
     ("csv", &["import"]),
     ("icalendar", &["import/holidays"]),

@@ -47,6 +47,7 @@ use auth::permissions::Requirement;
 use services::call_router::CallRouter;
 
 use crate::api::rest::transcoding;
+use crate::jobtracker::sso::SsoOptions;
 use crate::jobtracker::{ClientPort, JobTracker};
 use crate::net::http_guard::{self, AllowedHosts};
 use crate::net::listener::{self, TrackedService};
@@ -124,6 +125,7 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
     let pages = rest::probes::routes(tracker.clone(), call_metrics)
         .merge(rest::lts_commands::routes(tracker.clone()))
         .merge(rest::console_login::routes(tracker.clone()))
+        .merge(rest::sso::routes(tracker.clone()))
         .merge(auth::middleware::require(&tracker, Requirement::Token, transcoding::docs_routes()))
         .merge(console::routes())
         .fallback(rest::fallback::not_found);
@@ -208,5 +210,7 @@ fn allowed_hosts(tracker: &JobTracker) -> AllowedHosts {
     let (options, node, host_name) = (tracker.options(), tracker.node(), platform::host());
     let own = [tracker.name(), &node.client_addr, &node.peer_addr, &host_name];
     let own = own.into_iter().chain(options.join.iter().map(String::as_str));
-    AllowedHosts::new(own, options.hosts.iter().map(String::as_str), "listen.hosts")
+    let consoles = options.sso.iter().filter_map(SsoOptions::oidc).flat_map(|oidc| &oidc.consoles);
+    let public = consoles.filter_map(|console| console.redirect_url().domain());
+    AllowedHosts::new(own.chain(public), options.hosts.iter().map(String::as_str), "listen.hosts")
 }

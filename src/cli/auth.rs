@@ -1,4 +1,4 @@
-//! `raftsman auth`: creates, lists and revokes API tokens.
+//! `raftsman auth`: manages API tokens and login sessions.
 
 use std::path::PathBuf;
 
@@ -8,14 +8,14 @@ use super::GlobalOptions;
 use super::common::connect::new_idempotency;
 use super::common::failure::{CommandResult, Failure};
 use super::common::json;
-use super::common::output::{Column, Row, Shape, column, print_stderr, wide};
-use crate::client::{CallChannel, ClientError};
+use super::common::output::{Column, Row, Shape, column, counted, print_stderr, wide};
+use crate::client::{CallChannel, ClientError, JobClient};
 use crate::domain::{Millis, Role};
 use crate::jobtracker::ADMIN_TOKEN_FILE;
 use crate::protocol::pb::access_service_client::AccessServiceClient;
 use crate::protocol::{duration, pb};
 
-/// Manage API tokens
+/// Manage API tokens and login sessions
 #[derive(Debug, clap::Args)]
 pub(super) struct AuthCommand {
     #[command(subcommand)]
@@ -68,14 +68,36 @@ enum Subcommands {
     ///   raftsman auth list
     #[command(visible_alias = "ls", verbatim_doc_comment)]
     List,
-    /// Revoke an API token immediately
+    /// Revoke an API token or a login session immediately
     ///
     /// Example:
     ///   raftsman auth revoke k3x9q2ab
     #[command(verbatim_doc_comment)]
     Revoke {
-        /// The whole token, or its id (the part between the first and second `_`)
+        /// The whole token, its id (the part between the first and second `_`), or a session id
         token: String,
+    },
+    /// List the sessions of people who logged in through single sign-on
+    ///
+    /// Example:
+    ///   raftsman auth sessions
+    #[command(verbatim_doc_comment)]
+    Sessions {
+        /// Only list the sessions of the person with this name or subject
+        name: Option<String>,
+    },
+    /// End all login sessions of a person immediately
+    ///
+    /// The person can log in again unless the provider no longer allows it. API tokens that they
+    /// created stay valid. Exits 0 even if they have no session.
+    ///
+    /// Example:
+    ///   raftsman auth logout user@example.com
+    #[command(verbatim_doc_comment)]
+    Logout {
+        /// The person's name or subject, as `raftsman auth sessions -o wide` shows it
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        name: String,
     },
     /// Create a new admin token when all others are lost
     ///
@@ -104,6 +126,17 @@ const COLUMNS: [Column; 9] = [
     wide("BY"),
 ];
 
+const SESSION_COLUMNS: [Column; 8] = [
+    column("SESSION"),
+    column("NAME"),
+    column("ROLE"),
+    column("NODE_GROUPS"),
+    column("STARTED"),
+    column("EXPIRES"),
+    wide("METHOD"),
+    wide("SUBJECT"),
+];
+
 fn service(via: CallChannel) -> AccessServiceClient<CallChannel> {
     AccessServiceClient::new(via)
 }
@@ -127,6 +160,11 @@ impl AuthCommand {
             }
             Subcommands::List => list(global).await,
             Subcommands::Revoke { token } => revoke(global, token).await,
+            Subcommands::Sessions { name } => print_sessions(
+                global,
+                &sessions(&global.connect.client().await?, name.unwrap_or_default()).await?,
+            ),
+            Subcommands::Logout { name } => logout(global, name).await,
             Subcommands::Recover { data_dir } => {
                 let secret_file = data_dir.join(ADMIN_TOKEN_FILE);
                 let request = pb::CreateTokenRequest {
@@ -209,6 +247,53 @@ async fn revoke(global: &GlobalOptions, token: String) -> CommandResult {
     let json = json::to_json(&response);
     let row = Row { id: token_id.clone(), cells: vec![token_id], json };
     Ok(global.output().print(Shape::One, &[column("REVOKED")], &[row])?)
+}
+
+async fn sessions(client: &JobClient, name: String) -> Result<Vec<pb::LoginSession>, Failure> {
+    let call = async |via, request| service(via).list_login_sessions(request).await;
+    Ok(client.read(pb::ListLoginSessionsRequest { name }, call).await?.sessions)
+}
+
+fn print_sessions(global: &GlobalOptions, sessions: &[pb::LoginSession]) -> CommandResult {
+    let row = |session: &pb::LoginSession| {
+        let cells = vec![
+            session.session_id.clone(),
+            session.name.clone(),
+            role(session.role()).into(),
+            joined_or_all(&session.node_groups),
+            time(session.create_time),
+            time(session.expire_time),
+            session.method.clone(),
+            session.subject.clone(),
+        ];
+        Row { id: session.session_id.clone(), cells, json: json::to_json(session) }
+    };
+    let rows: Vec<Row<_>> = sessions.iter().map(row).collect();
+    Ok(global.output().print(Shape::Many, &SESSION_COLUMNS, &rows)?)
+}
+
+async fn logout(global: &GlobalOptions, name: String) -> CommandResult {
+    let client = global.connect.client().await?;
+    let sessions = sessions(&client, name.clone()).await?;
+    for session in &sessions {
+        let request =
+            pb::RevokeTokenRequest { token_id: session.session_id.clone(), idempotency: new_idempotency() };
+        client.call(request, async |via, request| service(via).revoke_token(request).await).await?;
+    }
+    print_stderr(format_args!("ended {} of {name:?}", counted(sessions.len() as u64, "session", "sessions")));
+    let call = async |via, request| service(via).list_tokens(request).await;
+    let is_theirs = |creator: &str| {
+        creator.to_lowercase() == name.to_lowercase()
+            || sessions.iter().any(|session| session.name == creator)
+    };
+    let tokens = client.read(pb::ListTokensRequest {}, call).await?.tokens;
+    for token in tokens.iter().filter(|token| is_theirs(&token.created_by)) {
+        let (token_name, id) = (&token.name, &token.token_id);
+        print_stderr(format_args!(
+            "warning: {name:?} created the token {token_name:?} ({id}), which is still valid"
+        ));
+    }
+    print_sessions(global, &sessions)
 }
 
 fn time(at: Option<prost_types::Timestamp>) -> String {

@@ -1,6 +1,7 @@
 //! `raftsman doctor`: diagnoses a running cluster or the data of a stopped JobTracker, and suggests fixes.
 
 mod connections;
+mod single_sign_on;
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -36,8 +37,9 @@ const DAMAGE_FIX: &str = "check the disk, then start the node; it repairs itself
 /// Checks for a missing leader, unreachable or lagging JobTrackers, low disk space, clock skew,
 /// expiring certificates and tokens, mixed releases, node groups without TaskTrackers, and raised
 /// alarms. It tests the connections between JobTrackers in each direction and shows their round-trip
-/// times. With --data-dir it instead reads all data of a stopped node, and verifies that the log has
-/// no gaps and that the tables are consistent. Exits 8 if any check fails.
+/// times. With an admin token, it also tests the single sign-on settings against the provider. With
+/// --data-dir it instead reads all data of a stopped node, and verifies that the log has no gaps and
+/// that the tables are consistent. Exits 8 if any check fails.
 ///
 /// Examples:
 ///   raftsman doctor
@@ -123,11 +125,12 @@ async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> 
     let mut status = client.read(pb::StatusRequest {}, ask).await?;
     builds::fill_in_missing(&global.connect, &mut status).await;
     let mut findings = check_cluster(&status);
-    let mut views = Vec::new();
+    let (mut views, mut channels) = (Vec::new(), Vec::new());
     for node in status.nodes.iter().filter(|node| node.health() == pb::NodeHealth::Up) {
         let metrics = async {
             let (mut channel, view) = global.connect.member(node).await?;
             views.push(view);
+            channels.push((node.name.clone(), channel.clone()));
             http_get::get(&mut channel, "/metrics").await.map_err(Failure::from)
         };
         findings.extend(match metrics.await {
@@ -141,6 +144,7 @@ async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> 
         });
     }
     findings.extend(connections::findings(&views));
+    findings.extend(single_sign_on::findings(channels).await);
     if status.leader_id.is_empty() {
         return Ok(findings);
     }

@@ -145,6 +145,17 @@ name!(
     /// The public part of an API token, which identifies it.
     TokenId, "token_id"
 );
+
+impl TokenId {
+    /// The id of a login session is this prefix and 8 random characters. The id of an API token has only 8.
+    pub const LOGIN_SESSION_PREFIX: &str = "sso";
+
+    /// Whether the token is the session of a person who logged in through single sign-on.
+    pub fn is_login_session(&self) -> bool {
+        self.0.strip_prefix(TokenId::LOGIN_SESSION_PREFIX).is_some_and(|random| random.len() == 8)
+    }
+}
+
 name!(
     /// The configured name of a recipient of alarm notifications.
     AlarmTarget, "target"

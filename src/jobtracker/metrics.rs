@@ -134,7 +134,8 @@ pub const METRICS: &[Metric] = &[
         "raftsman_refused_total",
         "reason",
         "Connections and requests rejected at either port. `reason` is `plain_text`, \
-         `handshake`, `unauthenticated`, `permission` or `login`.",
+         `handshake`, `unauthenticated`, `permission`, `login`, `sso` (a rejected single sign-on) or \
+         `sso_unavailable` (one that failed because of the provider, the settings or the cluster).",
     ),
     g(
         "raftsman_disk_damage_found",

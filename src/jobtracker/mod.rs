@@ -57,6 +57,20 @@ pub use node_state::auth::ADMIN_TOKEN_FILE;
 pub use node_state::token_format::TokenText;
 pub use waiters::JobWatcher;
 
+/// The options and login sessions of single sign-on.
+#[cfg(feature = "server")]
+pub mod sso {
+    pub(crate) use super::auth::login_sessions::{
+        SessionDetails, SessionError, SessionRequest, no_access, sessions,
+    };
+    pub(crate) use super::node_state::role_map::{Person, to_name};
+    pub use super::node_state::role_map::{RoleMap, RoleRule};
+    pub(crate) use super::node_state::sso_options::{CALLBACK_PATH, OPTIONS_PATH};
+    pub use super::node_state::sso_options::{
+        ConsoleUrl, IdentitySource, OidcOptions, ProxyOptions, SsoOptions,
+    };
+}
+
 // The names in earlier releases; see `compat.rs`.
 #[doc(hidden)]
 pub use session_messages as session;

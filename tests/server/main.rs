@@ -55,6 +55,7 @@ mod sdk;
 mod sdk_applications;
 mod secret_params;
 mod sessions;
+mod single_sign_on;
 mod snapshots;
 mod stalled_bodies;
 mod submit_idempotency;

@@ -23,7 +23,7 @@ const SHORT_CALLS: &str = "GetCaller CreateToken ListTokens RevokeToken ListAlar
     DrainTaskTracker UndrainTaskTracker SetSlots SelectJobs ActOnJobs Report Complete Return DismissRun \
     SetTarget DeleteTarget ApplyJobs PruneJobs ListJobSet ListRevisions RollbackJob ListSchedules \
     Emit ReadInputs GetSteps ListChildren Explain Backfill ListGates GetGate SetGate SetGateKey ReleaseGateKey DeleteGate \
-    ListCalendars GetCalendar GetCalendarMonth SetCalendar DeleteCalendar";
+    ListCalendars GetCalendar GetCalendarMonth SetCalendar DeleteCalendar ListLoginSessions CheckSingleSignOn";
 /// The task id of a job that is submitted after the token has ended.
 const TOO_LATE: &str = "too-late";
 

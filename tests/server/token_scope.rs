@@ -18,7 +18,8 @@ const WITHOUT_OBJECT: &str = "Init Subscribe PreviewCron GetCaller OpenClient Li
 /// Calls about the whole cluster, which no scoped token may make.
 const CLUSTER_WIDE: &str = "CreateToken ListTokens RevokeToken ListAlarms SilenceAlarm UnsilenceAlarm TestTarget Status \
     AddNode PromoteNode RemoveNode TransferLeader ExportLog SaveSnapshot Digest GetLimits SetLimits FinishUpgrade \
-    ListFeedbackGroups ListSlowEntries GetLogLevel SetLogLevel SetTarget DeleteTarget SetCalendar DeleteCalendar";
+    ListFeedbackGroups ListSlowEntries GetLogLevel SetLogLevel SetTarget DeleteTarget SetCalendar DeleteCalendar \
+    ListLoginSessions CheckSingleSignOn";
 
 const DENIED: Option<Reason> = Some(Reason::PermissionDenied);
 const HIDDEN: Option<Reason> = Some(Reason::JobNotFound);

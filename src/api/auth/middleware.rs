@@ -11,25 +11,24 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::HeaderMap;
-use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE};
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use tonic::Status;
 
+use super::cookies;
 use super::permissions::{self, Requirement};
 use super::request_targets::RequestTargets;
 use super::token_revocation;
 use crate::api::common::handler_support;
 use crate::api::common::http_errors;
+use crate::api::common::request_limits::FromIdentityProxy;
 use crate::api::forwarding::peer_calls;
-use crate::domain::{Kind, NodeGroup, Principal, Right};
+use crate::domain::{Kind, NodeGroup, Principal, Right, id_of_token};
 use crate::jobtracker::{AuthError, Caller, CallerContext, CommandError, JobTracker};
 use crate::net::listener::ConnectionInfo;
 use crate::protocol::limits::REQUEST_BYTES_MAX;
 use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
-
-/// The name of the cookie that holds the console's token.
-pub(crate) const COOKIE_NAME: &str = "raftsman-token";
 
 /// Identifies the caller. Adds either the [`Caller`] or the reason why authentication failed to the request's
 /// extensions.
@@ -38,15 +37,23 @@ pub(crate) async fn authenticate<F: Future<Output = Response>>(
     mut request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
-    let token = presented_token(request.headers());
-    let authenticated = match token {
+    let own = request.extensions().get::<ConnectionInfo>().map(|origin| origin.from.ip());
+    let token = bearer_token(request.headers()).or_else(|| cookies::get(request.headers(), cookies::TOKEN));
+    let mut authenticated = match token {
         _ if !tracker.requires_authentication() => Ok(Caller::unauthenticated(token)),
         Some(text) => tracker.authenticate(text).await,
         None => Err(AuthError::Missing),
     };
+    if authenticated.is_err() && may_use_proxy_identity(&request) {
+        let (headers, role) = (request.headers(), cookies::preferred_role(request.headers()));
+        // Boxed, because every call would otherwise copy this large future.
+        match Box::pin(tracker.authenticate_by_proxy(headers, role, own)).await {
+            Err(AuthError::Missing) => {}
+            by_proxy => authenticated = by_proxy,
+        }
+    }
     let announced =
         peer_calls::ticket(request.headers()).and_then(|ticket| tracker.forward_tickets().take(ticket));
-    let own = request.extensions().get::<ConnectionInfo>().map(|origin| origin.from.ip());
     let who = authenticated.as_ref().map_or(Principal::Anybody, |caller| caller.who.clone());
     let guard = authenticated.as_ref().ok().and_then(|caller| tracker.guard_of(caller)).map(Arc::new);
     let token_ended =
@@ -60,16 +67,17 @@ pub(crate) async fn authenticate<F: Future<Output = Response>>(
     context.run(next(request)).await
 }
 
-/// Returns the token from the `Authorization` header, or otherwise from the console's cookie.
-fn presented_token(headers: &HeaderMap) -> Option<&str> {
-    let bearer = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let bearer = bearer.and_then(|text| text.split_once(' '));
-    let bearer = bearer.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, token)| token);
-    bearer.or_else(|| {
-        let cookies = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
-        let mut pairs = cookies.flat_map(|all| all.split(';')).filter_map(|pair| pair.trim().split_once('='));
-        pairs.find(|(name, value)| *name == COOKIE_NAME && !value.is_empty()).map(|(_, value)| value)
-    })
+fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then_some(token)
+}
+
+/// A program with a revoked token must not continue as the person whom the proxy names. Any other bearer token
+/// belongs to the proxy's own provider. The console's files are public, and must not wait for a session to start.
+fn may_use_proxy_identity(request: &Request) -> bool {
+    request.extensions().get::<FromIdentityProxy>().is_some()
+        && bearer_token(request.headers()).is_none_or(|token| id_of_token(token).is_none())
+        && !request.uri().path().starts_with("/console/")
 }
 
 /// Restricts `routes` to callers that meet the requirement.
@@ -210,7 +218,7 @@ async fn check_scope(
     let targets = RequestTargets::read(service, method, &body);
     let request = Request::from_parts(head, Body::from(body));
     let deny = |target: String| {
-        let text = format!("token {:?} is not authorized for {target}", caller.name);
+        let text = format!("{} is not authorized for {target}", caller.describe());
         RpcError::not_applied(Reason::PermissionDenied, text)
     };
     let needs_kind = permissions::is_about_all_kinds(service, method) && !caller.scope.kinds.is_empty();
@@ -250,8 +258,9 @@ fn check_right(caller: &Caller, right: Right) -> Result<(), RpcError> {
         Right::Administer => "has the role admin",
     };
     let text = format!(
-        "token {:?} has the role {}; this call requires a token that {required}",
-        caller.name, caller.role
+        "{} has the role {}; this call requires a token that {required}",
+        caller.describe(),
+        caller.role
     );
     Err(RpcError::not_applied(Reason::PermissionDenied, text))
 }
@@ -262,9 +271,9 @@ fn require_unscoped(caller: &Caller) -> Result<(), RpcError> {
         return Ok(());
     }
     let text = format!(
-        "token {:?} is limited to some node groups or kinds, but this call covers all of them; use \
+        "{} is limited to some node groups or kinds, but this call covers all of them; use \
      an unscoped token",
-        caller.name
+        caller.describe()
     );
     Err(RpcError::not_applied(Reason::PermissionDenied, text))
 }
@@ -325,8 +334,8 @@ pub(crate) fn check_group<T>(
     Err(denied(
         tracker,
         format!(
-            "token {:?} is not authorized for node group {group:?}; use a token whose scope includes it",
-            caller.name
+            "{} is not authorized for node group {group:?}; use a token whose scope includes it",
+            caller.describe()
         ),
     ))
 }

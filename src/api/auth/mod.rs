@@ -1,6 +1,8 @@
 //! Authenticates callers, and checks their rights and the scope of their tokens.
 
+pub(crate) mod cookies;
 pub(crate) mod feedback_scope;
+pub(crate) mod login_limit;
 pub(crate) mod middleware;
 pub(crate) mod permissions;
 pub(crate) mod request_targets;

@@ -70,7 +70,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
         ("LeadershipService", "Subscribe")
         | ("CalendarService", "PreviewCron")
         | ("AccessService", "GetCaller") => Token,
-        ("AccessService", "CreateToken" | "ListTokens" | "RevokeToken")
+        ("AccessService", "CreateToken" | "ListTokens" | "RevokeToken" | "ListLoginSessions" | "CheckSingleSignOn")
         | ("AlarmService", "SetTarget" | "DeleteTarget")
         | ("MonitorService", "SetLogLevel")
         | (

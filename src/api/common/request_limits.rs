@@ -13,6 +13,7 @@ use tonic::Status;
 use super::http_errors;
 use super::require_grpc::is_grpc;
 use crate::jobtracker::JobTracker;
+use crate::jobtracker::sso::SsoOptions;
 use crate::net::http_guard;
 use crate::net::listener::{ConnectionInfo, UploadGuard, client_address};
 use crate::protocol::limits::{CallLimits, REQUEST_BYTES_MAX, too_many_bytes};
@@ -21,6 +22,10 @@ use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 /// Marks a request that came directly from this host, over loopback and through no proxy.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DirectLoopback;
+
+/// Marks a request whose connection comes from an address in `sso.proxy_addresses`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FromIdentityProxy;
 
 /// Resolves the client's address and makes the body time out.
 pub(crate) async fn receive<F: Future<Output = Response>>(
@@ -35,6 +40,10 @@ pub(crate) async fn receive<F: Future<Output = Response>>(
         origin.from.set_ip(client_address(peer, &head.headers, &options.trusted_proxies));
         if peer.to_canonical().is_loopback() && !http_guard::is_forwarded(&head.headers) {
             head.extensions.insert(DirectLoopback);
+        }
+        let proxy = options.sso.as_ref().and_then(SsoOptions::proxy);
+        if proxy.is_some_and(|proxy| proxy.addresses.iter().any(|network| network.contains(peer))) {
+            head.extensions.insert(FromIdentityProxy);
         }
     }
     let request = Request::from_parts(head, body);

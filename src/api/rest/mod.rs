@@ -1,4 +1,4 @@
-//! The HTTP interfaces: the JSON API, the console login, health probes, the legacy LTS commands and the
+//! The HTTP interfaces: the JSON API, the console login, single sign-on, health probes, the legacy LTS commands and the
 //! response for unknown paths.
 
 pub(crate) mod console_login;
@@ -6,4 +6,5 @@ pub(crate) mod fallback;
 pub(crate) mod leader_hint;
 pub(crate) mod lts_commands;
 pub(crate) mod probes;
+pub(crate) mod sso;
 pub(crate) mod transcoding;

@@ -1,7 +1,10 @@
-//! `AccessService`: creates, lists and revokes tokens, and reports the caller's identity.
+//! `AccessService`: manages tokens and login sessions, and reports the caller's identity.
+
+use std::sync::Arc;
 
 use tonic::{Request, Response, Status};
 
+use super::login_sessions;
 use crate::api::common::handler_support::{
     commit_info, invalid_argument, linearize, mismatch_status, rejection_status, require_level,
 };
@@ -33,6 +36,7 @@ impl AccessService for AccessHandler {
             role: pb::Role::from(caller.role).into(),
             node_groups: to_strings(&caller.scope.groups),
             kinds: to_strings(&caller.scope.kinds),
+            login_session: caller.login_session().and_then(|id| login_sessions::get(&self.0, id)),
             name: caller.name,
         }))
     }
@@ -53,9 +57,9 @@ impl AccessService for AccessHandler {
         _: Request<pb::ListTokensRequest>,
     ) -> Result<Response<pb::ListTokensResponse>, Status> {
         linearize(&self.0).await?;
-        let tokens = self.0.with_state(|machine| {
-            machine.tables().indexes().tokens().map(|(id, row)| token_to_wire(id, row)).collect()
-        });
+        let tokens = self
+            .0
+            .with_state(|machine| api_tokens(machine).map(|(id, row)| token_to_wire(id, row)).collect());
         Ok(Response::new(pb::ListTokensResponse { tokens }))
     }
 
@@ -69,6 +73,26 @@ impl AccessService for AccessHandler {
         let (done, revoked) = propose_token_change(&self.0, &key, SetToken::Revoke(id)).await?;
         Ok(Response::new(pb::RevokeTokenResponse { revoked, committed: commit_info(&done) }))
     }
+
+    async fn list_login_sessions(
+        &self,
+        request: Request<pb::ListLoginSessionsRequest>,
+    ) -> Result<Response<pb::ListLoginSessionsResponse>, Status> {
+        linearize(&self.0).await?;
+        let sessions = login_sessions::list(&self.0, &request.get_ref().name);
+        Ok(Response::new(pb::ListLoginSessionsResponse { sessions }))
+    }
+
+    async fn check_single_sign_on(
+        &self,
+        _: Request<pb::CheckSingleSignOnRequest>,
+    ) -> Result<Response<pb::CheckSingleSignOnResponse>, Status> {
+        Ok(Response::new(pb::CheckSingleSignOnResponse { checks: login_sessions::check(&self.0).await }))
+    }
+}
+
+fn api_tokens(machine: &StateMachine) -> impl Iterator<Item = (&TokenId, &Arc<TokenRow>)> {
+    machine.tables().indexes().tokens().filter(|(id, _)| !id.is_login_session())
 }
 
 /// Creates the cluster's first admin token and returns its secret.
@@ -93,7 +117,7 @@ async fn create(
 ) -> Result<pb::CreateTokenResponse, Status> {
     linearize(tracker).await?;
     require_level(tracker, level::TOKENS, "tokens")?;
-    if tracker.with_state(|machine| machine.tables().indexes().tokens().count()) >= TOKENS_MAX {
+    if tracker.with_state(|machine| api_tokens(machine).count()) >= TOKENS_MAX {
         let text = format!("the cluster has reached its limit of {TOKENS_MAX} tokens; revoke unused tokens");
         return Err(RpcError::not_applied(Reason::Busy, text).into());
     }

@@ -1,5 +1,5 @@
-//! The gRPC services, one module for each. `dispatch_controls` and `log_level` are not services; they implement
-//! some calls on behalf of one.
+//! The gRPC services, one module for each. `dispatch_controls`, `log_level` and `login_sessions` are not services;
+//! they implement some calls on behalf of one.
 
 pub(crate) mod access;
 pub(crate) mod alarm;
@@ -14,6 +14,7 @@ pub(crate) mod job;
 pub(crate) mod job_client;
 pub(crate) mod leadership;
 pub(crate) mod log_level;
+pub(crate) mod login_sessions;
 pub(crate) mod monitor;
 pub(crate) mod node;
 pub(crate) mod schedule;

@@ -36,7 +36,7 @@ macro_rules! records {
 
 records! {
     // Resources.
-    Alarm AlarmTarget AuditRecord ClusterNode GetCallerResponse Token Feedback FeedbackGroup GroupStats JobLogEntry JobTrackerAddress Limit Node NodeEvent NodeGroup NodeLogLevel
+    Alarm AlarmTarget AuditRecord ClusterNode GetCallerResponse Token LoginSession Feedback FeedbackGroup GroupStats JobLogEntry JobTrackerAddress Limit Node NodeEvent NodeGroup NodeLogLevel
     ProcessInfo Run Series Silence SlowEntry StoredFeedback StoredJob
     // Responses to operations.
     CancelResponse CreateTokenResponse RevokeTokenResponse DeleteResponse DigestResponse DismissRunResponse DrainTaskTrackerResponse DropFeedbackResponse FinishUpgradeResponse InitResponse

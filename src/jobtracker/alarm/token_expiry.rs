@@ -18,7 +18,8 @@ pub(super) fn expiring(machine: &StateMachine) -> Vec<ExpiringToken> {
     if machine.feature_level() < level::EXTENSIONS {
         return Vec::new();
     }
-    let used = machine.tables().indexes().tokens().filter(|(_, row)| row.used.is_some());
+    let used =
+        machine.tables().indexes().tokens().filter(|(id, row)| row.used.is_some() && !id.is_login_session());
     used.filter_map(|(id, row)| {
         Some(ExpiringToken { expires: row.token.expires?, id: id.clone(), name: row.token.name.clone() })
     })

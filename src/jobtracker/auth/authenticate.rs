@@ -5,7 +5,9 @@
 //! because a user who can read the data directory already controls the node. `api::auth::permissions` defines which
 //! right each call needs.
 
+use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tonic::metadata::AsciiMetadataValue;
 
@@ -22,6 +24,8 @@ use crate::state_machine::schema::token::SetToken;
 
 /// The use of a token is recorded at most once per this interval.
 const USE_RECORD_INTERVAL: Millis = Millis::from_secs(3600);
+/// How long a node tries to catch up with the leader before it rejects a login session that it does not know.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The identity and permissions of the sender of a request.
 #[derive(Clone, Debug)]
@@ -60,6 +64,19 @@ impl Caller {
         self.role.has(right)
     }
 
+    /// Returns the id of the caller's session if the caller is a person who logged in through single sign-on.
+    pub fn login_session(&self) -> Option<&TokenId> {
+        match &self.who {
+            Principal::Token { id, .. } => Some(id).filter(|id| id.is_login_session()),
+            Principal::Anybody | Principal::Owner => None,
+        }
+    }
+
+    /// Names the caller in an error message.
+    pub fn describe(&self) -> String {
+        format!("{} {:?}", if self.login_session().is_some() { "user" } else { "token" }, self.name)
+    }
+
     /// Returns the `authorization` value for forwarding the caller's request to another JobTracker.
     pub fn bearer(&self) -> Option<AsciiMetadataValue> {
         let mut bearer: AsciiMetadataValue =
@@ -76,10 +93,27 @@ pub enum AuthError {
     Missing,
     #[error("invalid token; a token starts with rft_")]
     Malformed,
-    #[error("unknown token {0}; it was revoked or belongs to another cluster")]
+    #[error(fmt = describe_unknown)]
     Unknown(TokenId),
-    #[error("token {0} has expired")]
+    #[error(fmt = describe_expired)]
     Expired(TokenId),
+    /// A proxy has identified a person who gets no session.
+    #[error("{0}")]
+    Login(String),
+}
+
+fn describe_unknown(id: &TokenId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match id.is_login_session() {
+        true => write!(f, "login session {id} has ended; log in again"),
+        false => write!(f, "unknown token {id}; it was revoked or belongs to another cluster"),
+    }
+}
+
+fn describe_expired(id: &TokenId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match id.is_login_session() {
+        true => write!(f, "login session {id} has expired; log in again"),
+        false => write!(f, "token {id} has expired"),
+    }
 }
 
 /// Starts the background tasks of authentication.
@@ -96,7 +130,8 @@ impl JobTracker {
         self.auth().admin_secret.is_some()
     }
 
-    /// Like [`JobTracker::caller`], but asks the other members about an `admin-token` secret that this node does not know.
+    /// Like [`JobTracker::caller`], but asks the other members about an `admin-token` secret or a login session that
+    /// this node does not know.
     ///
     /// # Errors
     /// If the token is not valid.
@@ -106,6 +141,14 @@ impl JobTracker {
                 if id.as_str() == ADMIN_TOKEN_ID && self.requires_authentication() =>
             {
                 self.auth().member_secrets.refresh().await;
+                self.caller(presented)
+            }
+            // The browser uses a new session at once, possibly before this node has applied it.
+            Err(AuthError::Unknown(id))
+                if id.is_login_session() && self.leadership().borrow().leader.is_some() =>
+            {
+                // Boxed, because every request would otherwise copy this future.
+                let _no_leader = Box::pin(self.linearize(CATCH_UP_TIMEOUT)).await;
                 self.caller(presented)
             }
             known => known,
@@ -143,7 +186,9 @@ impl JobTracker {
         if row.token.expires.is_some_and(|expires| expires <= now) {
             return Err(AuthError::Expired(token.id));
         }
-        if row.used.is_none_or(|used| now.since(used) >= USE_RECORD_INTERVAL) {
+        // A session is never marked as used, so that even older releases do not warn of its expiry.
+        if !token.id.is_login_session() && row.used.is_none_or(|used| now.since(used) >= USE_RECORD_INTERVAL)
+        {
             self.record_use(&token.id, now);
         }
         let (name, role) = (row.token.name.to_string(), row.token.role);

@@ -3,4 +3,6 @@
 
 pub(crate) mod authenticate;
 pub(crate) mod credential_validity;
+pub(crate) mod login_sessions;
 pub(crate) mod member_secrets;
+pub(crate) mod proxy_identity;

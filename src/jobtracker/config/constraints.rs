@@ -54,6 +54,7 @@ pub(super) fn check(config: &Config) -> Result<(), Vec<FieldError>> {
         telemetry(config),
         tls(config),
         auth(config),
+        super::sso::check(config),
     ];
     let broken: Vec<FieldError> = rules
         .into_iter()

@@ -15,6 +15,7 @@ mod raft_timers;
 mod reference;
 mod setting;
 mod sources;
+mod sso;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -383,6 +384,51 @@ settings! {
         script_kinds: Vec<String> = Vec::new(),
     }
 
+    /// Single sign-on for the console, through an OpenID Connect provider or an authenticating proxy; see
+    /// `raftsman help single-sign-on`. Use the same values on all JobTrackers.
+    [sso] SsoSettings {
+        /// The issuer URL of the OpenID Connect provider, exactly as its discovery document states it. If
+        /// empty, OpenID Connect is off.
+        issuer: String = String::new(),
+        /// The id under which Raftsman is registered at the provider.
+        client_id: String = String::new(),
+        /// The file that holds the client secret. It is read for each login. Leave it empty for a public
+        /// client.
+        client_secret_file: PathBuf = PathBuf::new(),
+        /// Each URL under which browsers reach the console, followed by `/sso/callback`. Register the same
+        /// URLs at the provider.
+        redirect_urls: Vec<String> = Vec::new(),
+        /// The PEM file of a private CA that issued the provider's certificate. The system's CAs are trusted
+        /// too.
+        ca_file: PathBuf = PathBuf::new(),
+        /// The scopes to request in addition to `openid`.
+        scopes: Vec<String> = vec!["profile".into(), "email".into()],
+        /// The claim that lists a person's groups. Dots select a nested claim, as in `realm_access.roles`.
+        groups_claim: String = "groups".into(),
+        /// The first of these claims that a person has is their name in the audit log and in job histories.
+        /// `email` counts only if it is verified. If none is present, `sub` is used.
+        name_claims: Vec<String> = vec!["preferred_username".into(), "email".into(), "name".into()],
+        /// The header in which an authenticating proxy sends the person's name, such as `X-Forwarded-Email`.
+        /// Use either this or `sso.issuer`.
+        proxy_user_header: String = String::new(),
+        /// The header in which the proxy sends the person's comma-separated groups, such as
+        /// `X-Forwarded-Groups`.
+        proxy_groups_header: String = String::new(),
+        /// The addresses or networks of the authenticating proxy. Its headers are ignored on connections from
+        /// any other address.
+        proxy_addresses: Vec<String> = Vec::new(),
+        /// The URL that logs a person out of the proxy, such as `/oauth2/sign_out`. If empty, the console
+        /// has no logout button for people whom the proxy identifies.
+        proxy_logout_url: String = String::new(),
+        /// Who gets which role, each as `GROUP=ROLE`, `GROUP=ROLE:NODE_GROUP+NODE_GROUP` or
+        /// `user:EMAIL=ROLE`. A person who matches no entry has no access.
+        roles: Vec<String> = Vec::new(),
+        /// Whom a person without access should ask, such as `the platform team (ops@example.com)`.
+        contact: String = String::new(),
+        /// How long a login lasts. A change of a person's groups at the provider applies at their next login.
+        session_lifetime: Millis = Millis::from_secs(8 * 3600),
+    }
+
     /// Logging and tracing.
     [telemetry] TelemetrySettings {
         /// The log format: `text` (human-readable) or `json`.
@@ -404,9 +450,13 @@ impl Config {
         format!("{:016x}", xxh3_64(self.hashed_text().as_bytes()))
     }
 
-    /// Renamed settings appear under their old keys, so that the hash can be compared across releases.
+    /// Renamed settings appear under their old keys, so that the hash can be compared across releases. For the
+    /// same reason, `[sso]` is omitted while it is unused.
     fn hashed_text(&self) -> String {
-        let is_shared = |key: &str| !key.starts_with("node.") && !key.starts_with("listen.");
+        let has_sso = self.sso != SsoSettings::default();
+        let is_shared = |key: &str| {
+            !key.starts_with("node.") && !key.starts_with("listen.") && (has_sso || !key.starts_with("sso."))
+        };
         let shared = self.values().into_iter().filter(|(key, _)| is_shared(key));
         shared.map(|(key, value)| format!("{} = {value}\n", old_keys::stable_key(key))).collect()
     }
@@ -484,6 +534,7 @@ impl Config {
             otlp_endpoint: self.telemetry.otlp_endpoint.clone(),
             tls: self.tls_options(),
             tokens: self.auth.mode == AuthMode::Token,
+            sso: sso::options(&self.sso),
             open_metrics: self.auth.open_metrics,
             script_kinds: self.auth.script_kinds.iter().flat_map(Kind::new).collect(),
         }

@@ -105,7 +105,7 @@ fn names_that_kubernetes_injects_are_not_settings() {
 fn all_errors_are_reported_with_their_origin() {
     let file = "[raft]\nheartbaet = \"50ms\"\nheartbeat = 50\n[rafft]\nx = 1\n[limits]\ndisk_free_min_percent = -1\n";
     expect_test::expect![[r#"
-        rafft.x: is not a setting; the sections are [node] [listen] [raft] [storage] [scheduler] [limits] [alarms] [smtp] [tls] [auth] [telemetry] (raftsman.toml:5)
+        rafft.x: is not a setting; the sections are [node] [listen] [raft] [storage] [scheduler] [limits] [alarms] [smtp] [tls] [auth] [sso] [telemetry] (raftsman.toml:5)
         raft.heartbaet: is not a setting; [raft] has heartbeat, election_timeout_min, election_timeout_max, fast_failover, fast_failover_step, snapshot_entries, snapshot_timeout, keep_entries, promote_lag_max, repair_timeout (raftsman.toml:2)
         node.nmae: is not a setting; [node] has name, data_dir, advertise, advertise_client, join (environment RAFTSMAN_NODE__NMAE)
         raft.heartbeat: is 50; expected a duration such as "250ms", "10s", "5m", "2h" or "7d" (raftsman.toml:3)
@@ -308,4 +308,43 @@ fn missing_or_invalid_file_is_named_in_the_error() {
         sections.contains("raft: is not a setting") && sections.contains("node.name.x: is not a setting"),
         "{sections}"
     );
+}
+
+#[test]
+fn unsafe_or_incomplete_single_sign_on_is_rejected() {
+    let provider = r#"[sso]
+        issuer = "http://login.example/.well-known/openid-configuration"
+        redirect_urls = ["https://jobs.example/", "http://jobs.example/sso/callback", "https://Jobs.example:443/sso/callback"]
+        roles = ["ops=root"]"#;
+    let proxy = r#"auth.mode = "token"
+        [sso]
+        client_id = "raftsman"
+        proxy_user_header = "X-User:"
+        proxy_addresses = ["0.0.0.0/0"]
+        proxy_logout_url = "javascript:leave()"
+        session_lifetime = "31d"
+        "#;
+    expect_test::expect![[r#"
+        auth.mode: is "off", so every caller is an admin; single sign-on requires "token" (default)
+        sso.roles: has "ops=root"; expected the role admin, operator, submitter or viewer (raftsman.toml:4)
+        sso.issuer: is the URL of the discovery document; remove /.well-known/openid-configuration (raftsman.toml:2)
+        sso.client_id: is empty; set the id of the client at the provider (default)
+        sso.issuer: has "http://login.example/.well-known/openid-configuration"; expected an https URL without a query or a user (http is allowed only on loopback) (raftsman.toml:2)
+        sso.redirect_urls: has "https://jobs.example/"; expected the console's URL followed by /sso/callback (raftsman.toml:3)
+        sso.redirect_urls: has "http://jobs.example/sso/callback"; expected an https URL without a query or a user (http is allowed only on loopback) (raftsman.toml:3)
+        sso.redirect_urls: has "https://Jobs.example:443/sso/callback"; write it as "https://jobs.example/sso/callback", here and at the provider (raftsman.toml:3)
+        sso.issuer: is empty although the client is configured; set the provider's URL (default)
+        sso.roles: is empty, so no person would get access; add an entry such as "raftsman-admins=admin" (default)
+        sso.session_lifetime: is 2678400s; must be 1s to 30d (raftsman.toml:7)
+        sso.proxy_logout_url: is "javascript:leave()"; expected a URL or a path such as /oauth2/sign_out (raftsman.toml:6)
+        sso.proxy_addresses: has "0.0.0.0/0", which would let any host log in as any person; list only the proxy (raftsman.toml:5)
+        sso.proxy_user_header: is "X-User:"; expected a header name such as X-Forwarded-Email (raftsman.toml:4)"#]].assert_eq(&format!("{}\n{}", errors_of(provider), errors_of(proxy)));
+}
+
+#[test]
+fn single_sign_on_changes_the_hash_only_if_it_is_configured() {
+    let mut config = Config::default();
+    assert!(!config.hashed_text().contains("sso."), "the hash must equal that of the previous release");
+    config.sso.roles.push("ops=admin".into());
+    assert_ne!(config.hash(), Config::default().hash());
 }

@@ -7,6 +7,8 @@ use std::time::Duration;
 use crate::domain::Kind;
 use crate::jobtracker::leader::QueueCapacities;
 use crate::jobtracker::node_state::alarm_options::AlarmOptions;
+#[cfg(feature = "server")]
+use crate::jobtracker::node_state::sso_options::SsoOptions;
 use crate::net::listener::Network;
 use crate::net::tls;
 use crate::raft::RaftConfig;
@@ -46,6 +48,9 @@ pub struct NodeOptions {
     pub tls: TlsOptions,
     /// Whether callers must present a token.
     pub tokens: bool,
+    /// Single sign-on, which requires `tokens`.
+    #[cfg(feature = "server")]
+    pub sso: Option<SsoOptions>,
     /// Whether `/metrics` can be read without a token.
     pub open_metrics: bool,
     /// The job kinds whose payload is run as a script. Submitting one requires an admin token or a token that
@@ -149,6 +154,8 @@ impl NodeOptions {
             init_from_loopback: true,
             tls: TlsOptions { names: tls::Names::default().and_members(), ..TlsOptions::default() },
             tokens: false,
+            #[cfg(feature = "server")]
+            sso: None,
             open_metrics: false,
             script_kinds: Vec::new(),
             drain: Duration::from_secs(25),

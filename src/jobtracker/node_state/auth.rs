@@ -5,8 +5,10 @@ use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::member_secrets::MemberSecrets;
@@ -27,6 +29,15 @@ pub(crate) struct AuthState {
     pub(crate) recorded_uses: Mutex<BTreeMap<TokenId, Timestamp>>,
     pub(crate) used: UsedCredentials,
     pub(crate) member_secrets: MemberSecrets,
+    /// The sessions of the people whom a proxy has identified, by their identity and access.
+    pub(crate) proxy_sessions: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<ProxySession>>>>,
+}
+
+/// The result of the last attempt to start a login session for one identity.
+#[derive(Debug, Default)]
+pub(crate) struct ProxySession {
+    pub(crate) token: Option<TokenText>,
+    pub(crate) failure: Option<(Instant, String)>,
 }
 
 impl AuthState {

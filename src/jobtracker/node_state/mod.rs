@@ -16,4 +16,8 @@ pub(super) mod group_labels;
 #[cfg(feature = "server")]
 pub(super) mod member_secrets;
 #[cfg(feature = "server")]
+pub(super) mod role_map;
+#[cfg(feature = "server")]
+pub(super) mod sso_options;
+#[cfg(feature = "server")]
 pub(super) mod token_format;

@@ -30,9 +30,18 @@ impl fmt::Debug for TokenText {
 impl TokenText {
     /// Generates a token with a random id and a 256-bit random secret.
     pub fn generate() -> TokenText {
+        TokenText::generate_with_prefix("")
+    }
+
+    /// Generates the token of a login session.
+    pub(crate) fn generate_for_login_session() -> TokenText {
+        TokenText::generate_with_prefix(TokenId::LOGIN_SESSION_PREFIX)
+    }
+
+    fn generate_with_prefix(prefix: &str) -> TokenText {
         let random: [u8; ID_LENGTH] = tls::random();
         let id: String = random.iter().map(|byte| char::from(ID_CHARS[usize::from(byte % 32)])).collect();
-        TokenText::generate_with_id(TokenId::new(id).expect("8 printable characters"))
+        TokenText::generate_with_id(TokenId::new(format!("{prefix}{id}")).expect("the id is printable"))
     }
 
     /// Generates a token with the given id and a 256-bit random secret.
@@ -69,6 +78,14 @@ impl TokenText {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_session_ids_count_as_sessions_and_their_secrets_are_redacted() {
+        let session = TokenText::generate_for_login_session();
+        assert!(session.id.is_login_session());
+        assert!(!TokenId::new("ssoabcde").unwrap().is_login_session(), "an API token can have this id");
+        assert_eq!(crate::domain::redact_tokens(&session.reveal()), format!("{session:?}"));
+    }
 
     #[test]
     fn generated_token_round_trips_and_matches_its_hash() {

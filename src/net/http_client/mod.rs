@@ -1,4 +1,4 @@
-//! The outgoing HTTP client, shared by the HTTP runner, alarm webhooks and the trace exporter.
+//! The outgoing HTTP client, shared by the HTTP runner, alarm webhooks, single sign-on and the trace exporter.
 //!
 //! Each request uses its own connection. A server may close a pooled connection while the next request is
 //! being written to it, which leaves the outcome of that request unknown. The cost is one connect per
@@ -53,7 +53,7 @@ pub(crate) fn client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::
     Ok(if proxies == ProxyPolicy::Never || is_localhost(url) { client.no_proxy() } else { client })
 }
 
-fn is_localhost(url: &Url) -> bool {
+pub(crate) fn is_localhost(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     match host.trim_matches(['[', ']']).parse::<IpAddr>() {
         Ok(address) => address.to_canonical().is_loopback(),

@@ -29,7 +29,7 @@ impl FromStr for Network {
 }
 
 impl Network {
-    fn contains(self, address: IpAddr) -> bool {
+    pub(crate) fn contains(self, address: IpAddr) -> bool {
         (self.address ^ bits(address)).checked_shr(self.host_bits).unwrap_or(0) == 0
     }
 }

@@ -4997,6 +4997,37 @@ pub struct Token {
     #[prost(message, optional, tag = "9")]
     pub last_use_time: ::core::option::Option<::prost_types::Timestamp>,
 }
+/// The session of a person who logged in through single sign-on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoginSession {
+    /// The id of the session, which the audit log shows as the token id.
+    #[prost(string, tag = "1")]
+    pub session_id: ::prost::alloc::string::String,
+    /// The person's name in the audit log and in job histories.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The provider's id for the person, or the value of the proxy's header.
+    #[prost(string, tag = "3")]
+    pub subject: ::prost::alloc::string::String,
+    /// How the person was authenticated: `oidc` or `proxy`.
+    #[prost(string, tag = "4")]
+    pub method: ::prost::alloc::string::String,
+    /// The role that the session grants.
+    #[prost(enumeration = "Role", tag = "5")]
+    pub role: i32,
+    /// The node groups to which the session is restricted. Empty means all node groups.
+    #[prost(string, repeated, tag = "6")]
+    pub node_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The roles among which the person can switch, the highest first.
+    #[prost(enumeration = "Role", repeated, tag = "7")]
+    pub available_roles: ::prost::alloc::vec::Vec<i32>,
+    /// The time of the login.
+    #[prost(message, optional, tag = "8")]
+    pub create_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The time at which the session expires.
+    #[prost(message, optional, tag = "9")]
+    pub expire_time: ::core::option::Option<::prost_types::Timestamp>,
+}
 /// Request message for AccessService.GetCaller.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetCallerRequest {}
@@ -5021,6 +5052,9 @@ pub struct GetCallerResponse {
     /// The permissions that the caller's role grants.
     #[prost(enumeration = "Right", repeated, tag = "6")]
     pub rights: ::prost::alloc::vec::Vec<i32>,
+    /// Set if the caller is a person who logged in through single sign-on. `name` is then the person's name.
+    #[prost(message, optional, tag = "7")]
+    pub login_session: ::core::option::Option<LoginSession>,
 }
 /// Request message for AccessService.CreateToken.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5071,7 +5105,7 @@ pub struct ListTokensResponse {
 /// Request message for AccessService.RevokeToken.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevokeTokenRequest {
-    /// The id of the token to revoke.
+    /// The id of the token or login session to revoke.
     #[prost(string, tag = "1")]
     pub token_id: ::prost::alloc::string::String,
     /// Makes the call safe to retry. A retry with the same value returns the original response.
@@ -5087,6 +5121,43 @@ pub struct RevokeTokenResponse {
     /// The log position at which the command was committed.
     #[prost(message, optional, tag = "2")]
     pub committed: ::core::option::Option<Committed>,
+}
+/// Request message for AccessService.ListLoginSessions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListLoginSessionsRequest {
+    /// Lists only the sessions with this name, in any letter case, or with this subject.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// Response message for AccessService.ListLoginSessions.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListLoginSessionsResponse {
+    /// The sessions, newest first. A cluster has at most 10,000.
+    #[prost(message, repeated, tag = "1")]
+    pub sessions: ::prost::alloc::vec::Vec<LoginSession>,
+}
+/// Request message for AccessService.CheckSingleSignOn.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckSingleSignOnRequest {}
+/// Response message for AccessService.CheckSingleSignOn.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckSingleSignOnResponse {
+    /// The results. Empty if single sign-on is not configured.
+    #[prost(message, repeated, tag = "1")]
+    pub checks: ::prost::alloc::vec::Vec<SingleSignOnCheck>,
+}
+/// The result of one check of the single sign-on settings.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SingleSignOnCheck {
+    /// The subject of the check, such as `issuer`, `clock`, `client` or `redirect URL`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// A description of what the check found.
+    #[prost(string, tag = "2")]
+    pub finding: ::prost::alloc::string::String,
+    /// The suggested fix. Empty if the check passed.
+    #[prost(string, tag = "3")]
+    pub fix: ::prost::alloc::string::String,
 }
 /// The role of a caller, which determines its permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -5189,7 +5260,7 @@ pub mod access_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Creates, lists and revokes API tokens. Any JobTracker serves these calls.
+    /// Manages API tokens and the sessions of single sign-on. Any JobTracker serves these calls.
     #[derive(Debug, Clone)]
     pub struct AccessServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5366,6 +5437,59 @@ pub mod access_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.AccessService", "RevokeToken"));
             crate::protocol::unary::ask(&mut self.inner, req, path).await
         }
+        /// Lists the unexpired sessions of people who logged in through single sign-on. To end one, pass its id to
+        /// RevokeToken.
+        pub async fn list_login_sessions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListLoginSessionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListLoginSessionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AccessService/ListLoginSessions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.AccessService", "ListLoginSessions"),
+                );
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Tests the single sign-on settings of the JobTracker that receives the call, by contacting the provider.
+        pub async fn check_single_sign_on(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckSingleSignOnRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckSingleSignOnResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AccessService/CheckSingleSignOn",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.AccessService", "CheckSingleSignOn"),
+                );
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5414,8 +5538,25 @@ pub mod access_service_server {
             tonic::Response<super::RevokeTokenResponse>,
             tonic::Status,
         >;
+        /// Lists the unexpired sessions of people who logged in through single sign-on. To end one, pass its id to
+        /// RevokeToken.
+        async fn list_login_sessions(
+            &self,
+            request: tonic::Request<super::ListLoginSessionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListLoginSessionsResponse>,
+            tonic::Status,
+        >;
+        /// Tests the single sign-on settings of the JobTracker that receives the call, by contacting the provider.
+        async fn check_single_sign_on(
+            &self,
+            request: tonic::Request<super::CheckSingleSignOnRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckSingleSignOnResponse>,
+            tonic::Status,
+        >;
     }
-    /// Creates, lists and revokes API tokens. Any JobTracker serves these calls.
+    /// Manages API tokens and the sessions of single sign-on. Any JobTracker serves these calls.
     #[derive(Debug)]
     pub struct AccessServiceServer<T> {
         inner: Arc<T>,
@@ -5657,6 +5798,98 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::protocol::unary::Method::new(RevokeTokenSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.AccessService/ListLoginSessions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListLoginSessionsSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::ListLoginSessionsRequest>
+                    for ListLoginSessionsSvc<T> {
+                        type Response = super::ListLoginSessionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListLoginSessionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::list_login_sessions(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ListLoginSessionsSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.AccessService/CheckSingleSignOn" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckSingleSignOnSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::CheckSingleSignOnRequest>
+                    for CheckSingleSignOnSvc<T> {
+                        type Response = super::CheckSingleSignOnResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckSingleSignOnRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::check_single_sign_on(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(CheckSingleSignOnSvc(inner));
                         let codec = crate::protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -210,6 +210,10 @@ impl AuditEvent {
                 TaskTrackerAuditEvent::Undrained => "tasktracker undrain",
                 TaskTrackerAuditEvent::Slots(_) => "tasktracker slots",
             },
+            AuditEvent::Token(id, event) if id.is_login_session() => match event {
+                TokenAuditEvent::Created { .. } => "auth login",
+                TokenAuditEvent::Revoked { .. } => "auth logout",
+            },
             AuditEvent::Token(_, TokenAuditEvent::Created { .. }) => "auth create",
             AuditEvent::Token(_, TokenAuditEvent::Revoked { .. }) => "auth revoke",
             AuditEvent::Alarm(_, _, Some(_)) => "alarm silence",

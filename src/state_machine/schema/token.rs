@@ -25,7 +25,7 @@ pub struct NewToken {
     pub scope: Scope,
     pub hash: SecretHash,
     pub expires: Option<Timestamp>,
-    /// The name of the token that created this one.
+    /// The name of the token that created this one. A login session stores its details here instead.
     pub by: String,
 }
 

@@ -1,0 +1,197 @@
+//! The sessions of people who logged in through single sign-on.
+//!
+//! A session is an expiring API token whose id marks it as a session. It is therefore replicated, forwarded, audited
+//! and revoked like any other token; see `docs/decisions/single-sign-on.md`.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::domain::{Identity, Principal, Role, TokenId};
+use crate::jobtracker::caller_context::CallerContext;
+use crate::jobtracker::node::{CommandError, JobTracker, queue_of};
+use crate::jobtracker::node_state::role_map::{Grant, Person};
+use crate::jobtracker::node_state::sso_options::{IdentitySource, SsoOptions};
+use crate::jobtracker::node_state::token_format::TokenText;
+use crate::state_machine::schema::level;
+use crate::state_machine::schema::token::{NewToken, SetToken, TokenRow};
+use crate::state_machine::{Command, StateMachine};
+
+/// The maximum number of unexpired sessions. Each node keeps all of them in memory.
+const SESSIONS_MAX: usize = 10_000;
+/// A further login ends the person's oldest session, so that one person cannot use up [`SESSIONS_MAX`].
+const SESSIONS_PER_PERSON_MAX: usize = 20;
+/// Each login adds one session and deletes up to this many old ones.
+const CLEANUP_BATCH_MAX: usize = 100;
+/// OpenID Connect's limit.
+const SUBJECT_BYTES_MAX: usize = 255;
+/// The number of a person's groups that the message about missing access lists.
+const SHOWN_GROUPS_MAX: usize = 10;
+/// Long enough for an election.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What a session stores beyond a token. It is JSON in the token's `by` field, so its fields must never change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SessionDetails {
+    /// `oidc` or `proxy`.
+    pub(crate) method: String,
+    pub(crate) subject: String,
+    /// The roles among which the person could choose at login.
+    pub(crate) roles: Vec<Role>,
+}
+
+impl SessionDetails {
+    pub(crate) fn of(row: &TokenRow) -> SessionDetails {
+        serde_json::from_str(&row.token.by).unwrap_or_default()
+    }
+}
+
+/// The reason why an authenticated person gets no session.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum SessionError {
+    #[error("{0}")]
+    NoAccess(String),
+    #[error("cannot start a login session: {0}")]
+    Unavailable(String),
+}
+
+/// A session that a person is entitled to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SessionRequest {
+    pub(super) name: Identity,
+    pub(super) grant: Grant,
+    pub(super) details: SessionDetails,
+}
+
+impl SessionRequest {
+    /// Applies the role mapping. The person gets the `preferred` role if they have it, and otherwise their highest.
+    pub(crate) fn new(
+        sso: &SsoOptions,
+        person: Person,
+        preferred: Option<Role>,
+    ) -> Result<SessionRequest, SessionError> {
+        let grants = sso.roles.grants(&person);
+        let chosen = grants.iter().find(|grant| Some(grant.role) == preferred).or(grants.first());
+        let grant = chosen.cloned().ok_or_else(|| no_access(sso, &person.name, &describe_groups(&person)))?;
+        if let Err(error) = grant.scope.check() {
+            return Err(no_access(sso, &person.name, &format!("the list of node groups {}", error.problem)));
+        }
+        if person.subject.len() > SUBJECT_BYTES_MAX {
+            let reason = format!("the user id is longer than {SUBJECT_BYTES_MAX} bytes");
+            return Err(no_access(sso, &person.name, &reason));
+        }
+        let method = match sso.source {
+            IdentitySource::Oidc(_) => "oidc",
+            IdentitySource::Proxy(_) => "proxy",
+        };
+        let roles = grants.iter().map(|grant| grant.role).collect();
+        let details = SessionDetails { method: method.into(), subject: person.subject, roles };
+        Ok(SessionRequest { name: person.name, grant, details })
+    }
+}
+
+pub(crate) fn no_access(sso: &SsoOptions, name: &Identity, reason: &str) -> SessionError {
+    SessionError::NoAccess(format!(
+        "{name} has no access to this cluster: {reason}. Ask {} for access.",
+        sso.contact
+    ))
+}
+
+fn describe_groups(person: &Person) -> String {
+    let shown: Vec<String> =
+        person.groups.iter().take(SHOWN_GROUPS_MAX).map(|group| format!("{group:.64}")).collect();
+    match person.groups.len() {
+        0 => "the login reported no groups".into(),
+        count if count > shown.len() => {
+            format!("no role is mapped to the groups {shown:?} or to {} more", count - shown.len())
+        }
+        _ => format!("no role is mapped to the groups {shown:?}"),
+    }
+}
+
+impl JobTracker {
+    /// Stores a new session and returns its token. The audit log records the login with the address `from`.
+    pub(crate) async fn start_login_session(
+        &self,
+        sso: &SsoOptions,
+        request: SessionRequest,
+        from: Option<IpAddr>,
+    ) -> Result<TokenText, SessionError> {
+        self.check_room_for_session()?;
+        let SessionRequest { name, grant: Grant { role, scope }, details } = request;
+        let text = TokenText::generate_for_login_session();
+        let who = Principal::Token { id: text.id.clone(), name: name.to_string(), role };
+        let context = CallerContext { who, from, is_forwarded: false, guard: None, token_ended: None };
+        let by = serde_json::to_string(&details).expect("the details are plain data");
+        let expires = Some(self.now() + sso.session_lifetime);
+        let token = NewToken { name: name.clone(), role, scope, hash: text.hash(), expires, by };
+        let stored = context.run(self.change_session(SetToken::Create(text.id.clone(), token))).await;
+        stored.map_err(|error| SessionError::Unavailable(format!("{error}; try again")))?;
+        tracing::info!(%name, %role, subject = details.subject, session = %text.id, "a login session started");
+        tokio::spawn(self.clone().delete_old_sessions(name, details.subject));
+        Ok(text)
+    }
+
+    /// Ends a session on behalf of the current caller.
+    pub(crate) async fn end_login_session(&self, id: TokenId) -> Result<(), CommandError> {
+        self.change_session(SetToken::Revoke(id)).await
+    }
+
+    /// Both changes are idempotent, so one with an unknown outcome is simply repeated.
+    async fn change_session(&self, change: SetToken) -> Result<(), CommandError> {
+        let command = Command::SetToken(change);
+        let propose = || self.command(queue_of(&command), command.clone(), COMMIT_TIMEOUT);
+        match propose().await {
+            Err(CommandError::Unknown(_)) => propose().await.map(drop),
+            result => result.map(drop),
+        }
+    }
+
+    fn check_room_for_session(&self) -> Result<(), SessionError> {
+        let now = self.now();
+        let (level, live) = self.with_state(|machine| {
+            let live = sessions(machine).filter(|(_, row)| row.token.expires > Some(now));
+            (machine.feature_level(), live.count())
+        });
+        let problem = if self.raft().identity().cluster().is_none() {
+            "the cluster is not initialized; run `raftsman cluster init`".into()
+        } else if level < level::AUDIT {
+            "the upgrade is not finished; run `raftsman cluster finish-upgrade`".into()
+        } else if live >= SESSIONS_MAX {
+            format!(
+                "the cluster has reached its limit of {SESSIONS_MAX} sessions; shorten sso.session_lifetime"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(SessionError::Unavailable(problem))
+    }
+
+    /// Deletes the surplus sessions of one person and the expired sessions of all. It runs without a caller, so it
+    /// writes no audit records.
+    async fn delete_old_sessions(self, name: Identity, subject: String) {
+        if self.linearize(COMMIT_TIMEOUT).await.is_err() {
+            return;
+        }
+        let now = self.now();
+        let old: Vec<TokenId> = self.with_state(|machine| {
+            let (mut own, expired): (Vec<_>, Vec<_>) =
+                sessions(machine).partition(|(_, row)| row.token.expires > Some(now));
+            own.retain(|(_, row)| row.token.name == name && SessionDetails::of(row).subject == subject);
+            own.sort_by_key(|(_, row)| std::cmp::Reverse(row.created));
+            let old = own.into_iter().skip(SESSIONS_PER_PERSON_MAX).chain(expired);
+            old.take(CLEANUP_BATCH_MAX).map(|(id, _)| id.clone()).collect()
+        });
+        for id in old {
+            if let Err(error) = self.end_login_session(id).await {
+                return tracing::debug!(%error, "failed to delete an old login session; the next login retries");
+            }
+        }
+    }
+}
+
+/// Returns all stored sessions, including expired ones that no login has deleted yet.
+pub(crate) fn sessions(machine: &StateMachine) -> impl Iterator<Item = (&TokenId, &TokenRow)> {
+    machine.tables().indexes().tokens().filter(|(id, _)| id.is_login_session()).map(|(id, row)| (id, &**row))
+}

@@ -1,0 +1,113 @@
+//! Authenticates a request by the identity headers of a trusted proxy.
+//!
+//! The headers are evaluated for every request, so a change of the person or their groups applies at once. The node
+//! holds a login session for each identity, because a call that it forwards to the leader needs a token.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use axum::http::HeaderMap;
+use tokio::time::Instant;
+
+use super::authenticate::{AuthError, Caller};
+use super::login_sessions::{SessionError, SessionRequest};
+use crate::domain::Role;
+use crate::jobtracker::JobTracker;
+use crate::jobtracker::node_state::auth::ProxySession;
+use crate::jobtracker::node_state::role_map::{Person, to_name};
+use crate::jobtracker::node_state::sso_options::{ProxyOptions, SsoOptions};
+use crate::jobtracker::node_state::token_format::TokenText;
+
+impl JobTracker {
+    /// The caller must have checked that the request came directly from a listed proxy.
+    pub(crate) async fn authenticate_by_proxy(
+        &self,
+        headers: &HeaderMap,
+        preferred: Option<Role>,
+        from: Option<IpAddr>,
+    ) -> Result<Caller, AuthError> {
+        let sso = self.options().sso.as_ref().ok_or(AuthError::Missing)?;
+        let person = person(sso.proxy().ok_or(AuthError::Missing)?, headers)?;
+        let request = SessionRequest::new(sso, person, preferred)?;
+        let token = self.proxy_session_token(sso, request, from).await?;
+        self.authenticate(&token.reveal()).await
+    }
+
+    /// The lock makes the parallel requests of a page share one session.
+    async fn proxy_session_token(
+        &self,
+        sso: &SsoOptions,
+        request: SessionRequest,
+        from: Option<IpAddr>,
+    ) -> Result<TokenText, SessionError> {
+        let slot = self.proxy_session_slot(&request);
+        let waiting_since = Instant::now();
+        let mut session = slot.lock().await;
+        if let Some(token) = &session.token
+            && self.authenticate(&token.reveal()).await.is_ok()
+        {
+            return Ok(token.clone());
+        }
+        // Without this, the waiting requests would each wait for a leader in turn.
+        if let Some((_, problem)) = session.failure.as_ref().filter(|(at, _)| *at >= waiting_since) {
+            return Err(SessionError::Unavailable(problem.clone()));
+        }
+        let started = self.start_login_session(sso, request, from).await;
+        let failure = match &started {
+            Err(SessionError::Unavailable(problem)) => Some((Instant::now(), problem.clone())),
+            Ok(_) | Err(SessionError::NoAccess(_)) => None,
+        };
+        *session = ProxySession { token: started.clone().ok(), failure };
+        started
+    }
+
+    fn proxy_session_slot(&self, request: &SessionRequest) -> Arc<tokio::sync::Mutex<ProxySession>> {
+        let key = format!("{request:?}");
+        let mut slots = self.auth().proxy_sessions.lock();
+        if !slots.contains_key(&key) {
+            let is_valid = |session: &ProxySession| {
+                session.token.iter().any(|token| self.caller(&token.reveal()).is_ok())
+            };
+            slots.retain(|_, slot| {
+                Arc::strong_count(slot) > 1 || slot.try_lock().is_ok_and(|it| is_valid(&it))
+            });
+        }
+        Arc::clone(slots.entry(key).or_default())
+    }
+}
+
+fn person(proxy: &ProxyOptions, headers: &HeaderMap) -> Result<Person, AuthError> {
+    let invalid = |problem: &str| {
+        let header = &proxy.user_header;
+        AuthError::Login(format!(
+            "the proxy's header {header} {problem}; make the proxy set it to the user's name"
+        ))
+    };
+    let mut users = headers.get_all(&proxy.user_header).iter();
+    let user = match (users.next(), users.next()) {
+        (None, _) => return Err(AuthError::Missing),
+        // One of them came from the client.
+        (Some(_), Some(_)) => return Err(invalid("occurs more than once")),
+        (Some(user), None) => {
+            std::str::from_utf8(user.as_bytes()).map_err(|_| invalid("is not UTF-8"))?.trim()
+        }
+    };
+    if user.is_empty() {
+        return Err(AuthError::Missing);
+    }
+    let lists = proxy.groups_header.iter().flat_map(|header| headers.get_all(header));
+    let groups =
+        lists.filter_map(|list| std::str::from_utf8(list.as_bytes()).ok()).flat_map(|list| list.split(','));
+    Ok(Person {
+        name: to_name(user),
+        subject: user.to_owned(),
+        email: user.contains('@').then(|| user.to_owned()),
+        groups: groups.map(str::trim).filter(|group| !group.is_empty()).map(str::to_owned).collect(),
+    })
+}
+
+impl From<SessionError> for AuthError {
+    fn from(error: SessionError) -> AuthError {
+        AuthError::Login(error.to_string())
+    }
+}

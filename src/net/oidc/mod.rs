@@ -1,0 +1,41 @@
+//! An OpenID Connect relying party: discovery, the authorization code flow with PKCE, and ID token validation.
+//!
+//! It keeps no state between the two halves of a login, so different JobTrackers can serve them. It contacts
+//! the provider only for a login or a diagnosis, never at startup or to check a session.
+
+mod attempt;
+mod claims;
+mod diagnosis;
+mod discovery;
+mod error;
+mod http;
+mod id_token;
+mod provider;
+mod signature;
+
+use std::path::PathBuf;
+
+pub(crate) use attempt::Attempt;
+pub(crate) use claims::Claims;
+pub(crate) use diagnosis::{Finding, diagnose};
+pub(crate) use error::{Cause, OidcError};
+pub(crate) use http::is_protected;
+pub(crate) use provider::{AuthorizationResponse, Prompt, Provider};
+
+/// The path of the discovery document below the issuer.
+pub(crate) const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
+/// Google deviates from the specification in its `iss` claim and its values for `prompt`.
+const GOOGLE_ISSUER: &str = "https://accounts.google.com";
+
+/// How Raftsman is registered at the provider.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Registration {
+    pub issuer: String,
+    pub client_id: String,
+    /// `None` for a public client.
+    pub client_secret_file: Option<PathBuf>,
+    /// Certificate authorities to trust in addition to those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// The scopes to request in addition to `openid`.
+    pub scopes: Vec<String>,
+}
