@@ -5,7 +5,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Card, EmptyState, Heading, Icon } from '../components/common.js'
 import { missingClusterAccess, missingPermission } from '../components/permissions.js'
 import { ConfirmDialog, notify, Toasts } from '../components/notifications.js'
-import { Login, LogoutButton } from '../components/login.js'
+import { Account, Login } from '../components/login.js'
 import { caller, get, loginRequired } from './api.js'
 import { html } from './html.js'
 import { jobtrackers, leadership, now, paused } from './live.js'
@@ -105,7 +105,7 @@ function accessDenied() {
   const name = MENU.find((name) => path.value === `/${name}`) ?? 'overview'
   const { parameter, group } = viewedGroup.value
   const isOtherGroup = group && !isGroupAllowed(group)
-  const reason = isOtherGroup ? t('denied.group', { name: caller.value?.name, scope: allowedGroups().join(', '), group }) : denialReason(name) || (name === 'monitor' && queryParam('of') === 'JOBTRACKER' && missingClusterAccess())
+  const reason = isOtherGroup ? t(caller.value?.login_session ? 'denied.group.person' : 'denied.group', { name: caller.value?.name, scope: allowedGroups().join(', '), group }) : denialReason(name) || (name === 'monitor' && queryParam('of') === 'JOBTRACKER' && missingClusterAccess())
   return reason
     ? html`<${Heading} title=${t(`menu.${name}`)} /><${Card}><${EmptyState} title=${reason}>
       ${isOtherGroup ? allowedGroups().map((allowed) => html`<a class="button" href=${urlWith({ [parameter]: allowed, page: undefined })}>${allowed}</a> `) : html`<a href="/">${t('menu.overview')}</a>`}<//><//>`
@@ -205,7 +205,7 @@ function Menu() {
       })}
     </nav>
     <footer>
-      <${LogoutButton} />
+      ${!loginRequired.value && html`<${Account} />`}
       <a href="/docs">${t('menu.docs')}</a>
       <label><span class="visually-hidden">${t('language')}</span><select value=${language()} onChange=${(/** @type {any} */ e) => setLanguage(e.target.value)}>
         ${Object.entries(LANGUAGES).map(([value, name]) => html`<option value=${value}>${name}</option>`)}</select></label>

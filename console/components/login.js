@@ -1,13 +1,64 @@
-// The login form and logout button. The JobTracker stores the token in an HttpOnly cookie, which scripts cannot read.
-import { useState } from 'preact/hooks'
-import { caller, parseError, PREFIX } from '../app/api.js'
+// The login page and the account controls. The JobTracker stores the token or session in an HttpOnly cookie, which scripts cannot read.
+import { useEffect, useState } from 'preact/hooks'
+import { caller, parseError, PREFIX, queryString } from '../app/api.js'
 import { html } from '../app/html.js'
 import { t } from '../app/i18n.js'
+import { currentUrl } from '../app/route.js'
+
+/** @typedef {{consoles?: {url: string}[], proxy?: {logout_url: string}, problem?: string}} LoginOptions */
+
+/** Set by a logout. The provider still has its own session, and must not let the next person at this browser reuse it. */
+const LOGGED_OUT_KEY = 'raftsman.logged-out'
+const OPTIONS_TIMEOUT_MS = 15_000
 
 /** @param {string} path @param {string} [body] */
 const send = (path, body) => fetch(PREFIX + path, { method: 'POST', body })
 
+/** An older JobTracker has no such route, and a proxy whose own session has ended may block it. @returns {Promise<LoginOptions>} */
+const loadOptions = () => fetch(`${PREFIX}/sso/options`, { signal: AbortSignal.timeout(OPTIONS_TIMEOUT_MS) }).then((response) => response.json()).catch(() => ({}))
+
+/** Returns null until the options are loaded. */
+function useOptions() {
+  const [options, setOptions] = useState(/** @type {LoginOptions | null} */ (null))
+  useEffect(() => void loadOptions().then(setOptions), [])
+  return options
+}
+
+/**
+ * Goes to the provider. The login must begin under the URL at which it ends, because a cookie links the two.
+ * @param {LoginOptions} options @param {{asAnotherPerson?: boolean}} [choice]
+ */
+function beginLogin({ consoles = [] }, { asAnotherPerson } = {}) {
+  const { url } = consoles.find(({ url }) => url === `${location.origin}${PREFIX}/`) ?? consoles[0]
+  location.assign(`${url}sso/login${queryString({ console: url, return_to: currentUrl.peek(), prompt: asAnotherPerson ? 'login' : '' })}`)
+}
+
+/** The JobTracker uses this role only if the person has it. An empty role restores the default. @param {string} role */
+function preferRole(role) {
+  // biome-ignore lint/suspicious/noDocumentCookie: the Cookie Store API is missing in older browsers.
+  document.cookie = `raftsman-role=${role.toLowerCase()}; Path=/; SameSite=Lax${role ? '' : '; Max-Age=0'}`
+}
+
 export function Login() {
+  const options = useOptions()
+  if (!options) return html`<main id="main"></main>`
+  const hasProvider = Boolean(options.consoles?.length)
+  const hasProxy = Boolean(options.proxy) || caller.value?.login_session?.method === 'proxy'
+  const login = () => beginLogin(options, { asAnotherPerson: Boolean(localStorage.getItem(LOGGED_OUT_KEY)) })
+  return html`<main id="main"><h1>${t('login')}</h1>
+    ${options.problem && html`<p class="banner warn login-problem" role="alert">${options.problem}</p>`}
+    ${hasProvider && html`<p class="login">
+      <button type="button" class="button primary" autofocus onClick=${login}>${t('login.sso')}</button>
+      ${options.problem && html`<button type="button" class="button" onClick=${() => beginLogin(options, { asAnotherPerson: true })}>${t('login.other')}</button>`}</p>`}
+    ${hasProxy && html`<p class="login">
+      <button type="button" class="button primary" onClick=${() => location.reload()}>${t('login.sso')}</button>
+      ${options.proxy?.logout_url && html`<button type="button" class="button" onClick=${() => location.assign(options.proxy?.logout_url ?? '')}>${t('login.other')}</button>`}</p>`}
+    <${TokenLogin} isAlternative=${hasProvider || hasProxy} />
+  </main>`
+}
+
+/** @param {{isAlternative: boolean}} props */
+function TokenLogin({ isAlternative }) {
   const [message, setMessage] = useState('')
   /** @param {SubmitEvent} event */
   const submit = async (event) => {
@@ -19,22 +70,51 @@ export function Login() {
     const error = response && parseError(response.status, await response.text())
     setMessage(error?.status ? error.message : t('unreachable'))
   }
-  return html`<main id="main"><h1>${t('login')}</h1><p>${t('login.hint')}</p>
+  return html`<p>${t(isAlternative ? 'login.or.token' : 'login.hint')}</p>
     <form class="login" onSubmit=${submit}>
-      <label>${t('token')} <input name="token" type="password" autocomplete="current-password" spellcheck=${false} required autofocus /></label>
-      <button class="button primary">${t('login')}</button>
+      <label>${t('token')} <input name="token" type="password" autocomplete="current-password" spellcheck=${false} required autofocus=${!isAlternative} /></label>
+      <button class="button ${isAlternative ? '' : 'primary'}">${t('login')}</button>
       <p role="alert">${message}</p>
-    </form></main>`
+    </form>`
 }
 
-/** The logout button with the user's name. It is hidden if authentication is disabled. */
-export function LogoutButton() {
+/** The user's name, with the controls to log out and to switch roles. It is hidden if authentication is disabled. */
+export function Account() {
+  if (!caller.value?.asked) return null
+  return caller.value.login_session ? html`<${SessionAccount} session=${caller.value.login_session} />` : html`<${LogoutButton} />`
+}
+
+/** @param {{leave?: () => void}} props */
+function LogoutButton({ leave = () => location.reload() }) {
   const logout = async () => {
     await send('/logout')
     // Drafts and unfinished bulk actions belong to the user who logs out.
     sessionStorage.clear()
+    preferRole('')
+    leave()
+  }
+  return html`<button type="button" class="ghost account" title=${`${caller.value?.name}: ${caller.value?.role?.toLowerCase()}`} onClick=${logout}>${t('logout', { name: caller.value?.name })}</button>`
+}
+
+/** @param {{session: import('../app/api.js').LoginSession}} props */
+function SessionAccount({ session: { name, method, role, available_roles = [] } }) {
+  const options = useOptions()
+  useEffect(() => localStorage.removeItem(LOGGED_OUT_KEY), [])
+  if (!options) return null
+  const proxyLogout = options.proxy?.logout_url
+  const leave = () => {
+    if (proxyLogout) return location.assign(proxyLogout)
+    localStorage.setItem(LOGGED_OUT_KEY, 'true')
     location.reload()
   }
-  if (!caller.value?.asked) return null
-  return html`<button type="button" class="ghost" title=${caller.value.role} onClick=${logout}>${t('logout', { name: caller.value.name })}</button>`
+  const switchTo = async (/** @type {string} */ choice) => {
+    preferRole(choice)
+    if (!options.consoles?.length) return location.reload()
+    await send('/logout')
+    beginLogin(options)
+  }
+  return html`${available_roles.length > 1 && html`<label class="account"><span class="visually-hidden">${t('role.switch')}</span>
+      <select value=${role} onChange=${(/** @type {any} */ e) => switchTo(e.target.value)}>
+        ${available_roles.map((value) => html`<option value=${value}>${t('role.as', { role: value.toLowerCase() })}</option>`)}</select></label>`}
+    ${method === 'proxy' && !proxyLogout ? html`<span class="account muted" title=${name}>${name}</span>` : html`<${LogoutButton} leave=${leave} />`}`
 }

@@ -15,8 +15,8 @@ export function missingPermission(permission) {
 
 /** Returns why the user's restricted token cannot access cluster-wide data, or an empty string if it is unrestricted. */
 export function missingClusterAccess() {
-  const { name = '', node_groups = [], kinds = [] } = caller.value ?? {}
-  return isRestricted() ? t('denied.cluster', { name, scope: [...node_groups, ...kinds].join(', ') }) : ''
+  const { name = '', node_groups = [], kinds = [], login_session } = caller.value ?? {}
+  return isRestricted() ? t(login_session ? 'denied.cluster.person' : 'denied.cluster', { name, scope: [...node_groups, ...kinds].join(', ') }) : ''
 }
 
 /**

@@ -1,4 +1,4 @@
-// The Access page: lists, creates and revokes API tokens. A token's secret is shown only once.
+// The Access page: lists, creates and revokes API tokens, and ends login sessions. A token's secret is shown only once.
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { caller, encodeSegment, get, write } from '../app/api.js'
 import { html } from '../app/html.js'
@@ -6,6 +6,7 @@ import { now, usePolling } from '../app/live.js'
 import { queryParam, setQuery, urlWith } from '../app/route.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Card, Code, EmptyState, Filter, Heading, LoadError, Table, Time } from '../components/common.js'
+import { LoginSessions } from '../components/login-sessions.js'
 import { Button } from '../components/permissions.js'
 import { confirm, perform } from '../components/notifications.js'
 
@@ -19,8 +20,8 @@ const hasExpired = (/** @type {any} */ token) => Boolean(token.expire_time) && D
  * @param {any[]} tokens
  */
 function possiblyOwnTokens(tokens) {
-  const { asked: authEnabled, name, role } = caller.value ?? {}
-  return tokens.filter((token) => authEnabled && token.name === name && token.role === role && !token.node_groups?.length && !token.kinds?.length && !hasExpired(token))
+  const { asked: authEnabled, name, role, login_session } = caller.value ?? {}
+  return tokens.filter((token) => authEnabled && !login_session && token.name === name && token.role === role && !token.node_groups?.length && !token.kinds?.length && !hasExpired(token))
 }
 
 /** @param {any} token @param {any[]} own */
@@ -56,7 +57,8 @@ export default function Access() {
     ${queryParam('new') && html`<${TokenForm} onCreated=${setCreated} />`}
     <${LoadError} error=${error} stale=${Boolean(data)} />
     ${data?.length > 0 && html`<form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}><${Filter} name="name" label=${t('name')} /></form>`}
-    ${data && html`<${Card}>${tokens.length ? html`<${Table} label=${t('menu.access')} columns=${columns} rows=${tokens} keyOf=${(/** @type {any} */ token) => token.token_id} />` : html`<${EmptyState} title=${t(data.length ? 'no.results' : 'tokens.none')} />`}<//>`}`
+    ${data && html`<${Card}>${tokens.length ? html`<${Table} label=${t('menu.access')} columns=${columns} rows=${tokens} keyOf=${(/** @type {any} */ token) => token.token_id} />` : html`<${EmptyState} title=${t(data.length ? 'no.results' : 'tokens.none')} />`}<//>`}
+    <${LoginSessions} />`
 }
 
 /** Shows a new token's secret, which cannot be retrieved later. @param {{name: string, secret: string}} props */

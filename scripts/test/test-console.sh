@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
 # Usage: test-console.sh BINARY [PART...]
 # Runs the console's browser tests against clusters of that binary. tests/console/main.mjs lists the parts; the default is all.
-# Installs missing dependencies: Chromium and Node with apt, and the npm packages into the tools directory.
+# Installs missing dependencies: Chromium, Node and nginx with apt, and the npm packages into the tools directory.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 PLAYWRIGHT=1.66.1
 AXE=4.14.1
+# Version 9 needs a newer Node than Debian has.
+OIDC_PROVIDER=8.8.1
 # Several times the duration of a run on two idle cores.
 MINUTES_MAX=30
 RAFTSMAN=$(realpath "${1:?pass the path of the raftsman binary}")
@@ -19,20 +21,32 @@ missing=()
 command -v npm > /dev/null || missing+=(nodejs npm)
 # Without a Chinese font, the screenshots show boxes instead of characters.
 fc-list :lang=zh 2> /dev/null | grep -q . || missing+=(fontconfig fonts-wqy-microhei)
+as_root=()
+[ "$(id -u)" = 0 ] || as_root=(sudo)
 if [ ${#missing[@]} -gt 0 ]; then
-    as_root=()
-    [ "$(id -u)" = 0 ] || as_root=(sudo)
     "${as_root[@]}" apt-get update -qq
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" > /dev/null
     CHROMIUM=${CHROMIUM:-$(command -v chromium)}
 fi
 
-packages=("playwright-core@$PLAYWRIGHT" "axe-core@$AXE")
+# The package is only unpacked, because installing it would start a server on port 80.
+NGINX=$(PATH="$PATH:/usr/sbin" command -v nginx || echo "$RAFTSMAN_CONSOLE_TOOLS-nginx/usr/sbin/nginx")
+if [ ! -x "$NGINX" ]; then
+    mkdir -p "$RAFTSMAN_CONSOLE_TOOLS-nginx"
+    (
+        cd "$RAFTSMAN_CONSOLE_TOOLS-nginx"
+        apt-get download -qq nginx 2> /dev/null || { "${as_root[@]}" apt-get update -qq && apt-get download -qq nginx; }
+        dpkg-deb --extract nginx_*.deb .
+        rm nginx_*.deb
+    )
+fi
+
+packages=("playwright-core@$PLAYWRIGHT" "axe-core@$AXE" "oidc-provider@$OIDC_PROVIDER")
 if [ "$(cat "$RAFTSMAN_CONSOLE_TOOLS/installed" 2> /dev/null)" != "${packages[*]}" ]; then
     mkdir -p "$RAFTSMAN_CONSOLE_TOOLS"
     npm install --silent --no-audit --no-fund --no-save --prefix "$RAFTSMAN_CONSOLE_TOOLS" "${packages[@]}"
     echo "${packages[*]}" > "$RAFTSMAN_CONSOLE_TOOLS/installed"
 fi
 
-export RAFTSMAN RAFTSMAN_CONSOLE_TOOLS CHROMIUM
+export RAFTSMAN RAFTSMAN_CONSOLE_TOOLS CHROMIUM NGINX
 exec timeout --kill-after=10 "${MINUTES_MAX}m" node --test-reporter=spec tests/console/main.mjs "$@"

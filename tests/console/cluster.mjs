@@ -1,5 +1,5 @@
 // Starts the clusters for the tests: the shared demo cluster, three separate processes that can be killed, a cluster that
-// can grow, and one that requires a token.
+// can grow, and those that require a token. It also starts nginx.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -18,10 +18,10 @@ process.on('exit', () => {
 })
 
 /** Starts `raftsman` with these words; what it says lands in a file. */
-function start(name, words, settings = {}) {
+function start(name, words, settings = {}, program = BINARY) {
   const said = join(scratch, `${name}.log`)
   writeFileSync(said, '')
-  const child = spawn('sh', ['-c', 'exec "$0" "$@" >> "$SAID" 2>&1', BINARY, ...words], {
+  const child = spawn('sh', ['-c', 'exec "$0" "$@" >> "$SAID" 2>&1', program, ...words], {
     env: { ...process.env, RAFTSMAN_ADDR: undefined, ...settings, SAID: said },
     stdio: 'ignore',
   })
@@ -35,7 +35,7 @@ function start(name, words, settings = {}) {
 export const stopAll = () => Promise.all([...running].map((one) => one.stop('SIGINT')))
 
 /** Ports that nobody has: all are held before the first is let go. */
-async function freePorts(count) {
+export async function freePorts(count) {
   const held = await Promise.all(
     Array.from({ length: count }, () => new Promise((resume) => {
       const server = createServer().listen(0, '127.0.0.1', () => resume(server))
@@ -99,17 +99,52 @@ export async function growing(settings) {
 
 let closedOnes = 0
 /** A JobTracker that asks who calls, its first token, and calls with that. */
-export async function closed() {
-  const name = `closed-${++closedOnes}`
-  const [client, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
-  start(name, ['jobtracker', '--node-name', 'n1', '--data-dir', join(scratch, name), '--join', peer, '--listen-client', client,
-    '--listen-peer', peer, '--set', 'auth.mode=token'])
-  const url = `http://${client}`
-  await until('it answers', () => fetch(`${url}/livez`))
-  const init = start(`${name}-init`, ['cluster', 'init', '--addr', client, '-o', 'json'])
-  await init.ended
-  const token = init.text().match(/rft_\w+/)[0]
-  return { url, token, call: api(url, token) }
+export const closed = async () => authenticating(await freePorts(2), [])
+
+/** JobTrackers that require a token and have these settings, one for each pair of ports. */
+export async function authenticating(ports, settings) {
+  const prefix = `closed-${++closedOnes}`
+  const addresses = ports.map((port) => `127.0.0.1:${port}`)
+  const peers = addresses.filter((_, i) => i % 2 === 1)
+  const nodes = peers.map((peer, i) => {
+    const [name, client] = [`n${i + 1}`, addresses[2 * i]]
+    const process = start(`${prefix}-${name}`, ['jobtracker', '--node-name', name, '--data-dir', join(scratch, `${prefix}-${name}`), '--join', peers.join(),
+      '--listen-client', client, '--listen-peer', peer, ...['auth.mode=token', ...settings].flatMap((setting) => ['--set', setting])])
+    return { name, client, process }
+  })
+  await until('each JobTracker responds', () => Promise.all(nodes.map((node) => fetch(`http://${node.client}/livez`))))
+  const run = async (words, node, environment) => {
+    const command = start(`${prefix}-command`, [...words, '--addr', node.client], environment)
+    await command.ended
+    return command.text()
+  }
+  // Only the node with the lowest id creates the first token, and ids are random.
+  let token
+  for (const node of nodes) token ??= (await run(['cluster', 'init', '-o', 'json'], node)).match(/rft_\w+/)?.[0]
+  const url = `http://${nodes[0].client}`
+  await until('each JobTracker knows the token', () => Promise.all(nodes.map((node) => api(`http://${node.client}`, token)('GET', '/v1/access/caller'))))
+  /** Returns the findings of one check. */
+  const doctor = async (check) => {
+    const lines = (await run(['doctor', '-o', 'jsonl'], nodes[0], { RAFTSMAN_TOKEN: token })).split('\n')
+    return lines.filter((line) => line.startsWith('{')).map((line) => JSON.parse(line)).filter((row) => row.check === check)
+  }
+  return { url, token, call: api(url, token), nodes, doctor }
+}
+
+/** Writes a file that is deleted after the tests, and returns its path. */
+export function scratchFile(name, content) {
+  writeFileSync(join(scratch, name), content)
+  return join(scratch, name)
+}
+
+/** Starts nginx as a single process. `locations` goes into its server block, and `upstreams` before it. */
+export async function nginx(port, locations, upstreams = '') {
+  const name = `nginx-${port}`
+  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((use) => `${use}_temp_path ${join(scratch, `${name}-${use}`)};`)
+  const file = scratchFile(`${name}.conf`, `daemon off; master_process off; pid ${join(scratch, `${name}.pid`)}; events {}
+    http { access_log off; ${paths.join(' ')} ${upstreams} server { listen 127.0.0.1:${port}; location / { return 404; } ${locations} } }`)
+  start(name, ['-e', 'stderr', '-c', file], {}, process.env.NGINX ?? 'nginx')
+  await until('nginx responds', () => fetch(`http://127.0.0.1:${port}/`))
 }
 
 /** A TaskTracker of a node group of that cluster. */
