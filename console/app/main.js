@@ -6,8 +6,9 @@ import { Card, EmptyState, Heading, Icon } from '../components/common.js'
 import { missingClusterAccess, missingPermission } from '../components/permissions.js'
 import { ConfirmDialog, notify, Toasts } from '../components/notifications.js'
 import { Account, Login } from '../components/login.js'
-import { caller, get, loginRequired } from './api.js'
+import { caller, loginRequired } from './api.js'
 import { html } from './html.js'
+import { loadCaller } from './identity.js'
 import { jobtrackers, leadership, now, paused } from './live.js'
 import { allowedGroups, currentUrl, isGroupAllowed, navigate, path, queryParam, urlWith, viewedGroup } from './route.js'
 import { duration, timeZone } from './format.js'
@@ -256,22 +257,14 @@ document.addEventListener('keydown', (event) => {
   }
 })
 
-/** Loads the user's identity, retrying until it succeeds or a login is required. Logging in reloads the page. */
-async function loadCaller() {
-  while (!loginRequired.peek()) {
-    try {
-      caller.value = await get('/v1/access/caller')
-      return navigate(currentUrl.peek(), { replace: true })
-    } catch {
-      await new Promise((resolve) => setTimeout(resolve, 500))
-    }
-  }
-}
-
 pageOf(path.peek())?.[1]()
-loadCaller()
-await initLanguage()
+const languageLoaded = initLanguage()
+loadCaller(() => {
+  navigate(currentUrl.peek(), { replace: true })
+  // It restores an unfinished action from storage, so the user must be known first.
+  Promise.all([import('../components/bulk-actions.js'), languageLoaded]).then(([bulk]) => (bulkProgress.value = bulk.BulkProgress), () => {})
+})
+await languageLoaded
 render(html`<${App} />`, /** @type {HTMLElement} */ (document.getElementById('app')))
-import('../components/bulk-actions.js').then((bulk) => (bulkProgress.value = bulk.BulkProgress), () => {})
 // Prefetch all pages, because this JobTracker may be down by the time that they are needed.
 setTimeout(() => Promise.allSettled(PAGES.map(([, load]) => load())), 1500)

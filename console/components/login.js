@@ -7,8 +7,6 @@ import { currentUrl } from '../app/route.js'
 
 /** @typedef {{consoles?: {url: string}[], proxy?: {logout_url: string}, problem?: string}} LoginOptions */
 
-/** Set by a logout. The provider still has its own session, and must not let the next person at this browser reuse it. */
-const LOGGED_OUT_KEY = 'raftsman.logged-out'
 const OPTIONS_TIMEOUT_MS = 15_000
 
 /** @param {string} path @param {string} [body] */
@@ -39,16 +37,27 @@ function preferRole(role) {
   document.cookie = `raftsman-role=${role.toLowerCase()}; Path=/; SameSite=Lax${role ? '' : '; Max-Age=0'}`
 }
 
+/** Ordinary staff see the message about missing access, so it is translated. Others are for admins. @param {string} problem */
+function translated(problem) {
+  const [, name, reason, contact] = problem.match(/^(.*?) has no access to this cluster: (.*)\. Ask (.*) for access\.$/s) ?? []
+  return name ? t('login.denied', { name, reason, contact }) : problem
+}
+
 export function Login() {
   const options = useOptions()
+  useEffect(() => {
+    // A dialog of the previous page would cover the login.
+    for (const dialog of document.querySelectorAll('dialog')) dialog.close()
+  }, [])
   if (!options) return html`<main id="main"></main>`
   const hasProvider = Boolean(options.consoles?.length)
   const hasProxy = Boolean(options.proxy) || caller.value?.login_session?.method === 'proxy'
-  const login = () => beginLogin(options, { asAnotherPerson: Boolean(localStorage.getItem(LOGGED_OUT_KEY)) })
+  const hasEnded = Boolean(caller.value?.login_session) && !options.problem
   return html`<main id="main"><h1>${t('login')}</h1>
-    ${options.problem && html`<p class="banner warn login-problem" role="alert">${options.problem}</p>`}
+    ${options.problem && html`<p class="banner warn login-problem" role="alert">${translated(options.problem)}</p>`}
+    ${hasEnded && html`<p class="banner login-problem" role="status">${t('login.ended')}</p>`}
     ${hasProvider && html`<p class="login">
-      <button type="button" class="button primary" autofocus onClick=${login}>${t('login.sso')}</button>
+      <button type="button" class="button primary" autofocus onClick=${() => beginLogin(options)}>${t('login.sso')}</button>
       ${options.problem && html`<button type="button" class="button" onClick=${() => beginLogin(options, { asAnotherPerson: true })}>${t('login.other')}</button>`}</p>`}
     ${hasProxy && html`<p class="login">
       <button type="button" class="button primary" onClick=${() => location.reload()}>${t('login.sso')}</button>
@@ -99,19 +108,14 @@ function LogoutButton({ leave = () => location.reload() }) {
 /** @param {{session: import('../app/api.js').LoginSession}} props */
 function SessionAccount({ session: { name, method, role, available_roles = [] } }) {
   const options = useOptions()
-  useEffect(() => localStorage.removeItem(LOGGED_OUT_KEY), [])
   if (!options) return null
   const proxyLogout = options.proxy?.logout_url
-  const leave = () => {
-    if (proxyLogout) return location.assign(proxyLogout)
-    localStorage.setItem(LOGGED_OUT_KEY, 'true')
-    location.reload()
-  }
-  const switchTo = async (/** @type {string} */ choice) => {
+  const leave = () => (proxyLogout ? location.assign(proxyLogout) : location.reload())
+  const switchTo = (/** @type {string} */ choice) => {
     preferRole(choice)
-    if (!options.consoles?.length) return location.reload()
-    await send('/logout')
-    beginLogin(options)
+    // The current session ends only when the new login has succeeded.
+    if (options.consoles?.length) beginLogin(options)
+    else location.reload()
   }
   return html`${available_roles.length > 1 && html`<label class="account"><span class="visually-hidden">${t('role.switch')}</span>
       <select value=${role} onChange=${(/** @type {any} */ e) => switchTo(e.target.value)}>

@@ -45,6 +45,8 @@ export default {
   'login': 'Log in',
   'login.hint': 'This cluster requires an API token.',
   'login.sso': 'Log in with single sign-on',
+  'login.denied': '{name} has no access to this cluster: {reason}. Ask {contact} for access.',
+  'login.ended': 'Your session has ended. Log in again to continue; a job draft in this tab is kept.',
   'login.other': 'Use another account',
   'login.or.token': 'You can also log in with an API token.',
   'role.switch': 'Switch role',

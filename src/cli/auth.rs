@@ -10,7 +10,7 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::json;
 use super::common::output::{Column, Row, Shape, column, counted, print_stderr, wide};
 use crate::client::{CallChannel, ClientError, JobClient};
-use crate::domain::{Millis, Role};
+use crate::domain::{Millis, Role, TokenId};
 use crate::jobtracker::ADMIN_TOKEN_FILE;
 use crate::protocol::pb::access_service_client::AccessServiceClient;
 use crate::protocol::{duration, pb};
@@ -83,19 +83,19 @@ enum Subcommands {
     ///   raftsman auth sessions
     #[command(verbatim_doc_comment)]
     Sessions {
-        /// Only list the sessions of the person with this name or subject
+        /// Only list the sessions of the person with this name, email address or subject
         name: Option<String>,
     },
     /// End all login sessions of a person immediately
     ///
     /// The person can log in again unless the provider no longer allows it. API tokens that they
-    /// created stay valid. Exits 0 even if they have no session.
+    /// created stay valid. Exits 3 if the name matches no session.
     ///
     /// Example:
     ///   raftsman auth logout user@example.com
     #[command(verbatim_doc_comment)]
     Logout {
-        /// The person's name or subject, as `raftsman auth sessions -o wide` shows it
+        /// The person's name, email address or subject, as `raftsman auth sessions -o wide` shows it
         #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
         name: String,
     },
@@ -126,7 +126,7 @@ const COLUMNS: [Column; 9] = [
     wide("BY"),
 ];
 
-const SESSION_COLUMNS: [Column; 8] = [
+const SESSION_COLUMNS: [Column; 9] = [
     column("SESSION"),
     column("NAME"),
     column("ROLE"),
@@ -134,6 +134,7 @@ const SESSION_COLUMNS: [Column; 8] = [
     column("STARTED"),
     column("EXPIRES"),
     wide("METHOD"),
+    wide("EMAIL"),
     wide("SUBJECT"),
 ];
 
@@ -242,7 +243,11 @@ async fn revoke(global: &GlobalOptions, token: String) -> CommandResult {
     let call = async |via, request| service(via).revoke_token(request).await;
     let response = client.call(request, call).await?;
     if !response.revoked {
-        return Err(Failure::NotFound(format!("token {token_id:?} was not found; see `raftsman auth list`")));
+        let list =
+            if TokenId::new(&token_id).is_ok_and(|id| id.is_login_session()) { "sessions" } else { "list" };
+        return Err(Failure::NotFound(format!(
+            "token {token_id:?} was not found; see `raftsman auth {list}`"
+        )));
     }
     let json = json::to_json(&response);
     let row = Row { id: token_id.clone(), cells: vec![token_id], json };
@@ -264,6 +269,7 @@ fn print_sessions(global: &GlobalOptions, sessions: &[pb::LoginSession]) -> Comm
             time(session.create_time),
             time(session.expire_time),
             session.method.clone(),
+            session.email.clone(),
             session.subject.clone(),
         ];
         Row { id: session.session_id.clone(), cells, json: json::to_json(session) }
@@ -280,7 +286,6 @@ async fn logout(global: &GlobalOptions, name: String) -> CommandResult {
             pb::RevokeTokenRequest { token_id: session.session_id.clone(), idempotency: new_idempotency() };
         client.call(request, async |via, request| service(via).revoke_token(request).await).await?;
     }
-    print_stderr(format_args!("ended {} of {name:?}", counted(sessions.len() as u64, "session", "sessions")));
     let call = async |via, request| service(via).list_tokens(request).await;
     let is_theirs = |creator: &str| {
         creator.to_lowercase() == name.to_lowercase()
@@ -289,10 +294,17 @@ async fn logout(global: &GlobalOptions, name: String) -> CommandResult {
     let tokens = client.read(pb::ListTokensRequest {}, call).await?.tokens;
     for token in tokens.iter().filter(|token| is_theirs(&token.created_by)) {
         let (token_name, id) = (&token.name, &token.token_id);
+        let creator = &token.created_by;
         print_stderr(format_args!(
-            "warning: {name:?} created the token {token_name:?} ({id}), which is still valid"
+            "warning: the token {token_name:?} ({id}) was created under the name {creator:?} and is still valid"
         ));
     }
+    if sessions.is_empty() {
+        return Err(Failure::NotFound(format!(
+            "{name:?} has no login session; see `raftsman auth sessions -o wide`"
+        )));
+    }
+    print_stderr(format_args!("ended {} of {name:?}", counted(sessions.len() as u64, "session", "sessions")));
     print_sessions(global, &sessions)
 }
 

@@ -157,6 +157,7 @@ pub const METRICS: &[Metric] = &[
     ),
     g("raftsman_disk_free_bytes", "", "Free bytes on the file system of the data directory."),
     g("raftsman_disk_size_bytes", "", "Total size of the file system of the data directory, in bytes."),
+    g("raftsman_login_sessions", "", "Number of unexpired single sign-on sessions. Logins fail at 10,000."),
     g(
         "raftsman_finished_bytes",
         "",
@@ -368,6 +369,7 @@ fn node(tracker: &JobTracker) {
     gauge!("raftsman_disk_damage_found").set(f64::from(u8::from(tracker.found_damage())));
     gauge!("raftsman_disk_repair_pending").set(f64::from(u8::from(tracker.raft().awaits_repair().is_some())));
     gauge!("raftsman_disk_low").set(f64::from(u8::from(tracker.is_disk_low())));
+    gauge!("raftsman_login_sessions").set(tracker.login_session_count() as f64);
     gauge!("raftsman_finished_bytes")
         .set(tracker.with_state(|machine| machine.tables().history_bytes()) as f64);
     for (rule, raised) in tracker.raised_alarms() {

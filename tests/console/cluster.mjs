@@ -108,9 +108,9 @@ export async function authenticating(ports, settings) {
   const peers = addresses.filter((_, i) => i % 2 === 1)
   const nodes = peers.map((peer, i) => {
     const [name, client] = [`n${i + 1}`, addresses[2 * i]]
-    const process = start(`${prefix}-${name}`, ['jobtracker', '--node-name', name, '--data-dir', join(scratch, `${prefix}-${name}`), '--join', peers.join(),
+    const launch = () => start(`${prefix}-${name}`, ['jobtracker', '--node-name', name, '--data-dir', join(scratch, `${prefix}-${name}`), '--join', peers.join(),
       '--listen-client', client, '--listen-peer', peer, ...['auth.mode=token', ...settings].flatMap((setting) => ['--set', setting])])
-    return { name, client, process }
+    return { name, client, launch, process: launch() }
   })
   await until('each JobTracker responds', () => Promise.all(nodes.map((node) => fetch(`http://${node.client}/livez`))))
   const run = async (words, node, environment) => {

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { faultsOf, SHOTS, visit } from './browser.mjs'
 import { authenticating, freePorts, leaderOf, nginx, scratchFile } from './cluster.mjs'
 import { CLIENT_SECRET, identityProvider } from './identity-provider.mjs'
+import { until } from './until.mjs'
 
 const PREFIX = '/scheduler'
 const COMMON = ['sso.roles=admins=admin,trade=operator:trade,staff=viewer', 'sso.contact=the platform team']
@@ -61,8 +62,10 @@ for (const [way, rootOf] of [['directly', ({ url }) => url], ['behind nginx with
 
     await reloads('Log out admin-user')
     assert.deepEqual((await cluster.call('GET', '/v1/access/sessions?name=admin-user')).sessions ?? [], [])
-    // The provider still has a session, but must ask who is at the browser now.
-    await logIn(reader, 'trade-user')
+    // The provider still has a session, but must ask who is at the browser now, even for a link from a portal.
+    await page.goto(`${root}/sso/login?return_to=/jobs`)
+    await enterAccount(reader, 'trade-user')
+    await loggedIn(reader, 'trade-user')
   })
 }
 
@@ -86,10 +89,35 @@ visit('an operator of one node group switches to the viewer role for all of them
   await page.goto(`${url}/cluster`)
   await logIn(reader, 'trade-user')
   await sees('The role of trade-user is restricted to trade.', page.locator('main'))
+  const otherTab = await page.context().newPage()
+  await otherTab.goto(`${url}/cluster`)
+  await otherTab.getByLabel('Switch role').waitFor()
   await page.getByLabel('Switch role').selectOption('VIEWER')
   await page.getByRole('table', { name: 'JobTrackers' }).waitFor()
   await page.getByLabel('Switch role').waitFor()
   await page.screenshot({ path: join(SHOTS, 'sso-roles.png') })
+  await otherTab.evaluate(() => dispatchEvent(new Event('focus')))
+  await otherTab.getByRole('table', { name: 'JobTrackers' }).waitFor()
+})
+
+visit('a draft outlives its session, but does not pass to another person', cluster, async (reader, { url, call }) => {
+  const { page, click, sees } = reader
+  const endSessions = async () => {
+    for (const { session_id } of (await call('GET', '/v1/access/sessions')).sessions) await call('DELETE', `/v1/access/tokens/${session_id}`)
+    await sees('Your session has ended.')
+  }
+  await page.goto(`${url}/jobs/new`)
+  await logIn(reader, 'admin-user')
+  await page.getByLabel('Kind').fill('confidential')
+  await page.waitForFunction(() => Object.values(sessionStorage).join().includes('confidential'))
+  await endSessions()
+  await click('Log in with single sign-on')
+  await loggedIn(reader, 'admin-user')
+  assert.equal(await page.getByLabel('Kind').inputValue(), 'confidential')
+  await endSessions()
+  await page.context().clearCookies()
+  await logIn(reader, 'trade-user')
+  assert.notEqual(await page.getByLabel('Kind').inputValue(), 'confidential')
 })
 
 visit('ending a session on the Access page returns its browser to the login page', cluster, async (reader, { url }) => {
@@ -103,6 +131,7 @@ visit('ending a session on the Access page returns its browser to the login page
   await click('End session admin-user', own)
   await sees('This is your own session.')
   await agree('End session')
+  await sees('Your session has ended.')
   await click('Log in with single sign-on')
   await loggedIn(reader, 'admin-user')
 })
@@ -144,6 +173,17 @@ visit('a session survives the loss of the leader and of the provider, and a toke
   await reloads('Log out admin-user')
   await login(cluster.token)
   await loggedIn(reader, 'first')
+})
+
+visit('a logout without a leader takes effect when the cluster recovers', start, async (reader, { url, nodes, call }) => {
+  await reader.page.goto(`${url}/`)
+  await logIn(reader, 'admin-user')
+  const others = nodes.slice(1)
+  await Promise.all(others.map((node) => node.process.stop('SIGKILL')))
+  await reader.page.locator('.leader.has-leader').waitFor({ state: 'detached' })
+  await reader.reloads('Log out admin-user')
+  for (const node of others) node.launch()
+  await until('the session has ended', async () => !(await call('GET', '/v1/access/sessions')).sessions?.length)
 })
 
 /** nginx stands for an authenticating proxy. It connects from 127.0.0.2, the only address that the JobTracker trusts. */

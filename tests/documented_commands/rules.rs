@@ -126,6 +126,7 @@ const EXIT_CODES: &[(&str, i32)] = &[
     ("raftsman import xxl-job", 1),
     ("raftsman import dkron", 1),
     // The example's token does not exist.
+    ("raftsman auth logout", 3),
     ("raftsman auth revoke", 3),
     // `doctor` may report a leftover of another example, such as a job without a TaskTracker.
     ("raftsman doctor", 8),

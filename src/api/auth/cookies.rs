@@ -9,6 +9,9 @@ use crate::net::tls::Mode;
 
 /// Holds the console's token or login session.
 pub(crate) const TOKEN: &str = "raftsman-token";
+/// Present from a logout until the next login. The provider still has its own session, and must not let the next person
+/// at this browser reuse it.
+pub(crate) const LOGGED_OUT: &str = "raftsman-logged-out";
 /// The console's script sets it to the role that a person with several roles has chosen.
 const ROLE: &str = "raftsman-role";
 

@@ -22,7 +22,7 @@ use super::request_targets::RequestTargets;
 use super::token_revocation;
 use crate::api::common::handler_support;
 use crate::api::common::http_errors;
-use crate::api::common::request_limits::FromIdentityProxy;
+use crate::api::common::request_limits::IdentityHeader;
 use crate::api::forwarding::peer_calls;
 use crate::domain::{Kind, NodeGroup, Principal, Right, id_of_token};
 use crate::jobtracker::{AuthError, Caller, CallerContext, CommandError, JobTracker};
@@ -44,13 +44,23 @@ pub(crate) async fn authenticate<F: Future<Output = Response>>(
         Some(text) => tracker.authenticate(text).await,
         None => Err(AuthError::Missing),
     };
-    if authenticated.is_err() && may_use_proxy_identity(&request) {
-        let (headers, role) = (request.headers(), cookies::preferred_role(request.headers()));
-        // Boxed, because every call would otherwise copy this large future.
-        match Box::pin(tracker.authenticate_by_proxy(headers, role, own)).await {
-            Err(AuthError::Missing) => {}
-            by_proxy => authenticated = by_proxy,
+    match request.extensions().get::<IdentityHeader>() {
+        Some(IdentityHeader::Trusted) if authenticated.is_err() && may_use_proxy_identity(&request) => {
+            let (headers, role) = (request.headers(), cookies::preferred_role(request.headers()));
+            // Boxed, because every call would otherwise copy this large future.
+            match Box::pin(tracker.authenticate_by_proxy(headers, role, own)).await {
+                Err(AuthError::Missing) => {}
+                by_proxy => authenticated = by_proxy,
+            }
         }
+        Some(IdentityHeader::Ignored(peer)) if token.is_none() && authenticated.is_err() => {
+            let peer = peer.to_canonical();
+            let text = format!(
+                "a token is missing, and the identity header is ignored because {peer} is not in sso.proxy_addresses"
+            );
+            authenticated = Err(AuthError::Login(Reason::Unauthenticated, text));
+        }
+        _ => {}
     }
     let announced =
         peer_calls::ticket(request.headers()).and_then(|ticket| tracker.forward_tickets().take(ticket));
@@ -73,11 +83,11 @@ fn bearer_token(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// A program with a revoked token must not continue as the person whom the proxy names. Any other bearer token
-/// belongs to the proxy's own provider. The console's files are public, and must not wait for a session to start.
+/// belongs to the proxy's own provider. Probes and the console's files are public, and must not wait for a session.
 fn may_use_proxy_identity(request: &Request) -> bool {
-    request.extensions().get::<FromIdentityProxy>().is_some()
-        && bearer_token(request.headers()).is_none_or(|token| id_of_token(token).is_none())
-        && !request.uri().path().starts_with("/console/")
+    let path = request.uri().path();
+    bearer_token(request.headers()).is_none_or(|token| id_of_token(token).is_none())
+        && !["/console/", "/livez", "/readyz"].iter().any(|public| path.starts_with(public))
 }
 
 /// Restricts `routes` to callers that meet the requirement.
@@ -106,7 +116,7 @@ fn check_requirement(request: &Request, requirement: Requirement) -> Result<Opti
         }
         (None, Requirement::Token | Requirement::Right(_) | Requirement::Scoped(_)) => {
             let why = request.extensions().get::<AuthError>().unwrap_or(&AuthError::Missing);
-            Err(RpcError::not_applied(Reason::Unauthenticated, why.to_string()))
+            Err(RpcError::not_applied(why.reason(), why.to_string()))
         }
     }
 }

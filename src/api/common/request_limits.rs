@@ -3,6 +3,8 @@
 //!
 //! Bodies are only wrapped here, not read, so authorization runs before the first byte is read.
 
+use std::net::IpAddr;
+
 use axum::body::{Body, BodyDataStream, Bytes};
 use axum::extract::Request;
 use axum::response::Response;
@@ -23,9 +25,14 @@ use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DirectLoopback;
 
-/// Marks a request whose connection comes from an address in `sso.proxy_addresses`.
+/// Marks a request that has the header `sso.proxy_user_header`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FromIdentityProxy;
+pub(crate) enum IdentityHeader {
+    /// The connection comes from an address in `sso.proxy_addresses`.
+    Trusted,
+    /// The connection comes from this other address.
+    Ignored(IpAddr),
+}
 
 /// Resolves the client's address and makes the body time out.
 pub(crate) async fn receive<F: Future<Output = Response>>(
@@ -42,8 +49,13 @@ pub(crate) async fn receive<F: Future<Output = Response>>(
             head.extensions.insert(DirectLoopback);
         }
         let proxy = options.sso.as_ref().and_then(SsoOptions::proxy);
-        if proxy.is_some_and(|proxy| proxy.addresses.iter().any(|network| network.contains(peer))) {
-            head.extensions.insert(FromIdentityProxy);
+        if let Some(proxy) = proxy.filter(|proxy| head.headers.contains_key(&proxy.user_header)) {
+            let is_listed = proxy.addresses.iter().any(|network| network.contains(peer));
+            head.extensions.insert(if is_listed {
+                IdentityHeader::Trusted
+            } else {
+                IdentityHeader::Ignored(peer)
+            });
         }
     }
     let request = Request::from_parts(head, body);

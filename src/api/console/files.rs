@@ -33,7 +33,8 @@ macro_rules! files {
 /// Every file in `console/`. A test checks that the list is complete.
 pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "icon.svg" "index.html" "style.css"
-    "app/ansi.js" "app/api.js" "app/format.js" "app/html.js" "app/i18n.js" "app/live.js" "app/main.js"
+    "app/ansi.js" "app/api.js" "app/format.js" "app/html.js" "app/i18n.js" "app/identity.js"
+    "app/live.js" "app/main.js"
     "app/route.js" "app/steps.js" "app/units.js"
     "components/alarm-targets.js" "components/bulk-actions.js" "components/bulk-targets.js"
     "components/chart.js" "components/common.js" "components/continue-search.js" "components/cron-builder.js"

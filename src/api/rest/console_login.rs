@@ -21,6 +21,8 @@ use crate::protocol::{Reason, RpcError};
 
 /// The cookie's lifetime: one working day, after which the user logs in again.
 const COOKIE_LIFETIME: Millis = Millis::from_secs(12 * 3600);
+/// Longer than the sessions of common providers.
+const LOGGED_OUT_LIFETIME: Millis = Millis::from_secs(365 * 86_400);
 const BODY_BYTES_MAX: usize = 4096;
 
 #[derive(Clone)]
@@ -65,13 +67,16 @@ async fn login(
 
 /// Removes the cookie, and revokes a login session. An API token stays valid.
 async fn logout(State(state): State<LoginState>, caller: Option<Extension<Caller>>) -> Response {
-    if let Some(id) = caller.and_then(|Extension(caller)| caller.login_session().cloned())
-        && let Err(error) = state.tracker.end_login_session(id.clone()).await
-    {
-        // The browser must still lose the secret, of which no other copy exists.
-        tracing::warn!(%error, session = %id, "failed to revoke a login session at logout");
+    let writer = CookieWriter::for_port(&state.tracker);
+    let mut response = with_cookie(writer.remove(cookies::TOKEN));
+    if let Some(id) = caller.and_then(|Extension(caller)| caller.login_session().cloned()) {
+        state.tracker.end_login_session(id).await;
     }
-    with_cookie(CookieWriter::for_port(&state.tracker).remove(cookies::TOKEN))
+    if state.tracker.options().sso.as_ref().is_some_and(|sso| sso.oidc().is_some()) {
+        let marker = writer.set(cookies::LOGGED_OUT, "true", LOGGED_OUT_LIFETIME, SameSite::Lax);
+        response.headers_mut().append(SET_COOKIE, marker);
+    }
+    response
 }
 
 fn with_cookie(cookie: HeaderValue) -> Response {

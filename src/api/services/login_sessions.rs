@@ -19,7 +19,8 @@ pub(super) fn list(tracker: &JobTracker, name: &str) -> Vec<pb::LoginSession> {
     live.sort_by_key(|(_, row)| std::cmp::Reverse(row.created));
     let lowercase = name.to_lowercase();
     let is_selected = |session: &pb::LoginSession| {
-        name.is_empty() || session.name.to_lowercase() == lowercase || session.subject == name
+        let is_named = [&session.name, &session.email].iter().any(|known| known.to_lowercase() == lowercase);
+        name.is_empty() || is_named || session.subject == name
     };
     live.iter().map(|(id, row)| to_wire(id, row)).filter(is_selected).collect()
 }
@@ -29,11 +30,12 @@ pub(super) fn get(tracker: &JobTracker, id: &TokenId) -> Option<pb::LoginSession
 }
 
 fn to_wire(id: &TokenId, row: &TokenRow) -> pb::LoginSession {
-    let (token, SessionDetails { method, subject, roles }) = (&row.token, SessionDetails::of(row));
+    let (token, SessionDetails { method, subject, email, roles }) = (&row.token, SessionDetails::of(row));
     pb::LoginSession {
         session_id: id.to_string(),
         name: token.name.to_string(),
         subject,
+        email,
         method,
         role: pb::Role::from(token.role).into(),
         node_groups: token.scope.groups.iter().map(ToString::to_string).collect(),

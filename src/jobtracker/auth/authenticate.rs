@@ -18,6 +18,7 @@ use crate::jobtracker::JobTracker;
 use crate::jobtracker::node::queue_of;
 use crate::jobtracker::node_state::auth::{ADMIN_TOKEN_ID, Credential};
 use crate::jobtracker::node_state::token_format::TokenText;
+use crate::protocol::Reason;
 use crate::state_machine::Command;
 use crate::state_machine::schema::guard::Guard;
 use crate::state_machine::schema::token::SetToken;
@@ -98,8 +99,14 @@ pub enum AuthError {
     #[error(fmt = describe_expired)]
     Expired(TokenId),
     /// A proxy has identified a person who gets no session.
-    #[error("{0}")]
-    Login(String),
+    #[error("{1}")]
+    Login(Reason, String),
+}
+
+impl AuthError {
+    pub fn reason(&self) -> Reason {
+        if let AuthError::Login(reason, _) = self { *reason } else { Reason::Unauthenticated }
+    }
 }
 
 fn describe_unknown(id: &TokenId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -186,7 +193,7 @@ impl JobTracker {
         if row.token.expires.is_some_and(|expires| expires <= now) {
             return Err(AuthError::Expired(token.id));
         }
-        // A session is never marked as used, so that even older releases do not warn of its expiry.
+        // Only tokens that are marked as used cause warnings of their expiry, which is normal for a session.
         if !token.id.is_login_session() && row.used.is_none_or(|used| now.since(used) >= USE_RECORD_INTERVAL)
         {
             self.record_use(&token.id, now);

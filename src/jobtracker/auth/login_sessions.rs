@@ -9,11 +9,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::domain::{Identity, Principal, Role, TokenId};
-use crate::jobtracker::caller_context::CallerContext;
+use crate::jobtracker::caller_context::{CallerContext, with_current_caller};
 use crate::jobtracker::node::{CommandError, JobTracker, queue_of};
 use crate::jobtracker::node_state::role_map::{Grant, Person};
 use crate::jobtracker::node_state::sso_options::{IdentitySource, SsoOptions};
 use crate::jobtracker::node_state::token_format::TokenText;
+use crate::protocol::Reason;
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::token::{NewToken, SetToken, TokenRow};
 use crate::state_machine::{Command, StateMachine};
@@ -24,12 +25,14 @@ const SESSIONS_MAX: usize = 10_000;
 const SESSIONS_PER_PERSON_MAX: usize = 20;
 /// Each login adds one session and deletes up to this many old ones.
 const CLEANUP_BATCH_MAX: usize = 100;
-/// OpenID Connect's limit.
+/// OpenID Connect's limit. No valid email address is longer.
 const SUBJECT_BYTES_MAX: usize = 255;
 /// The number of a person's groups that the message about missing access lists.
 const SHOWN_GROUPS_MAX: usize = 10;
 /// Long enough for an election.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// A logout is retried for about an hour while the cluster has no leader.
+const LOGOUT_ATTEMPTS_MAX: usize = 360;
 
 /// What a session stores beyond a token. It is JSON in the token's `by` field, so its fields must never change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +40,8 @@ pub(crate) struct SessionDetails {
     /// `oidc` or `proxy`.
     pub(crate) method: String,
     pub(crate) subject: String,
+    /// The verified address; may be empty.
+    pub(crate) email: String,
     /// The roles among which the person could choose at login.
     pub(crate) roles: Vec<Role>,
 }
@@ -52,8 +57,8 @@ impl SessionDetails {
 pub(crate) enum SessionError {
     #[error("{0}")]
     NoAccess(String),
-    #[error("cannot start a login session: {0}")]
-    Unavailable(String),
+    #[error("cannot start a login session: {1}")]
+    Unavailable(Reason, String),
 }
 
 /// A session that a person is entitled to.
@@ -73,7 +78,8 @@ impl SessionRequest {
     ) -> Result<SessionRequest, SessionError> {
         let grants = sso.roles.grants(&person);
         let chosen = grants.iter().find(|grant| Some(grant.role) == preferred).or(grants.first());
-        let grant = chosen.cloned().ok_or_else(|| no_access(sso, &person.name, &describe_groups(&person)))?;
+        let grant =
+            chosen.cloned().ok_or_else(|| no_access(sso, &person.name, &describe_mismatch(sso, &person)))?;
         if let Err(error) = grant.scope.check() {
             return Err(no_access(sso, &person.name, &format!("the list of node groups {}", error.problem)));
         }
@@ -85,8 +91,9 @@ impl SessionRequest {
             IdentitySource::Oidc(_) => "oidc",
             IdentitySource::Proxy(_) => "proxy",
         };
+        let email = person.email.filter(|email| email.len() <= SUBJECT_BYTES_MAX).unwrap_or_default();
         let roles = grants.iter().map(|grant| grant.role).collect();
-        let details = SessionDetails { method: method.into(), subject: person.subject, roles };
+        let details = SessionDetails { method: method.into(), subject: person.subject, email, roles };
         Ok(SessionRequest { name: person.name, grant, details })
     }
 }
@@ -96,6 +103,11 @@ pub(crate) fn no_access(sso: &SsoOptions, name: &Identity, reason: &str) -> Sess
         "{name} has no access to this cluster: {reason}. Ask {} for access.",
         sso.contact
     ))
+}
+
+fn describe_mismatch(sso: &SsoOptions, person: &Person) -> String {
+    let lacks_email = sso.oidc().is_some() && sso.roles.names_emails() && person.email.is_none();
+    describe_groups(person) + if lacks_email { ", and there is no verified email address" } else { "" }
 }
 
 fn describe_groups(person: &Person) -> String {
@@ -121,21 +133,47 @@ impl JobTracker {
         self.check_room_for_session()?;
         let SessionRequest { name, grant: Grant { role, scope }, details } = request;
         let text = TokenText::generate_for_login_session();
-        let who = Principal::Token { id: text.id.clone(), name: name.to_string(), role };
-        let context = CallerContext { who, from, is_forwarded: false, guard: None, token_ended: None };
         let by = serde_json::to_string(&details).expect("the details are plain data");
         let expires = Some(self.now() + sso.session_lifetime);
         let token = NewToken { name: name.clone(), role, scope, hash: text.hash(), expires, by };
+        let context = on_behalf_of(&text.id, &token, from);
         let stored = context.run(self.change_session(SetToken::Create(text.id.clone(), token))).await;
-        stored.map_err(|error| SessionError::Unavailable(format!("{error}; try again")))?;
+        stored.map_err(|error| SessionError::Unavailable(Reason::NoLeader, format!("{error}; try again")))?;
         tracing::info!(%name, %role, subject = details.subject, session = %text.id, "a login session started");
         tokio::spawn(self.clone().delete_old_sessions(name, details.subject));
         Ok(text)
     }
 
-    /// Ends a session on behalf of the current caller.
-    pub(crate) async fn end_login_session(&self, id: TokenId) -> Result<(), CommandError> {
-        self.change_session(SetToken::Revoke(id)).await
+    /// Ends a session on behalf of the current caller. If that takes long, it continues in the background.
+    pub(crate) async fn end_login_session(&self, id: TokenId) {
+        let tracker = self.clone();
+        let revoke = async move {
+            for _ in 0..LOGOUT_ATTEMPTS_MAX {
+                let Err(error) = tracker.change_session(SetToken::Revoke(id.clone())).await else { return };
+                tracing::debug!(%error, session = %id, "failed to end a login session; retrying");
+                tokio::time::sleep(COMMIT_TIMEOUT).await;
+            }
+            tracing::warn!(session = %id, "gave up ending a login session after its logout");
+        };
+        let revoke = self.stopping().clone().run_until_cancelled_owned(with_current_caller(revoke));
+        let _still_running = tokio::time::timeout(COMMIT_TIMEOUT, tokio::spawn(revoke)).await;
+    }
+
+    /// Ends the session that a new login has replaced in the browser. The id is untrusted, so the session must belong to
+    /// the same person.
+    pub(crate) async fn end_replaced_session(&self, id: TokenId, subject: &str, from: Option<IpAddr>) {
+        let row = self.with_state(|machine| machine.tables().indexes().token(&id).cloned());
+        let Some(row) = row.filter(|row| id.is_login_session() && SessionDetails::of(row).subject == subject)
+        else {
+            return;
+        };
+        on_behalf_of(&id, &row.token, from).run(self.end_login_session(id.clone())).await;
+    }
+
+    /// Returns the number of unexpired sessions.
+    pub(crate) fn login_session_count(&self) -> usize {
+        let now = self.now();
+        self.with_state(|machine| sessions(machine).filter(|(_, row)| row.token.expires > Some(now)).count())
     }
 
     /// Both changes are idempotent, so one with an unknown outcome is simply repeated.
@@ -149,23 +187,17 @@ impl JobTracker {
     }
 
     fn check_room_for_session(&self) -> Result<(), SessionError> {
-        let now = self.now();
-        let (level, live) = self.with_state(|machine| {
-            let live = sessions(machine).filter(|(_, row)| row.token.expires > Some(now));
-            (machine.feature_level(), live.count())
-        });
-        let problem = if self.raft().identity().cluster().is_none() {
-            "the cluster is not initialized; run `raftsman cluster init`".into()
-        } else if level < level::AUDIT {
-            "the upgrade is not finished; run `raftsman cluster finish-upgrade`".into()
-        } else if live >= SESSIONS_MAX {
-            format!(
-                "the cluster has reached its limit of {SESSIONS_MAX} sessions; shorten sso.session_lifetime"
-            )
+        let (reason, problem) = if self.raft().identity().cluster().is_none() {
+            (Reason::NotInitialized, "the cluster is not initialized; run `raftsman cluster init`".into())
+        } else if self.with_state(StateMachine::feature_level) < level::AUDIT {
+            (Reason::NodeBehind, "the upgrade is not finished; run `raftsman cluster finish-upgrade`".into())
+        } else if self.login_session_count() >= SESSIONS_MAX {
+            let fix = "end some with `raftsman auth logout`, and shorten sso.session_lifetime";
+            (Reason::Busy, format!("the cluster has reached its limit of {SESSIONS_MAX} sessions; {fix}"))
         } else {
             return Ok(());
         };
-        Err(SessionError::Unavailable(problem))
+        Err(SessionError::Unavailable(reason, problem))
     }
 
     /// Deletes the surplus sessions of one person and the expired sessions of all. It runs without a caller, so it
@@ -184,11 +216,17 @@ impl JobTracker {
             old.take(CLEANUP_BATCH_MAX).map(|(id, _)| id.clone()).collect()
         });
         for id in old {
-            if let Err(error) = self.end_login_session(id).await {
+            if let Err(error) = self.change_session(SetToken::Revoke(id)).await {
                 return tracing::debug!(%error, "failed to delete an old login session; the next login retries");
             }
         }
     }
+}
+
+/// The request that logs a person in has no caller yet, but the audit log must name them.
+fn on_behalf_of(id: &TokenId, session: &NewToken, from: Option<IpAddr>) -> CallerContext {
+    let who = Principal::Token { id: id.clone(), name: session.name.to_string(), role: session.role };
+    CallerContext { who, from, is_forwarded: false, guard: None, token_ended: None }
 }
 
 /// Returns all stored sessions, including expired ones that no login has deleted yet.

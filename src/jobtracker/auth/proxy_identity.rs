@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::HeaderMap;
 use tokio::time::Instant;
@@ -17,6 +18,10 @@ use crate::jobtracker::node_state::auth::ProxySession;
 use crate::jobtracker::node_state::role_map::{Person, to_name};
 use crate::jobtracker::node_state::sso_options::{ProxyOptions, SsoOptions};
 use crate::jobtracker::node_state::token_format::TokenText;
+use crate::protocol::Reason;
+
+/// How long a failure to start a session is repeated, so that the requests of a page do not each wait for a timeout.
+const FAILURE_TTL: Duration = Duration::from_secs(3);
 
 impl JobTracker {
     /// The caller must have checked that the request came directly from a listed proxy.
@@ -41,35 +46,45 @@ impl JobTracker {
         from: Option<IpAddr>,
     ) -> Result<TokenText, SessionError> {
         let slot = self.proxy_session_slot(&request);
-        let waiting_since = Instant::now();
         let mut session = slot.lock().await;
-        if let Some(token) = &session.token
+        if let Some((token, _)) = &session.token
             && self.authenticate(&token.reveal()).await.is_ok()
         {
             return Ok(token.clone());
         }
-        // Without this, the waiting requests would each wait for a leader in turn.
-        if let Some((_, problem)) = session.failure.as_ref().filter(|(at, _)| *at >= waiting_since) {
-            return Err(SessionError::Unavailable(problem.clone()));
+        // Every request of a page comes here, so none may wait for a leader that is known to be missing.
+        if self.leadership().borrow().leader.is_none() {
+            return Err(SessionError::Unavailable(
+                Reason::NoLeader,
+                "the cluster has no leader; try again".into(),
+            ));
+        }
+        if let Some((_, reason, problem)) =
+            session.failure.as_ref().filter(|(at, ..)| at.elapsed() < FAILURE_TTL)
+        {
+            return Err(SessionError::Unavailable(*reason, problem.clone()));
         }
         let started = self.start_login_session(sso, request, from).await;
         let failure = match &started {
-            Err(SessionError::Unavailable(problem)) => Some((Instant::now(), problem.clone())),
+            Err(SessionError::Unavailable(reason, problem)) => {
+                Some((Instant::now(), *reason, problem.clone()))
+            }
             Ok(_) | Err(SessionError::NoAccess(_)) => None,
         };
-        *session = ProxySession { token: started.clone().ok(), failure };
+        let token = started.clone().ok().map(|token| (token, self.now() + sso.session_lifetime));
+        *session = ProxySession { token, failure };
         started
     }
 
+    /// Old slots are removed by their expiry time. The replicated state may not contain a new session yet.
     fn proxy_session_slot(&self, request: &SessionRequest) -> Arc<tokio::sync::Mutex<ProxySession>> {
         let key = format!("{request:?}");
         let mut slots = self.auth().proxy_sessions.lock();
         if !slots.contains_key(&key) {
-            let is_valid = |session: &ProxySession| {
-                session.token.iter().any(|token| self.caller(&token.reveal()).is_ok())
-            };
+            let now = self.now();
+            let is_live = |session: &ProxySession| session.token.iter().any(|(_, expires)| *expires > now);
             slots.retain(|_, slot| {
-                Arc::strong_count(slot) > 1 || slot.try_lock().is_ok_and(|it| is_valid(&it))
+                Arc::strong_count(slot) > 1 || slot.try_lock().is_ok_and(|it| is_live(&it))
             });
         }
         Arc::clone(slots.entry(key).or_default())
@@ -79,9 +94,10 @@ impl JobTracker {
 fn person(proxy: &ProxyOptions, headers: &HeaderMap) -> Result<Person, AuthError> {
     let invalid = |problem: &str| {
         let header = &proxy.user_header;
-        AuthError::Login(format!(
-            "the proxy's header {header} {problem}; make the proxy set it to the user's name"
-        ))
+        AuthError::Login(
+            Reason::Unauthenticated,
+            format!("the proxy's header {header} {problem}; make the proxy set it to the user's name"),
+        )
     };
     let mut users = headers.get_all(&proxy.user_header).iter();
     let user = match (users.next(), users.next()) {
@@ -96,8 +112,8 @@ fn person(proxy: &ProxyOptions, headers: &HeaderMap) -> Result<Person, AuthError
         return Err(AuthError::Missing);
     }
     let lists = proxy.groups_header.iter().flat_map(|header| headers.get_all(header));
-    let groups =
-        lists.filter_map(|list| std::str::from_utf8(list.as_bytes()).ok()).flat_map(|list| list.split(','));
+    let groups = lists.flat_map(|list| list.as_bytes().split(|byte| *byte == b','));
+    let groups = groups.filter_map(|group| std::str::from_utf8(group).ok());
     Ok(Person {
         name: to_name(user),
         subject: user.to_owned(),
@@ -108,6 +124,10 @@ fn person(proxy: &ProxyOptions, headers: &HeaderMap) -> Result<Person, AuthError
 
 impl From<SessionError> for AuthError {
     fn from(error: SessionError) -> AuthError {
-        AuthError::Login(error.to_string())
+        let reason = match error {
+            SessionError::NoAccess(_) => Reason::Unauthenticated,
+            SessionError::Unavailable(reason, _) => reason,
+        };
+        AuthError::Login(reason, error.to_string())
     }
 }

@@ -148,6 +148,20 @@ fn check_proxy(sso: &SsoSettings) -> Vec<Constraint> {
         ),
     ];
     rules.extend(failures("sso.proxy_addresses", sso.proxy_addresses.iter().map(|text| proxy_network(text))));
+    let parsed: Vec<RoleRule> = sso.roles.iter().flat_map(|rule| rule.parse()).collect();
+    let groups = || parsed.iter().filter_map(RoleRule::group);
+    rules.push((
+        groups().count() == 0 || !sso.proxy_groups_header.is_empty(),
+        "sso.proxy_groups_header",
+        "is empty although sso.roles names groups; set the header with the person's groups".into(),
+    ));
+    rules.extend(groups().filter(|group| group.contains(',')).map(|group| {
+        (
+            false,
+            "sso.roles",
+            format!("has the group {group:?}, but a comma separates the groups in a proxy's header"),
+        )
+    }));
     for (key, name) in [
         ("sso.proxy_user_header", &sso.proxy_user_header),
         ("sso.proxy_groups_header", &sso.proxy_groups_header),
@@ -183,18 +197,19 @@ fn protected_url(text: &str) -> Result<Url, String> {
             && url.password().is_none()
     };
     url.filter(is_plain).ok_or_else(|| {
+        let shown = if text.contains('@') { "a user or password".into() } else { format!("{text:?}") };
         format!(
-            "has {text:?}; expected an https URL without a query or a user (http is allowed only on loopback)"
+            "has {shown}; expected an https URL without a query or a user (http is allowed only on loopback)"
         )
     })
 }
 
 fn console_url(text: &str) -> Result<ConsoleUrl, String> {
-    let url = protected_url(text)?;
+    let console = ConsoleUrl::from_redirect_url(protected_url(text)?)
+        .ok_or_else(|| format!("has {text:?}; expected the console's URL followed by {CALLBACK_PATH}"))?;
     // Providers compare the text, and browsers would show the normalized form.
-    if url.as_str() != text {
-        return Err(format!("has {text:?}; write it as {:?}, here and at the provider", url.as_str()));
+    match console.redirect_url().as_str() {
+        normalized if normalized == text => Ok(console),
+        normalized => Err(format!("has {text:?}; write it as {normalized:?}, here and at the provider")),
     }
-    ConsoleUrl::from_redirect_url(url)
-        .ok_or_else(|| format!("has {text:?}; expected the console's URL followed by {CALLBACK_PATH}"))
 }

@@ -348,3 +348,16 @@ fn single_sign_on_changes_the_hash_only_if_it_is_configured() {
     config.sso.roles.push("ops=admin".into());
     assert_ne!(config.hash(), Config::default().hash());
 }
+
+#[test]
+fn role_entries_that_a_proxy_cannot_match_are_rejected() {
+    let errors = errors_of(
+        r#"auth.mode = "token"
+        sso = { proxy_user_header = "X-User", proxy_addresses = ["::1"], roles = ["cn=ops,dc=example=admin"] }"#,
+    );
+    assert!(
+        errors.contains("a comma separates") && errors.contains("sso.proxy_groups_header: is empty"),
+        "{errors}"
+    );
+    assert!(!errors_of("sso.issuer = 'https://user:classified@login.example'").contains("classified"));
+}

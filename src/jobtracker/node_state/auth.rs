@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::member_secrets::MemberSecrets;
 use super::token_format::TokenText;
 use crate::domain::{Timestamp, TokenId};
+use crate::protocol::Reason;
 use crate::state_machine::schema::token::SecretHash;
 
 /// The file in the data directory that holds the node's admin secret.
@@ -36,8 +37,9 @@ pub(crate) struct AuthState {
 /// The result of the last attempt to start a login session for one identity.
 #[derive(Debug, Default)]
 pub(crate) struct ProxySession {
-    pub(crate) token: Option<TokenText>,
-    pub(crate) failure: Option<(Instant, String)>,
+    /// The session and the time at which it expires.
+    pub(crate) token: Option<(TokenText, Timestamp)>,
+    pub(crate) failure: Option<(Instant, Reason, String)>,
 }
 
 impl AuthState {

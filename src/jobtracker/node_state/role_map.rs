@@ -55,6 +55,11 @@ enum Selector {
 }
 
 impl RoleMap {
+    /// Whether a person's email address can affect their role.
+    pub(crate) fn names_emails(&self) -> bool {
+        self.0.iter().any(|rule| matches!(&rule.who, Selector::User(user) if user.contains('@')))
+    }
+
     /// Returns the grants among which the person can choose, the highest role first. A lower role is included only if
     /// it covers more node groups. Grants are never mixed: an operator of one node group who may view all of them
     /// must not become an operator of all.
@@ -82,6 +87,16 @@ fn union(one: Vec<NodeGroup>, other: Vec<NodeGroup>) -> Vec<NodeGroup> {
     all.sort();
     all.dedup();
     all
+}
+
+impl RoleRule {
+    /// Returns the group to which the rule applies, unless it applies to one person.
+    pub(crate) fn group(&self) -> Option<&str> {
+        match &self.who {
+            Selector::Group(group) => Some(group),
+            Selector::User(_) => None,
+        }
+    }
 }
 
 impl Selector {

@@ -32,6 +32,7 @@ impl Claims {
 
     /// Adds the claims that are missing here.
     pub(super) fn complete_with(&mut self, Claims(mut other): Claims) {
+        self.0.retain(|_, value| !value.is_null());
         // The flag of one source must not vouch for a different address from the other.
         match (self.0.get("email"), other.get("email")) {
             (Some(own), theirs) if Some(own) != theirs => drop(other.remove("email_verified")),
@@ -73,6 +74,13 @@ mod tests {
         let found = ["groups", "hd", "realm_access.roles", "https://example.com/groups"].map(list);
         assert_eq!(found.map(Option::unwrap), ["a b", "example.com", "c", "d"]);
         assert_eq!(["count", "realm_access", "realm_access.x", ""].map(list), [None, None, None, None]);
+    }
+
+    #[test]
+    fn null_claim_is_completed_like_a_missing_one() {
+        let mut merged = claims(json!({ "groups": null }));
+        merged.complete_with(claims(json!({ "groups": ["a"] })));
+        assert_eq!(merged.list("groups").unwrap(), ["a"]);
     }
 
     #[test]

@@ -124,18 +124,23 @@ async fn check_leads_to_console(
     registration: &Registration,
     redirect_url: &str,
     probe: &Url,
-) -> Result<&'static str, OidcError> {
-    const UNKNOWN: &str = "this JobTracker cannot reach the console there, so check it in a browser";
-    let Ok(response) = http::get(registration, probe).await else { return Ok(UNKNOWN) };
+) -> Result<String, OidcError> {
+    let unknown = |why: String| {
+        format!("check in a browser that it leads to the console, because this JobTracker {why}")
+    };
+    let response = match http::get(registration, probe).await {
+        Ok(response) => response,
+        Err(error) => return Ok(unknown(error.problem)),
+    };
     match response.status.as_u16() {
         200 if String::from_utf8_lossy(&response.body).contains(redirect_url) => {
-            Ok("it leads to the console")
+            Ok("it leads to the console".into())
         }
         200 | 404 => Err(OidcError::provider(
             format!("{redirect_url} does not lead to a JobTracker with these settings"),
             "correct the host, port and path prefix in sso.redirect_urls",
         )),
-        _ => Ok(UNKNOWN),
+        status => Ok(unknown(format!("gets HTTP {status} there"))),
     }
 }
 

@@ -17,6 +17,8 @@ pub(super) struct Metadata {
     pub(super) userinfo_endpoint: Option<Url>,
     /// Whether the client secret must be sent in the request body instead of with Basic authentication.
     pub(super) wants_secret_in_body: bool,
+    /// Whether every authorization response names its issuer (RFC 9207).
+    pub(super) names_issuer: bool,
 }
 
 #[derive(Deserialize)]
@@ -28,6 +30,7 @@ struct Document {
     userinfo_endpoint: Option<String>,
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
     code_challenge_methods_supported: Option<Vec<String>>,
+    authorization_response_iss_parameter_supported: Option<bool>,
 }
 
 pub(super) async fn discover(registration: &Registration) -> Result<Metadata, OidcError> {
@@ -60,6 +63,7 @@ pub(super) async fn discover(registration: &Registration) -> Result<Metadata, Oi
             .map(|url| endpoint("userinfo_endpoint", &url))
             .transpose()?,
         wants_secret_in_body: lists(methods, "client_secret_basic") == Some(false),
+        names_issuer: document.authorization_response_iss_parameter_supported == Some(true),
     })
 }
 

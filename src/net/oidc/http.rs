@@ -65,6 +65,7 @@ pub(super) async fn send(
         let cause = error.root_cause().to_string();
         let fix = match cause.contains("certificate") {
             true => "check its certificate, and add a private CA to sso.ca_file",
+            false if cause.contains("corrupt message") => "check that this port uses TLS",
             false => "check that it is running and that the JobTrackers can reach it",
         };
         OidcError::provider(format!("cannot reach {shown}: {cause}"), fix)

@@ -89,6 +89,12 @@ impl Provider {
         let registration = &self.registration;
         let code = response.code_from(&registration.issuer)?;
         let metadata = self.metadata().await?;
+        if metadata.names_issuer && response.issuer.is_none() {
+            return Err(OidcError::login(
+                "the response lacks the issuer that the provider always sends",
+                "log in again",
+            ));
+        }
         let response = redeem(registration, &metadata, attempt, redirect_url, code).await?;
         if let Some(rejection) = token_rejection(&response) {
             return Err(rejection);

@@ -5027,6 +5027,9 @@ pub struct LoginSession {
     /// The time at which the session expires.
     #[prost(message, optional, tag = "9")]
     pub expire_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The person's email address, if the provider has verified it.
+    #[prost(string, tag = "10")]
+    pub email: ::prost::alloc::string::String,
 }
 /// Request message for AccessService.GetCaller.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5125,7 +5128,7 @@ pub struct RevokeTokenResponse {
 /// Request message for AccessService.ListLoginSessions.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListLoginSessionsRequest {
-    /// Lists only the sessions with this name, in any letter case, or with this subject.
+    /// Lists only the sessions with this name or email address, in any letter case, or with this subject.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
 }

@@ -141,11 +141,14 @@ async fn claims_determine_the_name_and_the_access() {
         assert_eq!(whoami(&setup.login(claims).await.unwrap()).await, expected);
     }
     for (claims, expected) in [
-        (email(false), "403 id-1 has no access"),
+        (
+            email(false),
+            "403 id-1 has no access to this cluster: the login reported no groups, and there is no verified email",
+        ),
         (json!({ "groups": [], "preferred_username": "lead@example.com" }), "the login reported no groups"),
         (
             json!({ "groups": ["Admins"] }),
-            "mapped to the groups [\"Admins\"]. Ask the platform team for access.",
+            "mapped to the groups [\"Admins\"], and there is no verified email address. Ask the platform team for access.",
         ),
         (json!({ "groups": null, "_claim_names": { "groups": "src1" } }), "there are too many"),
     ] {
@@ -155,9 +158,16 @@ async fn claims_determine_the_name_and_the_access() {
     setup.provider.behaviour().user_info =
         json!({ "sub": "id-1", "groups": ["staff"], "preferred_username": "x" });
     assert_eq!(whoami(&setup.login(json!({ "groups": null })).await.unwrap()).await, "ops-user VIEWER");
+    setup.provider.behaviour().user_info =
+        json!({ "sub": "id-1", "email": "lead@example.com", "email_verified": true });
+    assert_eq!(
+        whoami(&setup.login(json!({ "groups": ["staff"] })).await.unwrap()).await,
+        "ops-user OPERATOR"
+    );
     setup.provider.behaviour().user_info = json!({ "sub": "id-2", "groups": ["admins"] });
     assert_rejected(setup.login(json!({ "groups": null })).await, "UserInfo describes another person");
 
+    setup.provider.behaviour().user_info = Value::Null;
     setup.provider.behaviour().claims = json!({ "groups": ["trade", "staff"] });
     for (preferred, expected) in [("viewer", "ops-user VIEWER"), ("admin", "ops-user OPERATOR trade")] {
         let mut browser = setup.browser(0);
@@ -180,7 +190,7 @@ async fn longest_message_fits_in_a_proxy_buffer_and_still_says_whom_to_ask() {
     let page = browser.send(Method::GET, &callback, |get| get.header("accept", "text/html")).await;
     assert_eq!((page.status, page.location.as_str()), (303, "../jobs"));
     assert!(page.set_cookies.concat().len() < 2500, "{page:?}");
-    assert!(browser.get("/sso/options").await.text.contains("or to 40 more. Ask the platform team"));
+    assert!(browser.get("/sso/options").await.text.contains("email address. Ask the platform team"));
     assert!(browser.get("/sso/options").await.text.contains("\"problem\":null"), "it is shown once");
     setup.cluster.stop().await;
 }
@@ -210,5 +220,13 @@ async fn tokens_and_sessions_work_while_the_provider_is_down() {
         browser.send(Method::POST, "/login", |post| post.body(setup.admin.token.clone())).await.status,
         204
     );
+    setup.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn response_must_name_its_issuer_if_the_provider_announces_that() {
+    let setup = Setup::start(1, &[]).await;
+    setup.provider.behaviour().discovery = json!({ "authorization_response_iss_parameter_supported": true });
+    assert_rejected(setup.login(Value::Null).await, "401 the response lacks the issuer");
     setup.cluster.stop().await;
 }

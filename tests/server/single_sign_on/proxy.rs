@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Browser, cluster_with, describe_caller, sessions_of};
 use crate::support::cluster::Cluster;
-use crate::support::dynamic_client::{DynamicClient, TIMEOUT};
+use crate::support::dynamic_client::{DynamicClient, TIMEOUT, eventually};
 
 async fn behind_proxy(count: usize, address: &str) -> (Cluster, DynamicClient) {
     let settings =
@@ -32,7 +32,10 @@ async fn identity_header_is_ignored_from_an_unlisted_address() {
     // The connection comes from a trusted proxy for `X-Forwarded-For`, which names the listed address.
     let browser = Browser { address: "192.0.2.7".into(), ..Browser::new(&cluster, 0) };
     let result = caller(browser, &[("x-user", "ops-user"), ("x-groups", "admins")]).await;
-    assert!(result.starts_with("401 a token is missing"), "{result}");
+    assert!(
+        result.starts_with("401 a token is missing") && result.contains("127.0.0.1 is not in"),
+        "{result}"
+    );
     assert!(sessions_of(&admin).await.is_empty());
     cluster.stop().await;
 }
@@ -91,4 +94,32 @@ async fn proxy_identity_reaches_the_leader_and_revocation_ends_its_streams() {
     let [second] = sessions_of(&admin).await.try_into().unwrap();
     assert_ne!(second["session_id"], first["session_id"]);
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_keeps_one_session_for_each_person_and_serves_them_without_a_quorum() {
+    let (cluster, admin) = behind_proxy(3, "127.0.0.1").await;
+    let follower = (cluster.leader().await + 1) % 3;
+    let visit = async |number: usize| {
+        caller(Browser::new(&cluster, follower), &[("x-user", &format!("u{number}")), ("x-groups", "staff")])
+            .await
+    };
+    let in_turn = async |first: usize| {
+        for number in (first..40).step_by(4) {
+            assert_eq!(visit(number).await, format!("u{number} VIEWER"));
+        }
+    };
+    for _ in 0..2 {
+        join_all((0..4).map(&in_turn)).await;
+    }
+    assert_eq!(sessions_of(&admin).await.len(), 40);
+
+    for other in [follower + 1, follower + 2] {
+        cluster.nodes[other % 3].shutdown().await;
+    }
+    let is_unavailable =
+        async || visit(99).await.starts_with("503 cannot start a login session").then_some(());
+    eventually("a new person gets a retryable error", is_unavailable).await;
+    assert_eq!(visit(0).await, "u0 VIEWER");
+    cluster.nodes[follower].shutdown().await;
 }

@@ -81,7 +81,12 @@ async fn audit_log_and_job_history_show_the_person() {
     }
 
     assert_eq!(browser.send(Method::POST, "/logout", |post| post).await.status, 204);
-    assert!(browser.cookies.is_empty() && person.is_rejected().await, "a copy of the cookie is useless");
+    assert!(!browser.cookies.contains_key("raftsman-token"));
+    assert!(person.is_rejected().await, "a copy of the cookie is useless");
+    assert!(
+        browser.get("/sso/login").await.location.ends_with("&prompt=login"),
+        "the next person must log in"
+    );
     let records = setup.admin.ok("ListAudit", json!({ "by": "ops-user" })).await["records"].clone();
     let describe = |record: &Value| ["what", "token_id", "address"].map(|field| text(&record[field]));
     let expected = ["auth logout", "job update", "auth login"]
@@ -116,7 +121,7 @@ async fn expired_session_ends_its_streams_and_a_later_login_deletes_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_persons_sessions_are_bounded_listed_apart_from_tokens_and_ended_together() {
     let setup = Setup::start(1, &[]).await;
-    let colleague = setup.login(json!({ "sub": "id-2", "preferred_username": "colleague" })).await.unwrap();
+    let colleague = setup.login(json!({ "sub": "id-2", "preferred_username": "colleague", "email": "c@example.com", "email_verified": true })).await.unwrap();
     let mut own = Vec::new();
     for _ in 0..22 {
         own.push(setup.login(Value::Null).await.unwrap());
@@ -131,10 +136,40 @@ async fn one_persons_sessions_are_bounded_listed_apart_from_tokens_and_ended_tog
         [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap())
     };
     assert_eq!(cli(&["auth", "list", "-o", "id"]).await[0].lines().count(), 2);
-    assert_eq!(cli(&["auth", "sessions", "id-2", "-o", "id"]).await[0].trim(), colleague.token_id());
+    for name in ["id-2", "C@example.com"] {
+        assert_eq!(cli(&["auth", "sessions", name, "-o", "id"]).await[0].trim(), colleague.token_id());
+    }
     let [_, notes] = cli(&["auth", "logout", "OPS-USER"]).await;
-    assert!(notes.contains("ended 20 sessions") && notes.contains("created the token \"deploy\""), "{notes}");
+    assert!(notes.contains("ended 20 sessions") && notes.contains("the token \"deploy\""), "{notes}");
     assert!(own[21].is_rejected().await && !colleague.is_rejected().await);
-    assert!(cli(&["auth", "logout", "ops-user"]).await[1].contains("ended 0 sessions"));
+    assert_eq!(run_cli(&setup.admin, &["auth", "logout", "ops-user"]).await.status.code(), Some(3));
+    setup.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_login_ends_the_browsers_previous_session_but_never_another_persons() {
+    let setup = Setup::start(1, &[]).await;
+    let colleague = setup.login(json!({ "sub": "id-2" })).await.unwrap();
+    setup.provider.behaviour().claims = Value::Null;
+    let mut browser = setup.browser(0);
+    browser.login("").await;
+    let first = DynamicClient::new(&setup.cluster, 0, &browser.cookies["raftsman-token"]);
+    let callback = browser.authorize("").await.unwrap();
+    assert!(!first.is_rejected().await, "the new login can still fail");
+    browser.get(&callback).await;
+    assert!(first.is_rejected().await);
+    assert_eq!(
+        setup.admin.ok("ListAudit", json!({ "what": "auth logout" })).await["records"][0]["by"],
+        "ops-user"
+    );
+
+    for other in [&colleague, &setup.admin] {
+        let mut forger = setup.browser(0);
+        let callback = forger.authorize("").await.unwrap();
+        let forged = format!(".{}.", other.token_id());
+        forger.cookies.values_mut().for_each(|value| *value = value.replace("..", &forged));
+        assert_eq!(forger.get(&callback).await.status, 303);
+        assert!(!other.is_rejected().await);
+    }
     setup.cluster.stop().await;
 }

@@ -30,7 +30,7 @@ use crate::jobtracker::sso::{
     CALLBACK_PATH, ConsoleUrl, OPTIONS_PATH, OidcOptions, Person, SessionError, SessionRequest, SsoOptions,
     no_access, to_name,
 };
-use crate::jobtracker::{AuthError, JobTracker, TokenText};
+use crate::jobtracker::{AuthError, Caller, JobTracker, TokenText};
 use crate::net::listener::ConnectionInfo;
 use crate::net::oidc::{AuthorizationResponse, Cause, Claims, OidcError, Prompt, Provider};
 use pending_login::PendingLogin;
@@ -65,7 +65,7 @@ async fn options(State(tracker): State<JobTracker>, request: Request) -> Respons
         .map(|console| json!({ "url": console.join("/"), "redirect_url": console.redirect_url().as_str() }));
     let stored = cookies::get(request.headers(), PROBLEM_COOKIE);
     let problem = match request.extensions().get::<AuthError>() {
-        Some(AuthError::Login(problem)) => Some(problem.clone()),
+        Some(AuthError::Login(_, problem)) => Some(problem.clone()),
         _ => stored.and_then(|text| String::from_utf8(URL_SAFE_NO_PAD.decode(text).ok()?).ok()),
     };
     let body = json!({
@@ -113,12 +113,19 @@ impl Visit {
 async fn login(State(state): State<Arc<OidcLogin>>, request: Request) -> Response {
     let visit = Visit::of(request);
     let return_to = visit.parameter("return_to").unwrap_or("/");
-    let Some(login) = state.console_of(&visit).and_then(|console| PendingLogin::begin(console, return_to))
+    let Some(mut login) =
+        state.console_of(&visit).and_then(|console| PendingLogin::begin(console, return_to))
     else {
         let text = "the return URL is not a page of this console; use a path such as /jobs";
         return state.failure(&visit, None, &LoginError::new(StatusCode::BAD_REQUEST, text));
     };
-    let prompt = if visit.parameter("prompt") == Some("login") { Prompt::Always } else { Prompt::IfNeeded };
+    login.replaces = visit.head.extensions.get::<Caller>().and_then(Caller::login_session).cloned();
+    let has_logged_out = cookies::get(&visit.head.headers, cookies::LOGGED_OUT).is_some();
+    let prompt = if has_logged_out || visit.parameter("prompt") == Some("login") {
+        Prompt::Always
+    } else {
+        Prompt::IfNeeded
+    };
     match state.provider.begin(&login.attempt, login.console.redirect_url().as_str(), prompt).await {
         Ok(url) => redirect(url.as_str(), login.store(&visit.head.headers)),
         Err(error) => state.failure(&visit, Some(&login), &error.into()),
@@ -137,7 +144,8 @@ async fn callback(State(state): State<Arc<OidcLogin>>, request: Request) -> Resp
         Ok(token) => {
             let lifetime = state.sso.session_lifetime;
             let session = login.cookies().set(cookies::TOKEN, &token.reveal(), lifetime, SameSite::Strict);
-            let changes = vec![session, login.remove(), PROBLEM_WRITER.remove(PROBLEM_COOKIE)];
+            let outdated = [PROBLEM_COOKIE, cookies::LOGGED_OUT].map(|name| login.cookies().remove(name));
+            let changes = [[session, login.remove()], outdated].concat();
             redirect(&login.console.join(&login.return_to), changes)
         }
         Err(error) => state.failure(&visit, Some(&login), &error),
@@ -165,8 +173,10 @@ impl OidcLogin {
             error: visit.parameter("error"),
             error_description: visit.parameter("error_description"),
         };
-        let groups_claim = &self.oidc.groups_claim;
-        let sufficient = |claims: &Claims| claims.list(groups_claim).is_some() && self.name(claims).is_some();
+        let sufficient = |claims: &Claims| {
+            let lacks_email = self.sso.roles.names_emails() && claims.text("email").is_none();
+            claims.list(&self.oidc.groups_claim).is_some() && self.name(claims).is_some() && !lacks_email
+        };
         let redirect_url = login.console.redirect_url().as_str();
         let claims = self.provider.finish(&login.attempt, redirect_url, response, sufficient).await;
         let claims = claims.inspect_err(|error| {
@@ -175,7 +185,11 @@ impl OidcLogin {
             }
         })?;
         let request = self.session_request(&claims, visit)?;
-        Ok(self.tracker.start_login_session(&self.sso, request, visit.address()).await?)
+        let token = self.tracker.start_login_session(&self.sso, request, visit.address()).await?;
+        if let (Some(replaced), Some(subject)) = (&login.replaces, claims.text("sub")) {
+            self.tracker.end_replaced_session(replaced.clone(), subject, visit.address()).await;
+        }
+        Ok(token)
     }
 
     fn name<'a>(&self, claims: &'a Claims) -> Option<&'a str> {
@@ -255,7 +269,7 @@ impl From<SessionError> for LoginError {
     fn from(error: SessionError) -> LoginError {
         match error {
             SessionError::NoAccess(_) => LoginError::new(StatusCode::FORBIDDEN, error),
-            SessionError::Unavailable(_) => LoginError::new(StatusCode::SERVICE_UNAVAILABLE, error),
+            SessionError::Unavailable(..) => LoginError::new(StatusCode::SERVICE_UNAVAILABLE, error),
         }
     }
 }

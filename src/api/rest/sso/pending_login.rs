@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use reqwest::Url;
 
 use crate::api::auth::cookies::{self, CookieWriter, SameSite};
-use crate::domain::Millis;
+use crate::domain::{Millis, TokenId};
 use crate::jobtracker::sso::ConsoleUrl;
 use crate::net::oidc::Attempt;
 
@@ -25,6 +25,8 @@ pub(super) struct PendingLogin<'a> {
     pub(super) console: &'a ConsoleUrl,
     /// The page to open after the login, as a path below the console's URL.
     pub(super) return_to: String,
+    /// The session that the browser had when the login began. Its cookie is not sent to the callback.
+    pub(super) replaces: Option<TokenId>,
 }
 
 impl<'a> PendingLogin<'a> {
@@ -32,7 +34,7 @@ impl<'a> PendingLogin<'a> {
     pub(super) fn begin(console: &'a ConsoleUrl, return_to: &str) -> Option<PendingLogin<'a>> {
         let return_to = console_page(console, return_to)?;
         let return_to = if return_to.len() <= RETURN_BYTES_MAX { return_to } else { "/".into() };
-        Some(PendingLogin { attempt: Attempt::begin(), console, return_to })
+        Some(PendingLogin { attempt: Attempt::begin(), console, return_to, replaces: None })
     }
 
     /// Finds the login with this state among the browser's cookies.
@@ -42,12 +44,17 @@ impl<'a> PendingLogin<'a> {
         state: &str,
     ) -> Option<PendingLogin<'a>> {
         let mut found = cookies::all(headers).filter_map(|(name, value)| {
-            let (secret, rest) = value.split_once('.')?;
+            let [secret, replaces, rest] = value.split('.').collect::<Vec<_>>().try_into().ok()?;
             let rest = String::from_utf8(URL_SAFE_NO_PAD.decode(rest).ok()?).ok()?;
             let (redirect_url, return_to) = rest.split_once(' ')?;
             let console = consoles.iter().find(|console| console.redirect_url().as_str() == redirect_url)?;
             let return_to = console_page(console, return_to)?;
-            let login = PendingLogin { attempt: Attempt::resume(secret)?, console, return_to };
+            let login = PendingLogin {
+                attempt: Attempt::resume(secret)?,
+                console,
+                return_to,
+                replaces: TokenId::new(replaces).ok(),
+            };
             (login.cookie_name() == name).then_some(login)
         });
         found.find(|login| login.attempt.state() == state)
@@ -58,7 +65,8 @@ impl<'a> PendingLogin<'a> {
         let is_login = |name: &&str| name.trim_start_matches(HOST_ONLY_PREFIX).starts_with(COOKIE_PREFIX);
         let earlier: Vec<&str> = cookies::all(headers).map(|(name, _)| name).filter(is_login).collect();
         let rest = URL_SAFE_NO_PAD.encode(format!("{} {}", self.console.redirect_url(), self.return_to));
-        let value = format!("{}.{rest}", self.attempt.reveal());
+        let replaces = self.replaces.as_ref().map_or("", TokenId::as_str);
+        let value = format!("{}.{replaces}.{rest}", self.attempt.reveal());
         let own = self.cookies().set(&self.cookie_name(), &value, LIFETIME, SameSite::Lax);
         let surplus = earlier.iter().rev().skip(PENDING_MAX - 1).map(|name| self.cookies().remove(name));
         [own].into_iter().chain(surplus).collect()
