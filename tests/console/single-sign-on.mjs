@@ -84,6 +84,12 @@ visit('a person without a role learns whom to ask, and can use another account',
   assert.equal(page.url(), `${proxied}/schedules`)
 })
 
+visit('the message about missing access is translated', cluster, async (reader, { url }) => {
+  await reader.page.goto(`${url}/sso/login`)
+  await enterAccount(reader, 'sales-user')
+  await reader.sees('sales-user 无权访问此集群，请联系 the platform team 申请权限。')
+}, { locale: 'zh-CN' })
+
 visit('an operator of one node group switches to the viewer role for all of them', cluster, async (reader, { url }) => {
   const { page, sees } = reader
   await page.goto(`${url}/cluster`)
@@ -114,9 +120,14 @@ visit('a draft outlives its session, but does not pass to another person', clust
   await click('Log in with single sign-on')
   await loggedIn(reader, 'admin-user')
   assert.equal(await page.getByLabel('Kind').inputValue(), 'confidential')
+  await click('Alarms')
+  await page.keyboard.press('Control+k')
+  await page.getByRole('dialog').waitFor()
   await endSessions()
+  await page.getByRole('dialog').waitFor({ state: 'hidden' })
   await page.context().clearCookies()
   await logIn(reader, 'trade-user')
+  await click('New job')
   assert.notEqual(await page.getByLabel('Kind').inputValue(), 'confidential')
 })
 
