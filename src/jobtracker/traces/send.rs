@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout_at};
 use super::otlp::{self, Resource, ResourceSpans, ScopeSpans, Span, Traces, attribute};
 use super::settings::ExporterSettings;
 use crate::domain::{Clock as _, SystemClock};
-use crate::net::http_client::{ProxyPolicy, client};
+use crate::net::http_client::{self, ProxyPolicy, client};
 
 const RETRYABLE_STATUSES: [u16; 4] = [429, 502, 503, 504];
 const BACKOFF_FIRST: Duration = Duration::from_millis(500);
@@ -105,12 +105,7 @@ async fn post(client: &Client, settings: &ExporterSettings, body: Bytes) -> reqw
 
 /// A partial success is reported and never retried.
 async fn check_accepted(mut response: Response) -> anyhow::Result<()> {
-    let mut body = Vec::new();
-    while body.len() < RESPONSE_BYTES_MAX
-        && let Ok(Some(chunk)) = response.chunk().await
-    {
-        body.extend_from_slice(&chunk);
-    }
+    let body = http_client::read_limited(&mut response, RESPONSE_BYTES_MAX).await.unwrap_or_default();
     match otlp::Response::decode(body.as_slice()).ok().and_then(|response| response.partial_success) {
         Some(partial) if partial.rejected_spans > 0 => {
             Err(anyhow!("the receiver rejected {} spans: {}", partial.rejected_spans, partial.error_message))

@@ -53,6 +53,21 @@ pub(crate) fn client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::
     Ok(if proxies == ProxyPolicy::Never || is_localhost(url) { client.no_proxy() } else { client })
 }
 
+/// Reads a body until it ends or exceeds `bytes_max`. A longer result means that the body is incomplete.
+#[cfg(feature = "server")]
+pub(crate) async fn read_limited(
+    response: &mut reqwest::Response,
+    bytes_max: usize,
+) -> reqwest::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    while body.len() <= bytes_max
+        && let Some(chunk) = response.chunk().await?
+    {
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body)
+}
+
 pub(crate) fn is_localhost(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     match host.trim_matches(['[', ']']).parse::<IpAddr>() {

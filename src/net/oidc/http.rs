@@ -73,13 +73,10 @@ pub(super) async fn send(
     let request = client(registration, url).await?.request(method, url.clone());
     let mut response =
         complete(request.header(ACCEPT, "application/json")).send().await.map_err(unreachable)?;
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(unreachable)? {
-        body.extend_from_slice(&chunk);
-        if body.len() > RESPONSE_BYTES_MAX {
-            let problem = format!("the response of {shown} is larger than {RESPONSE_BYTES_MAX} bytes");
-            return Err(OidcError::provider(problem, "check sso.issuer"));
-        }
+    let body = http_client::read_limited(&mut response, RESPONSE_BYTES_MAX).await.map_err(unreachable)?;
+    if body.len() > RESPONSE_BYTES_MAX {
+        let problem = format!("the response of {shown} is larger than {RESPONSE_BYTES_MAX} bytes");
+        return Err(OidcError::provider(problem, "check sso.issuer"));
     }
     Ok(Response { url: shown, status: response.status(), headers: response.headers().clone(), body })
 }

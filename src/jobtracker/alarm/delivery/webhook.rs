@@ -16,7 +16,7 @@ use super::run_log::one_line;
 use super::{SendError, pagerduty};
 use crate::domain::{Clock as _, SystemClock};
 use crate::jobtracker::node_state::alarm_targets::{Origin, Target};
-use crate::net::http_client::{ProxyPolicy, Trust, client};
+use crate::net::http_client::{self, ProxyPolicy, Trust, client};
 use crate::protocol::truncate_utf8;
 
 /// The header that holds `sha256=` followed by the hexadecimal HMAC of the body.
@@ -110,14 +110,8 @@ async fn check_response(
 }
 
 async fn read_body(mut response: Response) -> anyhow::Result<Vec<u8>> {
-    let mut body = Vec::new();
-    while body.len() < RESPONSE_BYTES_MAX {
-        let Some(chunk) = response.chunk().await.map_err(|error| anyhow!(error.without_url()))? else {
-            break;
-        };
-        body.extend_from_slice(&chunk);
-    }
-    Ok(body)
+    let body = http_client::read_limited(&mut response, RESPONSE_BYTES_MAX).await;
+    body.map_err(|error| anyhow!(error.without_url()))
 }
 
 /// Removes the secret and the parts of the URL from a service's explanation, which may quote the request.
