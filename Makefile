@@ -63,7 +63,7 @@ build: claim ## build the raftsman binary
 	scripts/build/write-cargo-config.sh
 
 # One cargo command, so that all tests share one build.
-test: setup ## run the tests that need no root or other machines; 10 min after the build (ONLY=part of a test name)
+test: setup ## run the tests that need no root or other machines; 14 min after the build (ONLY=part of a test name)
 	$(FOR_TESTS) test -p raftsman -p jepsen-style-tests --features raftsman/server $(ONLY)
 	for check in $(if $(ONLY),,check.sh cli-user.sh); do tests/released/e74a56c/$$check "$(TESTED)/raftsman" || exit 1; done
 
@@ -110,7 +110,7 @@ package: $(if $(RELEASE),build,setup) ## build a Debian package and an archive (
 
 ##@ More tests (times exclude the build)
 
-test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 8 min (BINARY=, PARTS="common-tasks pages")
+test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 10 min (BINARY=, PARTS="common-tasks pages")
 	scripts/test/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
 
 test-sdk: $(if $(BINARY),,build) ## run the conformance tests on every packaged SDK; 5 min (BINARY=, SDK="go rust")

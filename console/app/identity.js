@@ -3,7 +3,7 @@ import { ApiError, caller, get, loginRequired, PREFIX } from './api.js'
 
 const OWNER_KEY = 'raftsman.owner'
 const RETRY_MS = 500
-/** An election is over sooner. After that, a person behind a proxy sees why they get no session, and can use a token. */
+/** The retries outlast an election. After them, the login page tells a person behind a proxy why they get no session. */
 const SESSION_ATTEMPTS_MAX = 6
 
 /** @param {typeof caller.value} user */

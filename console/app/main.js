@@ -261,7 +261,7 @@ pageOf(path.peek())?.[1]()
 const languageLoaded = initLanguage()
 loadCaller(() => {
   navigate(currentUrl.peek(), { replace: true })
-  // It restores an unfinished action from storage, so the user must be known first.
+  // This module restores an unfinished bulk action from storage, so the user must be known first.
   Promise.all([import('../components/bulk-actions.js'), languageLoaded]).then(([bulk]) => (bulkProgress.value = bulk.BulkProgress), () => {})
 })
 await languageLoaded

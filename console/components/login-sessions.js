@@ -23,7 +23,7 @@ async function end(session) {
   perform(`${t('session.end')} ${name}`, () => write(`/v1/access/tokens/${encodeSegment(session_id)}`, undefined, 'DELETE'), () => ({ tone: 'good', text: t('session.ended', { name }) }))
 }
 
-/** It is hidden while there are no sessions. */
+/** The table of sessions, which is hidden while there are none. */
 export function LoginSessions() {
   const { data } = usePolling(async (signal) => (await get('/v1/access/sessions', {}, signal)).sessions, [], 5000)
   if (!data?.length) return null

@@ -117,7 +117,7 @@ pub struct JobSpec {
     /// are encoded separately.
     #[serde(skip)]
     pub secret_params: SecretParams,
-    /// The name of the token that submitted the job, or empty if the caller was not authenticated.
+    /// The name of the token or person that submitted the job, or empty if the caller was not authenticated.
     #[serde(skip)]
     pub submitted_by: String,
     #[serde(skip)]

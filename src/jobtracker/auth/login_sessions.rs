@@ -176,7 +176,7 @@ impl JobTracker {
         self.with_state(|machine| sessions(machine).filter(|(_, row)| row.token.expires > Some(now)).count())
     }
 
-    /// Both changes are idempotent, so one with an unknown outcome is simply repeated.
+    /// Creating and revoking are idempotent, so a change with an unknown outcome is retried once.
     async fn change_session(&self, change: SetToken) -> Result<(), CommandError> {
         let command = Command::SetToken(change);
         let propose = || self.command(queue_of(&command), command.clone(), COMMIT_TIMEOUT);

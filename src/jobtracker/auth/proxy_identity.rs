@@ -20,7 +20,7 @@ use crate::jobtracker::node_state::sso_options::{ProxyOptions, SsoOptions};
 use crate::jobtracker::node_state::token_format::TokenText;
 use crate::protocol::Reason;
 
-/// How long a failure to start a session is repeated, so that the requests of a page do not each wait for a timeout.
+/// How long a failure to start a session is cached, so that the requests of a page do not each wait for a timeout.
 const FAILURE_TTL: Duration = Duration::from_secs(3);
 
 impl JobTracker {
@@ -76,7 +76,8 @@ impl JobTracker {
         started
     }
 
-    /// Old slots are removed by their expiry time. The replicated state may not contain a new session yet.
+    /// Old slots are removed by their expiry time, because the replicated state may not contain a new session yet. The
+    /// key is the text of the request, whose role and scope have no order.
     fn proxy_session_slot(&self, request: &SessionRequest) -> Arc<tokio::sync::Mutex<ProxySession>> {
         let key = format!("{request:?}");
         let mut slots = self.auth().proxy_sessions.lock();

@@ -144,8 +144,8 @@ settings! {
         /// client's address instead of the proxy's.
         trusted_proxies: Vec<String> = Vec::new(),
         /// Additional host names under which browsers may reach the client port, such as the name of a proxy.
-        /// IP addresses, `localhost` and the names in the `[node]` section are always allowed. Clients other
-        /// than browsers may use any name.
+        /// IP addresses, `localhost` and the names in the `[node]` section and in `sso.redirect_urls` are always
+        /// allowed. Clients other than browsers may use any name.
         hosts: Vec<String> = Vec::new(),
         /// Allows the client and peer ports to listen on non-loopback addresses without TLS or
         /// authentication. Use it only in a trusted network.
@@ -366,8 +366,8 @@ settings! {
 
     /// Authentication and authorization of callers.
     [auth] AuthSettings {
-        /// `off` disables authentication. With `token`, every caller must present an API token, which has a
-        /// role. `raftsman cluster init` prints the first token.
+        /// `off` disables authentication. With `token`, every caller needs an API token or a login session,
+        /// which has a role. `raftsman cluster init` prints the first token.
         mode: AuthMode = AuthMode::Off,
         /// Whether `/metrics` can be read without a token.
         open_metrics: bool = false,

@@ -1675,7 +1675,7 @@ pub struct StoredJob {
     /// The time at which the job was suspended. Unset if it is not suspended.
     #[prost(message, optional, tag = "13")]
     pub suspend_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The name of the token that submitted this revision. Empty if authentication was disabled.
+    /// The name of the token or person that submitted this revision. Empty if authentication was disabled.
     #[prost(string, tag = "14")]
     pub submitted_by: ::prost::alloc::string::String,
     /// The machine-readable form of `why_waiting`.
@@ -7061,7 +7061,8 @@ pub mod alarm_service_server {
 /// Request message for AuditService.ListAudit.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListAuditRequest {
-    /// Restricts the results to one token, by name or id. `owner` matches callers that used a JobTracker's own secret.
+    /// Restricts the results to one token or person, by name or id. `owner` matches callers that used a JobTracker's own
+    /// secret.
     /// `anybody` matches calls made without authentication.
     #[prost(string, tag = "1")]
     pub by: ::prost::alloc::string::String,
@@ -7111,11 +7112,11 @@ pub struct AuditRecord {
     /// The cluster time of the operation.
     #[prost(message, optional, tag = "2")]
     pub time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The name of the caller's token. `owner` means a JobTracker's own secret, and `anybody` means that authentication
-    /// was disabled.
+    /// The name of the caller's token, or of the person who logged in. `owner` means a JobTracker's own secret, and
+    /// `anybody` means that authentication was disabled.
     #[prost(string, tag = "3")]
     pub by: ::prost::alloc::string::String,
-    /// The public id of the caller's token.
+    /// The public id of the caller's token or login session.
     #[prost(string, tag = "4")]
     pub token_id: ::prost::alloc::string::String,
     /// The caller's role at the time of the operation.
@@ -15180,7 +15181,8 @@ pub struct Revision {
     /// The time at which the revision was created. Unset if that is no longer known.
     #[prost(message, optional, tag = "2")]
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The name of the token that created the revision. Empty if authentication was disabled or the name is not known.
+    /// The name of the token or person that created the revision. Empty if authentication was disabled or the name is not
+    /// known.
     #[prost(string, tag = "3")]
     pub by: ::prost::alloc::string::String,
     /// The reason that the caller gave.
