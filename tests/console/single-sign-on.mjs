@@ -199,7 +199,7 @@ visit('a logout without a leader takes effect when the cluster recovers', start,
 
 /** nginx stands for an authenticating proxy. It connects from 127.0.0.2, the only address that the JobTracker trusts. */
 async function behindAuthenticatingProxy() {
-  const [proxyPort, ...ports] = await freePorts(3)
+  const [proxyPort, ...ports] = await freePorts(7)
   const cluster = await authenticating(ports, [...COMMON, 'sso.proxy_user_header=X-Forwarded-Email', 'sso.proxy_groups_header=X-Forwarded-Groups',
     'sso.proxy_addresses=127.0.0.2', 'sso.proxy_logout_url=/sign_out'])
   const identity = 'proxy_bind 127.0.0.2; proxy_set_header X-Forwarded-Email $cookie_user; proxy_set_header X-Forwarded-Groups $cookie_groups;'
@@ -208,7 +208,7 @@ async function behindAuthenticatingProxy() {
   return { ...cluster, proxied: `http://127.0.0.1:${proxyPort}${PREFIX}` }
 }
 
-visit('the identity header of a listed proxy opens the console without a login', behindAuthenticatingProxy, async (reader, { url, proxied }) => {
+visit('the identity header of a listed proxy opens the console without a login', behindAuthenticatingProxy, async (reader, { url, proxied, nodes, token }) => {
   const { page, click, sees } = reader
   const become = (user, groups) => page.context().addCookies(Object.entries({ user, groups }).map(([name, value]) => ({ name, value, url })))
   await become('sales@example.com', 'sales')
@@ -221,4 +221,11 @@ visit('the identity header of a listed proxy opens the console without a login',
   assert.equal(forged.status, 401)
   await click('Log out ops@example.com')
   await sees('Signed out')
+
+  await Promise.all(nodes.slice(1).map((node) => node.process.stop('SIGKILL')))
+  await become('new@example.com', 'admins')
+  await page.goto(`${proxied}/cluster`)
+  await sees('cannot start a login session')
+  await reader.login(token)
+  await loggedIn(reader, 'first')
 })

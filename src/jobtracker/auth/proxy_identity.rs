@@ -20,6 +20,8 @@ use crate::jobtracker::node_state::sso_options::{ProxyOptions, SsoOptions};
 use crate::jobtracker::node_state::token_format::TokenText;
 use crate::protocol::Reason;
 
+/// Even the console's page waits this long, on a node that has not yet noticed the loss of its quorum.
+const START_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a failure to start a session is cached, so that the requests of a page do not each wait for a timeout.
 const FAILURE_TTL: Duration = Duration::from_secs(3);
 
@@ -64,7 +66,13 @@ impl JobTracker {
         {
             return Err(SessionError::Unavailable(*reason, problem.clone()));
         }
-        let started = self.start_login_session(sso, request, from).await;
+        let started = tokio::time::timeout(START_TIMEOUT, self.start_login_session(sso, request, from)).await;
+        let started = started.unwrap_or_else(|_| {
+            Err(SessionError::Unavailable(
+                Reason::NoLeader,
+                "no leader confirmed it in time; try again".into(),
+            ))
+        });
         let failure = match &started {
             Err(SessionError::Unavailable(reason, problem)) => {
                 Some((Instant::now(), *reason, problem.clone()))
