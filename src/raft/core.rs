@@ -2,6 +2,9 @@
 //!
 //! `Raft<Types, StateMachine>` is generic and is compiled again wherever it is used, so this trait hides the
 //! type parameters. It only delegates and makes no decisions.
+//!
+//! openraft publishes its metrics after it has answered a call, and after the server metrics. A membership
+//! change therefore waits for them, so that its caller reads the new members.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -78,6 +81,8 @@ pub(super) trait RaftCore: Send + Sync + 'static {
     fn shutdown(&self) -> BoxFuture<'_, ()>;
 
     fn metrics(&self) -> RaftMetrics<Types>;
+    /// Waits until [`RaftCore::metrics`] has caught up with the server metrics, or Raft has stopped.
+    fn sync_metrics(&self) -> BoxFuture<'_, ()>;
     fn data_metrics(&self) -> RaftDataMetrics<Types>;
     fn watch_server(&self) -> WatchReceiverOf<Types, RaftServerMetrics<Types>>;
     /// Watches the last applied log id.
@@ -107,6 +112,20 @@ where
             }
         });
         OpenraftCore { raft, snapshot_sink, applied }
+    }
+
+    /// Returns when the metrics meet the condition, or Raft has stopped.
+    async fn wait_for_metrics(&self, condition: impl Fn(&RaftMetrics<Types>) -> bool + Send + Sync) {
+        let is_done = |metrics: &RaftMetrics<Types>| metrics.running_state.is_err() || condition(metrics);
+        let _stopped = self.raft.wait(None).metrics(is_done, "for current metrics").await;
+    }
+
+    /// Returns when the metrics show the membership of the entry at `index`, or a later one.
+    async fn wait_for_membership(&self, index: u64) {
+        self.wait_for_metrics(|metrics| {
+            metrics.membership_config.log_id().is_some_and(|shown| shown.index >= index)
+        })
+        .await;
     }
 }
 
@@ -177,15 +196,30 @@ where
         &self,
         members: BTreeMap<NodeId, Node>,
     ) -> BoxFuture<'_, Result<(), RaftError<Types, InitializeError<Types>>>> {
-        self.raft.initialize(members).boxed()
+        async {
+            self.raft.initialize(members).await?;
+            self.wait_for_membership(0).await;
+            Ok(())
+        }
+        .boxed()
     }
 
     fn add_learner(&self, id: NodeId, node: Node) -> BoxFuture<'_, Result<(), WriteError>> {
-        self.raft.add_learner(id, node, false).map(|done| done.map(drop)).boxed()
+        async move {
+            let written = self.raft.add_learner(id, node, false).await?;
+            self.wait_for_membership(written.log_id.index).await;
+            Ok(())
+        }
+        .boxed()
     }
 
     fn change_membership(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), WriteError>> {
-        self.raft.change_membership(change, false).map(|done| done.map(drop)).boxed()
+        async {
+            let written = self.raft.change_membership(change, false).await?;
+            self.wait_for_membership(written.log_id.index).await;
+            Ok(())
+        }
+        .boxed()
     }
 
     fn trigger_transfer(&self, to: NodeId) -> BoxFuture<'_, Result<(), RaftStopped>> {
@@ -212,6 +246,15 @@ where
     fn metrics(&self) -> RaftMetrics<Types> {
         // Clone immediately, because openraft's loop blocks while the metrics are borrowed.
         self.raft.metrics().borrow_watched().clone()
+    }
+
+    fn sync_metrics(&self) -> BoxFuture<'_, ()> {
+        self.wait_for_metrics(|all| {
+            let server = self.watch_server().borrow_watched().clone();
+            (all.vote, all.state, all.current_leader) == (server.vote, server.state, server.current_leader)
+                && all.membership_config == server.membership_config
+        })
+        .boxed()
     }
 
     fn data_metrics(&self) -> RaftDataMetrics<Types> {

@@ -82,6 +82,8 @@ pub(super) async fn publish_changes(
             apply_membership(&peers, &metrics.membership_config);
             membership = Some(metrics.membership_config.clone());
         }
+        // A task that this change wakes may read the metrics, and must not find an earlier state there.
+        core.sync_metrics().await;
         let last_applied = *applied.borrow_and_update();
         let seen = observe(&metrics, last_applied.as_ref(), peers.local_clock.monotonic());
         let awaits_first_entry = metrics.state == ServerState::Leader && !seen.am_leader;

@@ -12,6 +12,8 @@ use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use tracing::Dispatch;
+use tracing::subscriber::NoSubscriber;
 
 use super::super::transport::server;
 use super::super::transport::server::ServeError;
@@ -85,8 +87,17 @@ impl ForwardTarget for Target {
 }
 
 impl TestNode {
-    fn start(dir: TempDir, address: &str, network: &Arc<TestNetwork>, config: RaftConfig) -> TestNode {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    fn start(
+        dir: TempDir,
+        address: &str,
+        network: &Arc<TestNetwork>,
+        config: RaftConfig,
+        subscriber: Dispatch,
+    ) -> TestNode {
+        // The subscriber stays set until the thread ends.
+        let subscribe = move || std::mem::forget(tracing::dispatcher::set_default(&subscriber));
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        let runtime = builder.worker_threads(2).on_thread_start(subscribe).enable_all().build();
         let runtime = runtime.expect("failed to build the runtime");
         let (member, node, state, stop, serving) = runtime.block_on(async {
             let store =
@@ -215,39 +226,50 @@ pub(super) struct Cluster {
     pub(super) network: Arc<TestNetwork>,
     pub(super) nodes: Vec<TestNode>,
     config: RaftConfig,
+    /// Receives the log events of the nodes.
+    subscriber: Dispatch,
 }
 
 impl Cluster {
     /// Starts a cluster of `count` voters and waits for its first leader.
     pub(super) async fn start(count: usize, config: RaftConfig) -> Cluster {
-        let mut cluster = Cluster { network: TestNetwork::new(), nodes: Vec::new(), config };
+        let mut cluster = Cluster::empty(config, Dispatch::new(NoSubscriber::new()));
         for _ in 0..count {
             cluster.add_node();
         }
-        let members = cluster.nodes.iter().map(|node| node.member.clone()).collect();
-        cluster.nodes[0]
-            .node
-            .initialize("test-cluster", members)
-            .await
-            .expect("failed to initialize the cluster");
+        cluster.initialize().await;
         cluster.leader().await;
         cluster
+    }
+
+    pub(super) fn empty(config: RaftConfig, subscriber: Dispatch) -> Cluster {
+        Cluster { network: TestNetwork::new(), nodes: Vec::new(), config, subscriber }
+    }
+
+    /// Makes all nodes voters of a new cluster.
+    pub(super) async fn initialize(&self) {
+        let members = self.nodes.iter().map(|node| node.member.clone()).collect();
+        let initialized = self.nodes[0].node.initialize("test-cluster", members).await;
+        initialized.expect("failed to initialize the cluster");
     }
 
     /// Starts a node that has not joined a cluster, and returns its index.
     pub(super) fn add_node(&mut self) -> usize {
         let dir = tempfile::tempdir().expect("failed to create a temporary directory");
         let (network, config) = (self.network.clone(), self.config.clone());
-        self.nodes.push(outside_runtime(move || TestNode::start(dir, "127.0.0.1:0", &network, config)));
+        let subscriber = self.subscriber.clone();
+        self.nodes
+            .push(outside_runtime(move || TestNode::start(dir, "127.0.0.1:0", &network, config, subscriber)));
         self.nodes.len() - 1
     }
 
     pub(super) fn restart(&mut self, killed: KilledNode) {
         let KilledNode { address, dir, ending } = killed;
         let (network, config) = (self.network.clone(), self.config.clone());
+        let subscriber = self.subscriber.clone();
         self.nodes.push(outside_runtime(move || {
             ending.join().expect("the node's threads must exit");
-            TestNode::start(dir, &address, &network, config)
+            TestNode::start(dir, &address, &network, config, subscriber)
         }));
     }
 

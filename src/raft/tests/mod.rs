@@ -7,4 +7,5 @@ mod cluster;
 mod failover;
 mod invalid_requests;
 mod members;
+mod metrics_order;
 mod partition;
