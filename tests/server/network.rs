@@ -5,10 +5,12 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use raftsman::client::JobClient;
 use raftsman::domain::Millis;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -17,6 +19,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::sdk::Double;
 use crate::support::cluster::Cluster;
+use crate::support::dynamic_client::{DynamicClient, text};
 use crate::support::process_cluster::{Node, Processes};
 
 /// Far longer than any of these waits takes on a busy machine.
@@ -76,8 +79,8 @@ async fn delay(mut source: OwnedReadHalf, mut sink: OwnedWriteHalf) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_default_timers_work_between_distant_peers() {
+/// Starts three nodes that are [`ROUND_TRIP`] apart, and returns them with the request that makes them a cluster.
+async fn distant_nodes(tokens: bool) -> (Cluster, pb::InitRequest) {
     let mut proxies = Vec::new();
     for _ in 0..3 {
         proxies.push(TcpListener::bind("127.0.0.1:0").await.expect("a free port"));
@@ -86,14 +89,38 @@ async fn the_default_timers_work_between_distant_peers() {
         proxies.iter().map(|proxy| proxy.local_addr().expect("it is bound").to_string()).collect();
     let cluster = Cluster::unmade_with(3, |n, mut options| {
         options.advertise_peer = Some(addresses[n].clone());
+        options.tokens = tokens;
         options
     })
     .await;
     for (proxy, node) in proxies.into_iter().zip(&cluster.nodes) {
         tokio::spawn(distant_proxy(proxy, node.peer_addr()));
     }
+    (cluster, pb::InitRequest { addresses, ..Default::default() })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_token_works_at_once_on_distant_followers() {
+    let (cluster, init) = distant_nodes(true).await;
+    let founder = (0..3).min_by_key(|node| cluster.nodes[*node].raft().id()).expect("there are nodes");
+    let created = ClusterServiceClient::new(cluster.channel(founder).await).init(init).await;
+    let first = created.expect("the cluster is made").into_inner().token;
+    let assert_accepted = async |token: &str| {
+        let clients = [0, 1, 2].map(|node| DynamicClient::new(&cluster, node, token));
+        join_all(clients.iter().map(|client| client.ok("GetCaller", json!({})))).await;
+    };
+    assert_accepted(&first).await;
+    let admin = DynamicClient::new(&cluster, founder, &first);
+    let viewer = admin.ok("CreateToken", json!({ "name": "viewer", "role": "VIEWER" })).await;
+    assert_accepted(&text(&viewer["secret"])).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_default_timers_work_between_distant_peers() {
+    let (cluster, init) = distant_nodes(false).await;
     let mut admin = ClusterServiceClient::new(cluster.channel(0).await);
-    admin.init(pb::InitRequest { addresses, ..Default::default() }).await.expect("the cluster is made");
+    admin.init(init).await.expect("the cluster is made");
 
     let client = JobClient::builder().addresses(cluster.nodes[0].client_addr().to_string());
     let client = client.node_group("trade").request_timeout(TIMEOUT).connect().await.expect("it connects");

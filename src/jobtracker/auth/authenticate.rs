@@ -25,7 +25,7 @@ use crate::state_machine::schema::token::SetToken;
 
 /// The use of a token is recorded at most once per this interval.
 const USE_RECORD_INTERVAL: Millis = Millis::from_secs(3600);
-/// How long a node tries to catch up with the leader before it rejects a login session that it does not know.
+/// How long a node tries to catch up with the leader before it rejects a token that it does not know.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The identity and permissions of the sender of a request.
@@ -137,8 +137,7 @@ impl JobTracker {
         self.auth().admin_secret.is_some()
     }
 
-    /// Like [`JobTracker::caller`], but asks the other members about an `admin-token` secret or a login session that
-    /// this node does not know.
+    /// Like [`JobTracker::caller`], but asks the other members about a token that this node does not know.
     ///
     /// # Errors
     /// If the token is not valid.
@@ -150,10 +149,8 @@ impl JobTracker {
                 self.auth().member_secrets.refresh().await;
                 self.caller(presented)
             }
-            // The browser uses a new session at once, possibly before this node has applied it.
-            Err(AuthError::Unknown(id))
-                if id.is_login_session() && self.leadership().borrow().leader.is_some() =>
-            {
+            // A new token may be used before this node has applied it, and a client does not retry a rejection.
+            Err(AuthError::Unknown(_)) if self.leadership().borrow().leader.is_some() => {
                 // Boxed, because every request would otherwise copy this future.
                 let _no_leader = Box::pin(self.linearize(CATCH_UP_TIMEOUT)).await;
                 self.caller(presented)
