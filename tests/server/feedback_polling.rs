@@ -99,7 +99,11 @@ async fn feedback_comes_wherever_it_is_asked_for_until_it_is_heard_and_survives_
     let agent = SdkTracker::of(&cluster);
     let mut asker = FeedbackPoller::of(&cluster, 7).await;
     let all = ended(&cluster, 3).await;
-    let lost = asker.next().await;
+    // A follower can report the last job's end before the leader has queued its feedback.
+    let mut lost = Vec::new();
+    while lost.len() < all.len() {
+        lost = asker.next().await;
+    }
     assert_eq!(ids(&lost), all);
     assert_eq!((&lost[0].result[..], lost[0].success, lost[0].attempt), (&b"42"[..], true, 1));
     assert_eq!(asker.ask().await, lost, "no call has named them, so the answer may have been lost");
