@@ -21,6 +21,10 @@ impl Subscriber for PauseRaftCore {
         metadata.is_event() && metadata.target() == "openraft::core::raft_core"
     }
 
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the pause is the injected fault, and no test waits for it"
+    )]
     fn event(&self, _: &Event<'_>) {
         // `block_in_place` lets the tasks that openraft has just woken run on another thread.
         tokio::task::block_in_place(|| std::thread::sleep(PAUSE));
