@@ -3,7 +3,7 @@ import { ApiError, caller, get, loginRequired, PREFIX } from './api.js'
 
 const OWNER_KEY = 'raftsman.owner'
 const RETRY_MS = 500
-/** The retries outlast an election. After them, the login page tells a person behind a proxy why they get no session. */
+/** The retries outlast an election. After them, the login page explains why a person behind a proxy gets no session. */
 const SESSION_ATTEMPTS_MAX = 6
 
 /** @param {typeof caller.value} user */

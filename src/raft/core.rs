@@ -3,7 +3,7 @@
 //! `Raft<Types, StateMachine>` is generic and is compiled again wherever it is used, so this trait hides the
 //! type parameters. It only delegates and makes no decisions.
 //!
-//! openraft publishes its metrics after it has answered a call, and after the server metrics. A membership
+//! openraft publishes its metrics after a call has returned, and after the server metrics. A membership
 //! change therefore waits for them, so that its caller reads the new members.
 
 use std::collections::BTreeMap;
