@@ -2,6 +2,10 @@
 //! guarantees as the Rust TaskTracker (docs/reference/guarantees.md).
 
 mod cluster;
+#[path = "../jobtrackers/mod.rs"]
+mod jobtrackers;
+#[path = "../ports/mod.rs"]
+mod ports;
 
 use serde_json::Value;
 
@@ -22,7 +26,7 @@ fn keeps_the_promises(written: Language) {
     // The leader is killed under executions, which go on, and are done once.
     let jobs: Vec<String> = ["0", "2", "3"].map(|seconds| world.submit(seconds)).to_vec();
     world.until_begun(&jobs[2]);
-    world.kill_leader();
+    world.jobtrackers.kill_leader();
     for job in &jobs {
         let run = world.until_run(job, "it ends", has_ended);
         assert_eq!(

@@ -6,9 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::time::Duration;
 
-use serde_json::Value;
-
-use crate::cluster::{TestCluster, milliseconds, now, until};
+use crate::cluster::{TestCluster, milliseconds};
+use crate::jobtrackers::{now, until};
 
 const SECONDS_DEFAULT: usize = 12;
 const APPLY_INTERVAL: Duration = Duration::from_millis(500);
@@ -38,16 +37,16 @@ fn repeated_apply_with_leader_kills_keeps_every_occurrence() {
     let apply = ["apply", "--set", "ticks", "--prune", "-f", file.to_str().expect("it is UTF-8")];
 
     let mut cluster = TestCluster::start();
-    let created = json_of(&cluster, &apply);
+    let created = cluster.jobtrackers.json(&apply);
     let job = created[0]["job_id"].as_str().expect("the job has an id");
     let (start, mut next_kill) = (now(), now());
     loop {
         if now() >= next_kill && now() < start + Duration::from_secs(seconds as u64) {
-            cluster.kill_leader();
+            cluster.jobtrackers.kill_leader();
             next_kill = now() + KILL_INTERVAL;
         }
         let next_apply = now() + APPLY_INTERVAL;
-        let result = json_of(&cluster, &apply)[0].take();
+        let result = cluster.jobtrackers.json(&apply)[0].take();
         assert!(result["job_id"] == job && result["revision"] == 1, "{result}");
         if result["outcome"] == "ENDED" {
             break;
@@ -58,7 +57,7 @@ fn repeated_apply_with_leader_kills_keeps_every_occurrence() {
     }
     cluster.wait_for(std::iter::once(job));
 
-    let runs = json_of(&cluster, &["job", "runs", job, "--all"]);
+    let runs = cluster.jobtrackers.json(&["job", "runs", job, "--all"]);
     let runs = runs.as_array().expect("it lists runs");
     assert!(runs.iter().all(|run| run["state"] == "SUCCEEDED"), "{runs:#?}");
     let mut planned: Vec<Duration> = runs.iter().map(|run| milliseconds(&run["planned_time"])).collect();
@@ -78,14 +77,4 @@ fn repeated_apply_with_leader_kills_keeps_every_occurrence() {
         let executed = executions[run["run_id"].as_str().expect("a run has an id")];
         assert!(executed <= run["attempts"].as_array().map_or(0, Vec::len), "{run}\n{journal}");
     }
-}
-
-/// Runs a command until it succeeds, as an operator does during a failover.
-fn json_of(cluster: &TestCluster, arguments: &[&str]) -> Value {
-    let mut output = None;
-    until("the command succeeds", || {
-        output = cluster.told(&[arguments, &["-o", "json"]].concat());
-        output.is_some()
-    });
-    serde_json::from_str(&output.expect("it succeeded")).expect("it prints JSON")
 }

@@ -5,6 +5,10 @@
 
 mod cluster;
 mod job_files;
+#[path = "../jobtrackers/mod.rs"]
+mod jobtrackers;
+#[path = "../ports/mod.rs"]
+mod ports;
 mod process_watcher;
 mod workflows;
 
@@ -94,7 +98,7 @@ fn no_process_outlives_its_run_whoever_is_killed() {
             StopMethod::AgentKilled => world.kill_agent(agent),
             StopMethod::KeepersKilled => world.kill_keepers(agent),
             StopMethod::AgentAndKeepersKilled => world.kill_agent_and_keepers(agent),
-            StopMethod::LeaderKilled => world.kill_leader(),
+            StopMethod::LeaderKilled => world.jobtrackers.kill_leader(),
             StopMethod::AgentStopped => world.restart_agent(agent),
         }
         println!("{stop:?}: {submitted:?}");

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use crate::cluster::now;
+use crate::jobtrackers::{now, until};
 
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
@@ -45,7 +45,7 @@ impl ProcessWatcher {
 
     /// Waits until so many executions are alive of those that `executing` names.
     pub(crate) fn until_seen(&self, count: usize, executing: &dyn Fn() -> Vec<String>) {
-        crate::cluster::until("the scripts run", || {
+        until("the scripts run", || {
             let living = living(&self.mark);
             executing().iter().filter(|one| living.contains(one)).count() >= count
         });

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{TestCluster, until};
+use crate::cluster::TestCluster;
 
 /// The cases share one cluster, because starting it takes longer than they do.
 #[test]
@@ -83,13 +83,7 @@ fn failed_producer_starts_nothing(cluster: &TestCluster, directory: &Path) {
 
 /// Submits a job and returns its finished run.
 fn run_to_end(cluster: &TestCluster, arguments: &[&str]) -> Value {
-    let line = [&["job", "submit", "-o", "id"][..], arguments].concat();
-    let mut id = None;
-    until("the job is accepted", || {
-        id = cluster.told(&line);
-        id.is_some()
-    });
-    let id = id.expect("it was accepted");
-    cluster.wait_for(std::iter::once(id.trim()));
-    cluster.run_of(id.trim())
+    let id = cluster.submit_with(arguments);
+    cluster.wait_for(std::iter::once(id.as_str()));
+    cluster.run_of(&id)
 }
