@@ -61,10 +61,18 @@ func (w *workspace) createToken(name, role string) string {
 	return tokenText.FindString(w.run("auth", "create", name, "--role", role, "-g", "trade", "-o", "id"))
 }
 
+// reserveAddress returns a free address. An open connection to the closed listener keeps other tests from getting its port.
+func (w *workspace) reserveAddress() string {
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	client, accepted := must(net.Dial("tcp", listener.Addr().String())), must(listener.Accept())
+	w.t.Cleanup(func() { check(errors.Join(client.Close(), accepted.Close())) })
+	check(listener.Close())
+	return listener.Addr().String()
+}
+
 // startJobTracker starts a cluster that requires TLS and tokens, and returns its address.
 func (w *workspace) startJobTracker() string {
-	listeners := []net.Listener{must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0"))}
-	address, peer := listeners[0].Addr().String(), listeners[1].Addr().String()
+	address, peer := w.reserveAddress(), w.reserveAddress()
 	check(os.WriteFile(w.path("node.toml"), []byte(fmt.Sprintf(`
 node = { name = "n1", data_dir = "data", join = [%[2]q] }
 listen = { client = %[1]q, peer = %[2]q }
@@ -73,7 +81,6 @@ auth = { mode = "token" }
 `, address, peer)), 0o600))
 	server, output := w.command("jobtracker", "--config", "node.toml"), &logOutput{}
 	server.Stdout, server.Stderr = output, output
-	check(errors.Join(listeners[0].Close(), listeners[1].Close()))
 	wait := must(child.Start(server))
 	w.t.Cleanup(func() {
 		_ = server.Process.Kill()

@@ -1,8 +1,9 @@
 // Starts the clusters for the tests: the shared demo cluster, three separate processes that can be killed, a cluster that
 // can grow, and those that require a token. It also starts nginx.
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { until } from './until.mjs'
@@ -34,17 +35,22 @@ function start(name, words, settings = {}, program = BINARY) {
 /** Ends every process that was started here. */
 export const stopAll = () => Promise.all([...running].map((one) => one.stop('SIGINT')))
 
-/** Ports that nobody has: all are held before the first is let go. */
-export async function freePorts(count) {
-  const held = await Promise.all(
-    Array.from({ length: count }, () => new Promise((resume) => {
-      const server = createServer().listen(0, '127.0.0.1', () => resume(server))
-    })),
-  )
-  const ports = held.map((server) => server.address().port)
-  await Promise.all(held.map((server) => new Promise((resume) => server.close(resume))))
-  return ports
+/**
+ * Returns a free port that only a listener that names it can take until this process exits.
+ * Node cannot bind a socket without using it, so an open connection to the closed listener holds the port.
+ */
+async function reservePort() {
+  const server = createServer()
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const { port } = server.address()
+  connect(port, '127.0.0.1').unref()
+  const [accepted] = await once(server, 'connection')
+  accepted.unref()
+  server.close()
+  return port
 }
+
+export const reservePorts = (count) => Promise.all(Array.from({ length: count }, reservePort))
 
 /** Calls of the HTTP API, as a script makes them. */
 export const api = (base, token) => async (method, path, body) => {
@@ -64,7 +70,7 @@ export async function demoCluster() {
 
 /** Three JobTrackers and a TaskTracker, each a process. */
 export async function processes() {
-  const ports = await freePorts(6)
+  const ports = await reservePorts(6)
   const nodes = [0, 1, 2].map((i) => ({ name: `n${i + 1}`, client: `127.0.0.1:${ports[2 * i]}`, peer: `127.0.0.1:${ports[2 * i + 1]}` }))
   const peers = nodes.map((node) => node.peer).join()
   for (const node of nodes) {
@@ -85,7 +91,7 @@ export async function processes() {
 
 /** A cluster of one JobTracker with these settings, and the peer address of a second one that is no member yet. */
 export async function growing(settings) {
-  const [client, peer, otherClient, otherPeer] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`)
+  const [client, peer, otherClient, otherPeer] = (await reservePorts(4)).map((port) => `127.0.0.1:${port}`)
   for (const [name, clients, peers] of [['first', client, peer], ['second', otherClient, otherPeer]])
     start(name, ['jobtracker', '--node-name', name, '--data-dir', join(scratch, name), '--join', peer, '--listen-client', clients,
       '--listen-peer', peers, ...settings.flatMap((setting) => ['--set', setting])])
@@ -99,7 +105,7 @@ export async function growing(settings) {
 
 let closedOnes = 0
 /** A JobTracker that asks who calls, its first token, and calls with that. */
-export const closed = async () => authenticating(await freePorts(2), [])
+export const closed = async () => authenticating(await reservePorts(2), [])
 
 /** JobTrackers that require a token and have these settings, one for each pair of ports. */
 export async function authenticating(ports, settings) {

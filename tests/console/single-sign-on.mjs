@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { faultsOf, SHOTS, visit } from './browser.mjs'
-import { authenticating, freePorts, leaderOf, nginx, scratchFile } from './cluster.mjs'
+import { authenticating, leaderOf, nginx, reservePorts, scratchFile } from './cluster.mjs'
 import { CLIENT_SECRET, identityProvider } from './identity-provider.mjs'
 import { until } from './until.mjs'
 
@@ -18,7 +18,7 @@ function documentedLocation(upstream) {
 
 /** Three JobTrackers, which browsers reach at the first one's address, or through nginx in round robin. */
 async function start() {
-  const [proxyPort, ...ports] = await freePorts(7)
+  const [proxyPort, ...ports] = await reservePorts(7)
   const [direct, proxied] = [`http://127.0.0.1:${ports[0]}`, `http://127.0.0.1:${proxyPort}${PREFIX}`]
   const redirectUrls = [proxied, direct].map((url) => `${url}/sso/callback`)
   const provider = await identityProvider(redirectUrls)
@@ -199,7 +199,7 @@ visit('a logout without a leader takes effect when the cluster recovers', start,
 
 /** nginx stands for an authenticating proxy. It connects from 127.0.0.2, the only address that the JobTracker trusts. */
 async function behindAuthenticatingProxy() {
-  const [proxyPort, ...ports] = await freePorts(7)
+  const [proxyPort, ...ports] = await reservePorts(7)
   const cluster = await authenticating(ports, [...COMMON, 'sso.proxy_user_header=X-Forwarded-Email', 'sso.proxy_groups_header=X-Forwarded-Groups',
     'sso.proxy_addresses=127.0.0.2', 'sso.proxy_logout_url=/sign_out'])
   const identity = 'proxy_bind 127.0.0.2; proxy_set_header X-Forwarded-Email $cookie_user; proxy_set_header X-Forwarded-Groups $cookie_groups;'

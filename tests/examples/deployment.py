@@ -17,7 +17,7 @@ from typing import Any, Self
 
 import psycopg
 from applications import Application
-from suite.real import RealCluster, free_ports
+from suite.real import RealCluster, reserve_port
 
 #: The longest wait for a condition, in seconds. It allows for the start of a JVM on an overloaded machine.
 TIMEOUT = 300.0
@@ -43,7 +43,7 @@ class Deployment:
         self.accepted: list[int] = []
         self.rolled_back = 0
         self._environment = {**os.environ, **cluster.environment, **application.environment}
-        self._port = free_ports(1)[0]
+        self._port = reserve_port()
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._lock_holder: psycopg.Connection[Any] | None = None
         self._stop_ordering = threading.Event()

@@ -13,7 +13,7 @@ class Running:
     def __init__(self, into):
         self.into = into
         self.programs = []
-        self.given = set()
+        self.reservations = []
 
     def __enter__(self):
         return self
@@ -29,14 +29,12 @@ class Running:
                 program.wait()
 
     def address(self):
-        """One of loopback that nobody uses, and that was not given before."""
-        while True:
-            with socket.socket() as free:
-                free.bind(("127.0.0.1", 0))
-                address = f"127.0.0.1:{free.getsockname()[1]}"
-            if address not in self.given:
-                self.given.add(address)
-                return address
+        """Returns a loopback address whose port stays reserved for a listener that names it, as in tests/ports/mod.rs."""
+        reservation = socket.socket()
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        self.reservations.append(reservation)
+        return f"127.0.0.1:{reservation.getsockname()[1]}"
 
     def start(self, *words):
         """Starts a program that goes on; what it says is shown if it ends too early."""

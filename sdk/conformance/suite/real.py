@@ -7,6 +7,7 @@ import os
 import socket
 import ssl
 import subprocess
+import sys
 import time
 import urllib.error
 import urllib.request
@@ -18,14 +19,18 @@ JOBTRACKERS = 3
 PATIENCE = 60.0
 
 
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
+def reserve_port() -> int:
+    """Returns a free port on loopback. On Linux, only a listener that names the port can take it until this process exits.
+
+    The reservation is a socket with `SO_REUSEADDR` that is bound and never listens, as in tests/ports/mod.rs.
+    """
+    with socket.socket() as reservation:
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        port: int = reservation.getsockname()[1]
+        if sys.platform == "linux":
+            reservation.detach()
+        return port
 
 
 class RealCluster:
@@ -33,9 +38,8 @@ class RealCluster:
 
     def __init__(self, raftsman: Path, folder: Path) -> None:
         self.raftsman, self.folder = raftsman, folder
-        ports = free_ports(2 * JOBTRACKERS)
-        self.clients = [f"127.0.0.1:{port}" for port in ports[:JOBTRACKERS]]
-        self.peers = [f"127.0.0.1:{port}" for port in ports[JOBTRACKERS:]]
+        self.clients = [f"127.0.0.1:{reserve_port()}" for _ in range(JOBTRACKERS)]
+        self.peers = [f"127.0.0.1:{reserve_port()}" for _ in range(JOBTRACKERS)]
         # An empty file, so that none of this machine is read.
         (folder / "raftsman.toml").write_text("# all defaults\n")
         self.token = ""

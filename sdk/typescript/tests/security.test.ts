@@ -3,9 +3,9 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createServer as createHttpsServer } from "node:https";
-import { createServer } from "node:net";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
-import { it } from "node:test";
+import { it, type TestContext } from "node:test";
 import { inspect } from "node:util";
 import { type ClientOptions, defineJob, JobClient, Worker } from "raftsman";
 import { fixture, listen, run, temporaryDirectory, until } from "./support.js";
@@ -13,11 +13,15 @@ import { fixture, listen, run, temporaryDirectory, until } from "./support.js";
 const binary = process.env.RAFTSMAN_BINARY ?? "raftsman";
 const task = defineJob("task");
 
-async function freeAddresses(): Promise<string[]> {
-  const servers = [createServer(), createServer()];
-  const addresses = await Promise.all(servers.map(listen));
-  await Promise.all(servers.map((server) => once(server.close(), "close")));
-  return addresses;
+/** Returns a free address. An open connection to the closed listener keeps other tests from getting its port. */
+async function reserveAddress(t: TestContext): Promise<string> {
+  const server = createServer();
+  const address = await listen(server);
+  const client = connect((server.address() as AddressInfo).port, "127.0.0.1");
+  t.after(() => client.destroy());
+  await once(server, "connection");
+  server.close();
+  return address;
 }
 
 it("TLS and tokens on a real JobTracker", async (t) => {
@@ -26,7 +30,7 @@ it("TLS and tokens on a real JobTracker", async (t) => {
   const cli = async (command: string) => (await run(binary, command.split(" "), { cwd })).stdout.trim();
   await cli("tls ca create");
   await cli("tls cert create node 127.0.0.1");
-  const [address = "", peer = ""] = await freeAddresses();
+  const [address, peer] = [await reserveAddress(t), await reserveAddress(t)];
   const settings = [
     "tls.client_mode=require",
     "tls.ca_file=ca.pem",

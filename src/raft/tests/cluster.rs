@@ -22,6 +22,7 @@ use super::super::{
     RaftConfig, RaftNode, RaftSetup,
 };
 use super::partition::{PartitionDial, TestNetwork};
+use super::ports;
 use crate::domain::{Actor, Identity, SystemClock};
 use crate::net::listener::ConnectionLimiter;
 use crate::net::tls::Port;
@@ -184,7 +185,7 @@ pub(super) struct KilledNode {
 impl KilledNode {
     /// Makes the node restart on a different port.
     pub(super) fn with_new_port(mut self) -> KilledNode {
-        "127.0.0.1:0".clone_into(&mut self.address);
+        self.address = ports::reserve("127.0.0.1").to_string();
         self
     }
 
@@ -258,8 +259,9 @@ impl Cluster {
         let dir = tempfile::tempdir().expect("failed to create a temporary directory");
         let (network, config) = (self.network.clone(), self.config.clone());
         let subscriber = self.subscriber.clone();
+        let address = ports::reserve("127.0.0.1").to_string();
         self.nodes
-            .push(outside_runtime(move || TestNode::start(dir, "127.0.0.1:0", &network, config, subscriber)));
+            .push(outside_runtime(move || TestNode::start(dir, &address, &network, config, subscriber)));
         self.nodes.len() - 1
     }
 

@@ -9,3 +9,5 @@ mod invalid_requests;
 mod members;
 mod metrics_order;
 mod partition;
+#[path = "../../../tests/ports/mod.rs"]
+mod ports;

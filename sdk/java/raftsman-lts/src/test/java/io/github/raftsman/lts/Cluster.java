@@ -3,8 +3,6 @@ package io.github.raftsman.lts;
 import io.github.raftsman.JobClient;
 import java.io.File;
 import java.io.IOException;
-import java.net.InetAddress;
-import java.net.ServerSocket;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -24,14 +22,9 @@ final class Cluster implements AutoCloseable {
 
     Cluster(Path directory) throws IOException {
         this.directory = directory;
-        List<ServerSocket> held = new ArrayList<>();
-        for (int i = 0; i < 2 * NODES; i++) {
-            ServerSocket socket = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
-            held.add(socket);
-            (i < NODES ? clientPorts : peerPorts).add(socket.getLocalPort());
-        }
-        for (ServerSocket socket : held) {
-            socket.close();
+        for (int i = 0; i < NODES; i++) {
+            clientPorts.add(Ports.reserve());
+            peerPorts.add(Ports.reserve());
         }
     }
 

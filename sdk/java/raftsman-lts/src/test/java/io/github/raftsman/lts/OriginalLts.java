@@ -2,8 +2,6 @@ package io.github.raftsman.lts;
 
 import java.io.File;
 import java.io.IOException;
-import java.net.InetAddress;
-import java.net.ServerSocket;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -17,7 +15,7 @@ final class OriginalLts implements AutoCloseable {
 
     private final Path directory;
     private final List<Process> processes = new ArrayList<>();
-    private final int redis = freePort();
+    private final int redis = Ports.reserve();
 
     OriginalLts(Path directory) throws IOException {
         this.directory = directory;
@@ -38,7 +36,7 @@ final class OriginalLts implements AutoCloseable {
     private void startAll() throws IOException, InterruptedException {
         String data = directory.resolve("mysql").toString();
         run("mysql-init", tool("mysqld"), "--no-defaults", "--initialize-insecure", "--datadir=" + data).waitFor();
-        int mysql = freePort();
+        int mysql = Ports.reserve();
         processes.add(run("mysql", tool("mysqld"), "--no-defaults", "--user=root", "--datadir=" + data, "--port=" + mysql, "--bind-address=127.0.0.1",
                 "--socket=" + directory.resolve("mysql.sock"), "--mysqlx=OFF", "--default-authentication-plugin=mysql_native_password",
                 "--sql-mode=", "--skip-log-bin"));
@@ -47,7 +45,7 @@ final class OriginalLts implements AutoCloseable {
         await("redis", "Ready to accept connections");
         Path classes = Files.createDirectories(directory.resolve("jobtracker"));
         run("javac", tool("javac"), "-nowarn", "-cp", jars(), "-d", classes.toString(), "src/test/lts/LtsJobTracker.java").waitFor();
-        processes.add(run("jobtracker", java(), "-cp", jars() + File.pathSeparator + classes, "LtsJobTracker", "" + redis, "" + mysql, "" + freePort(), directory.toString()));
+        processes.add(run("jobtracker", java(), "-cp", jars() + File.pathSeparator + classes, "LtsJobTracker", "" + redis, "" + mysql, "" + Ports.reserve(), directory.toString()));
         await("jobtracker", "STARTED");
     }
 
@@ -65,12 +63,6 @@ final class OriginalLts implements AutoCloseable {
 
     String registryAddress() {
         return "redis://127.0.0.1:" + redis;
-    }
-
-    private static int freePort() throws IOException {
-        try (ServerSocket socket = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
-            return socket.getLocalPort();
-        }
     }
 
     private Process run(String log, String... command) throws IOException {
