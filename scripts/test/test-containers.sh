@@ -87,11 +87,16 @@ else
 fi
 
 if has helm && has kube-apiserver && has etcd && has kubectl; then
+    # A connection that the server closes first stays in TIME_WAIT, which keeps other tests from getting its port for a minute.
     read -r etcd peer api < <(python3 -c '
 import socket
-sockets = [socket.socket() for _ in range(3)]
-for each in sockets: each.bind(("127.0.0.1", 0))
-print(*(each.getsockname()[1] for each in sockets))')
+listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
+for listener in listeners:
+    with socket.create_connection(listener.getsockname()):
+        listener.accept()[0].close()
+ports = [listener.getsockname()[1] for listener in listeners]
+for listener in listeners: listener.close()
+print(*ports)')
     etcd --data-dir "$work/etcd" --listen-client-urls "http://127.0.0.1:$etcd" --advertise-client-urls "http://127.0.0.1:$etcd" \
         --listen-peer-urls "http://127.0.0.1:$peer" > "$work/etcd.log" 2>&1 &
     started+=($!)
