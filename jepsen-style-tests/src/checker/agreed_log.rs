@@ -11,7 +11,7 @@ use super::finding::Finding;
 use super::reply::Reply;
 use super::values::WallTime;
 
-/// The entries that any node exported, with whatever any of them said about each.
+/// The union of the entries that the nodes exported, with every reply that any node recorded.
 #[derive(Debug, Default)]
 pub(crate) struct AgreedLog {
     pub(crate) entries: BTreeMap<u64, Entry>,
@@ -23,7 +23,7 @@ pub(crate) struct AgreedLog {
 pub(crate) struct Entry {
     pub(crate) index: u64,
     pub(crate) term: u64,
-    /// None of an entry without commands.
+    /// `None` if the entry has no commands.
     pub(crate) at: Option<WallTime>,
     pub(crate) commands: Vec<LoggedCommand>,
 }
@@ -32,7 +32,7 @@ pub(crate) struct Entry {
 #[derive(Clone, Debug)]
 pub(crate) struct LoggedCommand {
     pub(crate) command: Command,
-    /// None where no node exported it.
+    /// `None` if no node exported the reply.
     pub(crate) reply: Option<Reply>,
 }
 
@@ -106,16 +106,16 @@ impl AgreedLog {
         log
     }
 
-    /// Digests that nodes were asked for, with each other and with those beside the entries.
+    /// Compares the digests that the harness queried with each other and with the digests in the log exports.
     fn compare_answers(&mut self, evidence: &Evidence, said: &BTreeMap<u64, FirstExport<'_>>) {
         let mut known: BTreeMap<u64, (&str, &str)> =
             said.iter().filter_map(|(index, said)| Some((*index, said.digest?))).collect();
         for asked in &evidence.digests {
             let (who, digest) = *known.entry(asked.index).or_insert((&asked.node, &asked.digest));
-            self.finding.count("digests asked for", 1);
+            self.finding.count("digests queried", 1);
             if digest != asked.digest {
                 self.finding.violation(format!(
-                    "index {}: digest {digest} on {who}, {} answered {}",
+                    "index {}: digest {digest} on {who}, but {} returned {}",
                     asked.index, asked.node, asked.digest
                 ));
             }
@@ -141,7 +141,7 @@ impl AgreedLog {
         self.entries.insert(index, Entry { index, term: said.term, at: at.ok(), commands });
     }
 
-    /// The ranges of indexes that nobody exported, from 1 on.
+    /// Returns the ranges of indexes, starting at 1, that no node exported.
     pub(crate) fn gaps(&self) -> Vec<(u64, u64)> {
         let mut gaps = Vec::new();
         let mut next = 1;
@@ -154,7 +154,7 @@ impl AgreedLog {
         gaps
     }
 
-    /// All commands with the index of their entry, in their order.
+    /// Returns all commands in log order, each with the index of its entry.
     pub(crate) fn commands(&self) -> impl Iterator<Item = (u64, &LoggedCommand)> {
         self.entries.values().flat_map(|entry| entry.commands.iter().map(|one| (entry.index, one)))
     }

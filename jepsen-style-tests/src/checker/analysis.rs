@@ -20,10 +20,10 @@ pub(crate) struct Analysis<'a> {
     pub(crate) replay: Replay,
     pub(crate) trace: Trace,
     pub(crate) faults: Vec<FaultWindow>,
-    /// What TaskTrackers saw, by execution and by job.
+    /// The TaskTrackers' observations, indexed by execution and by job.
     execs_of_execution: BTreeMap<Id, Vec<&'a Exec>>,
     execs_of_job: BTreeMap<Id, Vec<&'a Exec>>,
-    /// Where in the log a request is: the indexes of its commands and their places in the entries.
+    /// The log positions of each request's commands: the index of the entry and the position within it.
     pub(crate) requests: BTreeMap<String, Vec<(u64, usize)>>,
 }
 
@@ -86,25 +86,25 @@ impl Analysis<'_> {
         }
     }
 
-    /// What was seen of an execution.
+    /// Returns the TaskTrackers' observations of an execution.
     pub(crate) fn seen_of(&self, execution: Id) -> impl Iterator<Item = &Exec> {
         self.execs_of_execution.get(&execution).into_iter().flatten().copied()
     }
 
-    /// What was seen of a job's executions.
+    /// Returns the TaskTrackers' observations of all executions of a job.
     pub(crate) fn seen_of_job(&self, job: Id) -> impl Iterator<Item = &Exec> {
         self.execs_of_job.get(&job).into_iter().flatten().copied()
     }
 
-    /// Whether any fault was in place at some time between the two, or until shortly before.
+    /// Returns whether a fault was active between `from` and `to`, or ended at most `recovery_ns` before
+    /// `from`.
     pub(crate) fn disturbed(&self, from: u64, to: u64, aftermath_ns: u64) -> bool {
         let from = from.saturating_sub(aftermath_ns);
         let mut faults = self.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped);
         faults.any(|fault| fault.overlaps(from, to))
     }
 
-    /// When it is calm again after this moment: the end of the last fault of those that follow one another so closely
-    /// that the consequences of each last until the next.
+    /// Returns when the faults around `t` ended. Faults that are at most `recovery_ns` apart count as one.
     pub(crate) fn calm_after(&self, t: u64, aftermath_ns: u64) -> u64 {
         let faults = self.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped);
         faults.fold(t, |calm, fault| {
@@ -113,7 +113,7 @@ impl Analysis<'_> {
         })
     }
 
-    /// Since the start of the run, for people.
+    /// Formats `t` as seconds since the start of the test run.
     pub(crate) fn when(&self, t: u64) -> String {
         super::values::seconds(t, self.evidence.info.started_ns)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{Analysis, Finding};
 
-/// Doubts of one kind that are spelled out.
+/// The maximum number of problems that are described. All of them are counted.
 const TOLD_MAX: usize = 5;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
@@ -18,20 +18,20 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut seen = BTreeSet::new();
     for operation in &case.operations {
         if !seen.insert(&operation.req) {
-            doubts.push(format!("two operations are called {}", operation.req));
+            doubts.push(format!("two operations have the request id {}", operation.req));
         }
     }
     for fault in case.faults.iter().filter(|fault| !fault.closed) {
-        doubts.push(format!("the fault {} {} was never ended", fault.what, fault.detail));
+        doubts.push(format!("the fault {} {} was never healed", fault.what, fault.detail));
     }
     if case.operations.is_empty() {
-        doubts.push("no operation".into());
+        doubts.push("the history has no operations".into());
     }
     if evidence.logs.values().all(Vec::is_empty) {
         doubts.push("no node exported its log".into());
     }
     if evidence.started_wall_ns().is_none() {
-        doubts.push(format!("the start of the run {:?} is no time", evidence.info.started_at));
+        doubts.push(format!("the start time {:?} of the test run is invalid", evidence.info.started_at));
     }
     finding.count("doubts", doubts.len());
     doubts.truncate(TOLD_MAX);

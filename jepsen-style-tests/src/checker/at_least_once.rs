@@ -24,15 +24,15 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         .collect();
     results_were_executed(case, &mut finding, &begun);
     acknowledged_jobs_ended(case, &mut finding, &begun);
-    // What loses its power or its TaskTracker afterwards is begun again, and would hide it.
+    // The final power loss can restart a stuck job, so the final state alone would hide this violation.
     for job in &case.evidence.info.undrained {
-        finding.violation(format!("{job}: it had not ended long after all was healed"));
+        finding.violation(format!("{job}: still unfinished long after all faults were healed"));
     }
     attempts_are_bounded(case, &mut finding);
     finding
 }
 
-/// No result without somebody who began it.
+/// Checks that a TaskTracker started every execution that succeeded.
 fn results_were_executed(case: &Analysis<'_>, finding: &mut Finding, begun: &BTreeSet<u64>) {
     for execution in &case.trace.executions {
         let Some((index, End::Completed(action))) = execution.ended else { continue };
@@ -40,7 +40,7 @@ fn results_were_executed(case: &Analysis<'_>, finding: &mut Finding, begun: &BTr
         finding.count("completed executions", 1);
         if action == Action::Success && !begun.contains(&execution.id.0) {
             finding.violation(format!(
-                "{} succeeded at {index} by {}, which no TaskTracker began",
+                "{} succeeded at {index} with execution {}, which no TaskTracker started",
                 execution.run, execution.id
             ));
         }
@@ -63,7 +63,7 @@ fn acknowledged_jobs_ended(case: &Analysis<'_>, finding: &mut Finding, begun: &B
             }
             finding.checked(1);
             if !case.replay.is_whole() {
-                finding.count("jobs whose end is not known", 1);
+                finding.count("jobs with an unknown final state", 1);
                 continue;
             }
             let fates = &case.replay.model.jobs[id];
@@ -74,11 +74,13 @@ fn acknowledged_jobs_ended(case: &Analysis<'_>, finding: &mut Finding, begun: &B
                 }
                 Some(State::Ended(_)) if begun_jobs.contains_key(id) => finding.count("executed jobs", 1),
                 Some(State::Ended(FinalState::Dead | FinalState::Failed)) => {
-                    finding.count("given up without a beginning", 1);
+                    finding.count("failed without starting", 1);
                 }
                 Some(State::Ended(fate)) => {
-                    finding
-                        .violation(format!("{id} ({}) ended {fate:?} and never began", job.spec().task_id));
+                    finding.violation(format!(
+                        "{id} ({}) finished as {fate:?} but never started",
+                        job.spec().task_id
+                    ));
                 }
                 Some(State::Waiting { until }) if until > case.replay.model.now => {
                     finding.count("not due yet", 1);
@@ -87,7 +89,7 @@ fn acknowledged_jobs_ended(case: &Analysis<'_>, finding: &mut Finding, begun: &B
                     State::Waiting { .. } | State::Ready | State::Suspended { .. } | State::Executing(_),
                 ) => {
                     finding.violation(format!(
-                        "{id} ({}) was acknowledged and has not ended: {first:?}",
+                        "{id} ({}) was acknowledged but has not finished: {first:?}",
                         job.spec().task_id
                     ));
                 }
@@ -96,11 +98,11 @@ fn acknowledged_jobs_ended(case: &Analysis<'_>, finding: &mut Finding, begun: &B
         }
     }
     if !case.replay.is_whole() {
-        finding.doubt("the replay ended early, so the ends of jobs are not known");
+        finding.doubt("the replay ended early, so the final states of jobs are unknown");
     }
 }
 
-/// An attempt more for each retry that the job allows and each reclaim or return that happened, and no other.
+/// Checks that each additional attempt is explained by an allowed retry, a reclaim or a returned execution.
 fn attempts_are_bounded(case: &Analysis<'_>, finding: &mut Finding) {
     let mut tried: BTreeMap<RunRef, (u64, u64)> = BTreeMap::new();
     for execution in &case.trace.executions {
@@ -114,7 +116,8 @@ fn attempts_are_bounded(case: &Analysis<'_>, finding: &mut Finding) {
         let allowed = job.revisions.iter().map(|(.., spec)| spec.max_retries).max().unwrap_or(0);
         if *attempts > allowed + 1 + *taken_back + u64::from(execution.ended.is_none()) {
             finding.violation(format!(
-                "{} was tried {attempts} times: {allowed} retries are allowed and {taken_back} were taken back",
+                "{} had {attempts} attempts, but only {allowed} retries are allowed and {taken_back} \
+                 executions were reclaimed or returned",
                 execution.run
             ));
         }

@@ -5,17 +5,17 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-/// The longest stretch that is looked at.
+/// The longest time range that is evaluated.
 const SECONDS_MAX: i64 = 8 * 24 * 3600;
 
 const MONTHS: [&str; 12] =
     ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
-/// All instants after `after` up to `until`, milliseconds since 1970.
+/// Returns all occurrences later than `after`, up to and including `until`, in milliseconds since 1970.
 ///
 /// # Errors
-/// What of it is not judged here.
+/// If the expression, zone or time range is not supported. The error names the unsupported part.
 pub(super) fn cron_instants(
     expression: &str,
     zone: &str,
@@ -32,12 +32,12 @@ pub(super) fn cron_instants(
         return Ok(Vec::new());
     }
     if last - first > SECONDS_MAX {
-        return Err(format!("{} seconds of a calendar", last - first));
+        return Err(format!("a time range of {} seconds", last - first));
     }
     let at = |second: i64| Timestamp::from_second(second).map_err(|error| error.to_string());
     let offset = zone.to_offset(at(first)?);
     if zone.to_offset(at(last)?) != offset {
-        return Err("a change of the clocks".into());
+        return Err("a change of the UTC offset".into());
     }
     let mut instants = Vec::new();
     for second in first..=last {
@@ -57,7 +57,7 @@ pub(super) fn never_fires(expression: &str) -> bool {
     })
 }
 
-/// The grid from `first`, so many or for ever, up to `until`.
+/// Returns the occurrences of a fixed interval from `first` up to `until`, limited to `count` if it is set.
 pub(super) fn grid_instants(first: i64, every: i64, count: Option<u64>, until: i64) -> Vec<i64> {
     let count = count.map_or(usize::MAX, |count| usize::try_from(count).unwrap_or(usize::MAX));
     let grid = std::iter::successors(Some(first), |at| at.checked_add(every.max(1)));
@@ -97,7 +97,7 @@ impl CronFields {
         })
     }
 
-    /// Seconds are the same in every zone of today.
+    /// Needs no time zone, because all current UTC offsets are whole minutes.
     fn match_second(&self, second: i64) -> bool {
         self.seconds[usize::try_from(second.rem_euclid(60)).unwrap_or_default()]
     }
@@ -114,7 +114,8 @@ impl CronFields {
     }
 }
 
-/// Lists, ranges, steps and names; which values match, by value.
+/// Parses a field with lists, ranges, steps and names. The result is indexed by value, and true where it
+/// matches.
 fn field(text: &str, min: usize, max: usize, names: &[&str]) -> Result<Vec<bool>, String> {
     let wrong = || format!("the field {text:?}");
     let value = |word: &str| match names.iter().position(|name| name.eq_ignore_ascii_case(word)) {

@@ -8,7 +8,7 @@ use super::reply::CancelResult;
 use super::trace::{Cancelled, End};
 use super::values::Id;
 
-/// Nothing is dispatched after it.
+/// Checks that no run of a job is dispatched after its cancel.
 pub(super) fn judge_log(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for cancel in &case.trace.cancels {
@@ -24,7 +24,7 @@ pub(super) fn judge_log(case: &Analysis<'_>) -> Finding {
         });
         for execution in late {
             finding.violation(format!(
-                "{id} was answered {} at {}, and {} was dispatched as {} at {}",
+                "the cancel of {id} returned {} at {}, but {} was dispatched as {} at {}",
                 cancel.answer.word(),
                 cancel.index,
                 execution.run,
@@ -36,8 +36,8 @@ pub(super) fn judge_log(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-/// The answer is the truth at its place. One-shot jobs are judged in full; of periodic ones, whose runs end by
-/// themselves in between, what executes.
+/// Checks that each cancel result is correct at its log position. For a one-shot job, all executions count.
+/// For a recurring job only the active ones do, because its earlier runs finish independently.
 pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for cancel in &case.trace.cancels {
@@ -48,7 +48,7 @@ pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
             CancelResult::AlreadyFinished { job, .. } => {
                 if !cancel.executing.is_empty() {
                     finding.violation(format!(
-                        "index {}: {job} was answered already finished while {:?} executed",
+                        "index {}: the cancel of {job} returned ALREADY_FINISHED while {:?} were running",
                         cancel.index, cancel.executing
                     ));
                 }
@@ -58,7 +58,7 @@ pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
                 let one_shot = one_shot(case, id);
                 let touched: Vec<Id> = touched
                     .filter(|execution| match execution.ended {
-                        // It executed at that place, or later.
+                        // The execution was still active at the position of the cancel.
                         None => true,
                         Some((ended, _)) if ended > cancel.index => true,
                         Some((_, End::Returned)) => false,
@@ -68,7 +68,7 @@ pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
                     .collect();
                 if !touched.is_empty() {
                     finding.violation(format!(
-                        "index {}: {id} was answered cancelled, and {touched:?} had been executed",
+                        "index {}: the cancel of {id} returned CANCELLED, but {touched:?} had been executed",
                         cancel.index
                     ));
                 }
@@ -77,7 +77,8 @@ pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
                 let touched = case.trace.of_job(id).any(|execution| execution.place < cancel.dispatched);
                 if !touched {
                     finding.violation(format!(
-                        "index {}: {id} was answered cancel requested, and nothing of it was ever dispatched",
+                        "index {}: the cancel of {id} returned CANCEL_REQUESTED, but the job was never \
+                         dispatched",
                         cancel.index
                     ));
                 }
@@ -87,7 +88,8 @@ pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-/// Once submitted, once to run, never by hand: what was executed and is not over waits for a retry.
+/// Returns whether the job has a single revision, a single run and no manual actions. If such a job is still
+/// active after an execution, it is waiting for a retry.
 fn one_shot(case: &Analysis<'_>, id: Id) -> bool {
     case.trace.jobs.get(&id).is_some_and(|job| {
         let once = matches!(job.spec().job_type, JobType::RealTime | JobType::TriggerTime);
@@ -107,7 +109,7 @@ fn not_found(case: &Analysis<'_>, finding: &mut Finding, cancel: &Cancelled) {
                 let named = spec.task_id == *task_id && spec.node_group == *node_group;
                 *index < cancel.index && named
             })
-            // The last one that had the key is meant; where that was deleted, no earlier one is.
+            // A key refers to the last job that had it. If that job was deleted, the key refers to no job.
             .max_by_key(|(_, job)| {
                 let revived = job.retried.iter().filter(|index| **index < cancel.index).max();
                 job.revisions[0].0.max(revived.copied().unwrap_or(0))
@@ -116,6 +118,9 @@ fn not_found(case: &Analysis<'_>, finding: &mut Finding, cancel: &Cancelled) {
     };
     let deleted = |id: &Id| case.trace.jobs[id].deleted.is_some_and(|(deleted, _)| deleted <= cancel.index);
     if let Some(id) = known.filter(|id| id.index() < cancel.index && !deleted(id)) {
-        finding.violation(format!("index {}: {:?} was not found and is {id}", cancel.index, cancel.target));
+        finding.violation(format!(
+            "index {}: {:?} was not found, but exists as {id}",
+            cancel.index, cancel.target
+        ));
     }
 }

@@ -16,14 +16,14 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         let OperationResult::Cancelled(CancelResult::Cancelled(id)) = &operation.answer else { continue };
         let Some(answered) = operation.ended else { continue };
         finding.checked(1);
-        finding.count("answered cancelled", 1);
+        finding.count("returned CANCELLED", 1);
         let job = case.trace.jobs.get(id);
         if job.is_some_and(|job| !job.retried.is_empty()) {
-            finding.count("run again by hand, not judged", 1);
+            finding.count("rerun manually, not checked", 1);
             continue;
         }
         let prefix = format!("{id}/");
-        // Earlier runs of a periodic job are its own; of a one-shot job there is only the one of each revision.
+        // Earlier runs of a recurring job may have started. A one-shot job has only one run per revision.
         let periodic = job.is_none_or(|job| job.revisions.iter().any(|(.., spec)| spec.is_periodic()));
         let replaced = job.map(|job| replaced(case, operation, *id, job)).unwrap_or_default();
         finding.count("executions of replaced revisions", replaced.len());
@@ -33,7 +33,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         let begun = seen.find(|exec| exec.ev == ExecEvent::Begin && counts(exec.t, exec.execution));
         if let Some(begun) = begun {
             finding.violation(format!(
-                "{id} was answered cancelled at {} ({}), and {} began {} at {}",
+                "the cancel of {id} returned CANCELLED at {} ({}), but {} started {} at {}",
                 case.when(answered),
                 operation.req,
                 begun.tracker,
@@ -46,7 +46,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             effects.find(|effect| effect.run.starts_with(&prefix) && counts(effect.t, effect.execution));
         if let Some(effect) = effect {
             finding.violation(format!(
-                "{id} was answered cancelled at {} ({}), and {} wrote at {}",
+                "the cancel of {id} returned CANCELLED at {} ({}), but {} wrote at {}",
                 case.when(answered),
                 operation.req,
                 effect.run,
@@ -57,8 +57,8 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-/// Executions that were dispatched before the revision that the cancel met, and had ended before the cancel. A replaced
-/// revision gets no further execution, so whatever was dispatched later is of the run that was answered.
+/// Returns the executions that were dispatched before the cancelled revision and ended before the cancel. A
+/// replaced revision gets no further executions, so every later dispatch belongs to the cancelled run.
 fn replaced(case: &Analysis<'_>, operation: &Operation, id: Id, job: &JobTrace) -> Vec<Id> {
     let Some(index) = operation.pos else { return Vec::new() };
     let met = job.revisions.iter().zip(&job.dispatched).rev().find(|((at, ..), _)| *at <= index);

@@ -53,7 +53,7 @@ pub(crate) enum Command {
     },
     Return {
         executions: Vec<Id>,
-        /// Whether user code had begun.
+        /// Whether user code had started.
         #[serde(default)]
         began: bool,
     },
@@ -70,16 +70,16 @@ pub(crate) enum Command {
     BizLog(Value),
     Expire {},
     SetLimits(Value),
-    /// Series: no job is touched.
+    /// Updates time series, and changes no job.
     Stats {},
     SetAlarms(Value),
     SetJobAlarms(Value),
     AlarmsTold(Value),
     SilenceAlarm(Value),
     RaiseLevel(Value),
-    /// What the audit has and no other command does.
+    /// Writes an audit record for an event that has no command of its own.
     Note(Value),
-    /// An act that carries no key of its own.
+    /// Adds an idempotency key to a command that has none.
     Once {
         request: Option<Request>,
         act: Box<Command>,
@@ -108,7 +108,7 @@ pub(crate) struct FeedbackFailure {
 }
 
 impl Command {
-    /// The name by which the request is recognised when it comes again.
+    /// Returns the idempotency key that identifies retries of the request.
     pub(crate) fn request(&self) -> Option<&Request> {
         match self {
             Command::Submit { request, .. }
@@ -132,7 +132,7 @@ pub(crate) enum Request {
 }
 
 impl Request {
-    /// As a history names it: the request id, or `client:sequence`.
+    /// Returns the request's name in the history: the request id, or `client:sequence`.
     pub(crate) fn name(&self) -> String {
         match self {
             Request::Id { id } => id.clone(),
@@ -153,7 +153,7 @@ pub(crate) enum JobRef {
 pub(crate) struct JobActionCommand {
     pub(crate) request: Option<Request>,
     pub(crate) job: JobRef,
-    /// 0 is any.
+    /// 0 matches any revision.
     #[serde(default)]
     pub(crate) expected_revision: u64,
 }
@@ -203,10 +203,10 @@ pub(crate) struct JobPlan {
     pub(crate) job: Id,
     pub(crate) revision: u64,
     pub(crate) after: WallTime,
-    /// When the job was resumed, if no plan came since.
+    /// The time at which the job was resumed, if this is the first plan since then.
     #[serde(default)]
     pub(crate) resumed: Option<WallTime>,
-    /// What fell due while it was suspended.
+    /// The occurrences that became due while the job was suspended.
     #[serde(default)]
     pub(crate) suspended: Option<SkippedRange>,
     #[serde(default)]
@@ -234,7 +234,7 @@ pub(crate) struct Spec {
     #[serde(default)]
     pub(crate) kind: String,
     pub(crate) job_type: JobType,
-    /// Of a trigger-time job.
+    /// The due time of a trigger-time job.
     #[serde(default)]
     pub(crate) due: Option<WallTime>,
     #[serde(default)]
@@ -243,7 +243,7 @@ pub(crate) struct Spec {
     pub(crate) zone: Option<String>,
     #[serde(default, alias = "interval")]
     pub(crate) interval_ms: Option<DurationMs>,
-    /// -1 or absent is for ever.
+    /// The job repeats forever if this is -1 or absent.
     #[serde(default)]
     pub(crate) count: Option<i64>,
     #[serde(default, alias = "first_time")]
@@ -287,7 +287,7 @@ impl Spec {
         matches!(self.job_type, JobType::Cron | JobType::Repeat)
     }
 
-    /// How many instants a repeat job has; none for ever.
+    /// Returns the number of occurrences of a repeat job, or `None` if it is unlimited.
     pub(crate) fn repeats(&self) -> Option<u64> {
         self.count.and_then(|count| u64::try_from(count).ok())
     }
@@ -303,7 +303,7 @@ pub(crate) enum JobType {
 }
 
 impl JobType {
-    /// As a list's filter names it.
+    /// Returns the name that list filters use.
     pub(crate) fn word(self) -> &'static str {
         match self {
             JobType::RealTime => "real_time",

@@ -25,7 +25,7 @@ fn seen_is_agreed(case: &Analysis<'_>, finding: &mut Finding) {
             && let Some(other) = begun.insert(exec.execution, exec)
         {
             finding.violation(format!(
-                "{} was begun on {} at {} and again on {} at {}",
+                "{} started on {} at {} and again on {} at {}",
                 Id(exec.execution),
                 other.tracker,
                 case.when(other.t),
@@ -40,7 +40,7 @@ fn seen_is_agreed(case: &Analysis<'_>, finding: &mut Finding) {
         finding.count("executions seen by TaskTrackers", 1);
         let Some(i) = case.trace.by_id.get(&Id(token)) else {
             let text =
-                format!("{} began {} of {}, which is not in the log", exec.tracker, Id(token), exec.run);
+                format!("{} started {} of {}, which is not in the log", exec.tracker, Id(token), exec.run);
             if whole {
                 finding.violation(text)
             } else {
@@ -86,7 +86,7 @@ fn dispatches_are_in_order(case: &Analysis<'_>, finding: &mut Finding) {
         }
         let Some(session) = case.trace.trackers.get(&execution.session) else {
             finding.violation(format!(
-                "{} was dispatched to {}, which is no session",
+                "{} was dispatched to the unknown session {}",
                 execution.id, execution.session
             ));
             continue;

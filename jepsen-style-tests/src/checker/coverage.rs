@@ -10,9 +10,9 @@ use super::reply::CompleteResult;
 use super::trace::End;
 use crate::history::format::FaultOutcome;
 
-/// The machine may stand still for one part in so many.
+/// The host may stall for at most 1/n of the test run.
 const STALLED_ONE_IN: u64 = 20;
-/// Below this a run is a smoke test.
+/// A test run with fewer acknowledged operations is only a smoke test.
 const ANSWERED_MIN: usize = 20;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
@@ -31,8 +31,8 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let stale = stale.filter(|completed| completed.answer == CompleteResult::Stale).count();
     let terms: std::collections::BTreeSet<u64> = case.log.entries.values().map(|entry| entry.term).collect();
     let counts = [
-        ("operations answered", answered.len()),
-        ("answered under faults", under_faults),
+        ("operations acknowledged", answered.len()),
+        ("acknowledged during faults", under_faults),
         ("outcome unknown", unknown),
         ("executions", case.trace.executions.len()),
         ("reclaimed", reclaimed),
@@ -45,7 +45,10 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     }
     finding.checked(answered.len());
     if answered.len() < ANSWERED_MIN {
-        finding.doubt(format!("only {} operations were answered; at least {ANSWERED_MIN}", answered.len()));
+        finding.doubt(format!(
+            "only {} operations were acknowledged; at least {ANSWERED_MIN} are required",
+            answered.len()
+        ));
     }
     if case.trace.executions.is_empty() {
         finding.doubt("nothing was executed");
@@ -55,13 +58,13 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-/// A run on a machine that itself stood still is about the machine.
+/// Checks for host stalls. If there were too many, the history reflects the host rather than Raftsman.
 fn machine(case: &Analysis<'_>, finding: &mut Finding) {
     let info = &case.evidence.info;
     let lasted_ms = info.drained_ns.saturating_sub(info.started_ns) / 1_000_000;
-    finding.count("ms the machine stood still", usize::try_from(info.stalled_ms).unwrap_or(usize::MAX));
+    finding.count("ms of host stalls", usize::try_from(info.stalled_ms).unwrap_or(usize::MAX));
     if info.stalled_ms * STALLED_ONE_IN > lasted_ms {
-        finding.doubt(format!("the machine stood still for {} of {lasted_ms} ms", info.stalled_ms));
+        finding.doubt(format!("the host stalled for {} of {lasted_ms} ms", info.stalled_ms));
     }
 }
 
@@ -83,8 +86,8 @@ fn faults(case: &Analysis<'_>, finding: &mut Finding, answered_under_faults: usi
         return;
     }
     if installed.is_empty() {
-        finding.doubt(format!("none of the faults {} came about", wanted.join(", ")));
+        finding.doubt(format!("none of the faults {} was injected", wanted.join(", ")));
     } else if answered_under_faults == 0 {
-        finding.doubt("no operation was answered while a fault was in place");
+        finding.doubt("no operation was acknowledged during a fault");
     }
 }

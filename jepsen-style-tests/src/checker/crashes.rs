@@ -4,13 +4,14 @@
 use super::analysis::Analysis;
 use super::finding::Finding;
 
-/// Faults after which a process may end itself loudly.
+/// The faults after which a process may exit with an error.
 const MEANT_TO: &[&str] = &["dead", "wipe", "full"];
 
-/// The panic of a failpoint names the crate whose place it is; any other panic of an armed process is a finding.
+/// A failpoint's panic has the path of the `fail` crate. Any other panic is a violation, even with failpoints
+/// enabled.
 const FAILPOINT: &str = "/fail-";
 
-/// What the harness writes down when a process ends that nobody ended.
+/// The fault kind that the harness records when a process exits unexpectedly.
 const UNEXPECTED_END: &str = "unexpected_end";
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
@@ -27,7 +28,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         if crash.line.contains(FAILPOINT) && armed(&crash.node) {
             finding.count("panics at failpoints", 1);
         } else if excused(&crash.node) {
-            finding.count("crashes where a fault meant it", 1);
+            finding.count("crashes caused by a fault", 1);
         } else {
             finding.violation(format!("{}: {}", crash.node, crash.line));
         }
@@ -35,10 +36,10 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     for end in case.faults.iter().filter(|fault| fault.what == UNEXPECTED_END) {
         for node in end.targets.iter().filter(|target| case.evidence.info.nodes.contains(target)) {
             if excused(node) {
-                finding.count("ends where a fault meant it", 1);
+                finding.count("exits caused by a fault", 1);
             } else {
                 finding.violation(format!(
-                    "{node} ended by itself at {}: {}",
+                    "{node} exited unexpectedly at {}: {}",
                     case.when(end.from),
                     end.detail
                 ));

@@ -24,7 +24,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         let tasks = operation.task_ids();
         if tasks.len() != answers.len() {
             finding.violation(format!(
-                "{} asked for {} jobs and was answered for {}",
+                "{} submitted {} jobs but received {} results",
                 operation.req,
                 tasks.len(),
                 answers.len()
@@ -40,7 +40,8 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-/// Lists of everything, read page by page after the heal: each must have every job that was acknowledged before.
+/// Checks the unfiltered lists that were read after healing. Each must contain every job that was
+/// acknowledged before its first page was requested.
 fn left_out(case: &Analysis<'_>, finding: &mut Finding) {
     let healed = case.evidence.info.healed_ns;
     let mut open: BTreeMap<String, (u64, BTreeSet<Id>)> = BTreeMap::new();
@@ -63,11 +64,14 @@ fn left_out(case: &Analysis<'_>, finding: &mut Finding) {
             open.insert(page.next.clone(), (begun, listed));
             continue;
         }
-        finding.count("lists of everything", 1);
+        finding.count("unfiltered lists", 1);
         for (id, req) in acknowledged_before(case, begun) {
             let deleted = case.trace.jobs.get(&id).is_some_and(|job| job.deleted.is_some());
             if !listed.contains(&id) && !deleted {
-                finding.violation(format!("{req}: {id} was acknowledged and is in no page of {}", read.req));
+                finding.violation(format!(
+                    "{req}: {id} was acknowledged but is missing from the list {}",
+                    read.req
+                ));
             }
         }
     }
@@ -113,15 +117,15 @@ fn acknowledged(
         _ => {}
     }
     match last_reads.get(&id) {
-        _ if made.is_some_and(|job| job.deleted.is_some()) => finding.count("deleted since", 1),
+        _ if made.is_some_and(|job| job.deleted.is_some()) => finding.count("deleted later", 1),
         Some((_, Some(_))) => finding.count("read at the end", 1),
         Some((t, None)) => finding.violation(format!(
-            "{}: {task} was acknowledged as {id} and was not found at {}",
+            "{}: {task} was acknowledged as {id} but was not found at {}",
             operation.req,
             case.when(*t)
         )),
         None => {
-            finding.count("not read at the end, found in the log alone", 1);
+            finding.count("found only in the log, not read at the end", 1);
             if made.is_none() {
                 finding.doubt(format!("{}: {id} is neither in the log nor read at the end", operation.req));
             }
@@ -129,7 +133,7 @@ fn acknowledged(
     }
 }
 
-/// The last answer about each job that was asked for after all had been healed.
+/// Returns the last read of each job after all faults were healed.
 fn last_reads<'a>(case: &'a Analysis<'_>) -> BTreeMap<Id, (u64, Option<&'a ObservedJob>)> {
     let mut last = BTreeMap::new();
     let healed = case.evidence.info.healed_ns;
@@ -158,7 +162,7 @@ fn unasked(case: &Analysis<'_>, finding: &mut Finding, attempted: &BTreeSet<Stri
     for (id, job) in &case.trace.jobs {
         let task = &job.revisions[0].2.task_id;
         if !attempted.contains(task) {
-            finding.violation(format!("{id} ({task}) is in the log and nobody asked for it"));
+            finding.violation(format!("{id} ({task}) is in the log, but no client submitted it"));
         }
     }
 }

@@ -15,15 +15,15 @@ pub(crate) struct Evidence {
     pub(crate) effects: Vec<Effect>,
     pub(crate) heard: Vec<ReceivedFeedback>,
     pub(crate) faults: Vec<Fault>,
-    /// What JobClients with a FailStore submitted and were answered.
+    /// The submissions of JobClients with a FailStore, and their results.
     pub(crate) saves: Vec<Save>,
-    /// What each node exported, by its name.
+    /// The log export of each node, by node name.
     pub(crate) logs: BTreeMap<String, Vec<AppliedEntry>>,
-    /// What nodes answered when they were asked for their digest.
+    /// The digests that the harness queried from the nodes.
     pub(crate) digests: Vec<NodeDigest>,
-    /// What nodes wrote to their standard error that only a crash writes.
+    /// The lines on the nodes' standard error that indicate a crash.
     pub(crate) crashes: Vec<CrashMarker>,
-    /// Lines that could not be read, and files that are missing: nothing is skipped in silence.
+    /// Unreadable lines and missing files. They are reported, never skipped silently.
     pub(crate) unreadable: Vec<String>,
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct CrashMarker {
 }
 
 impl Evidence {
-    /// The end of the recorded time.
+    /// Returns the latest recorded time.
     pub(crate) fn end_ns(&self) -> u64 {
         let ends = [
             self.history.iter().map(|event| event.t).max(),
@@ -53,12 +53,12 @@ impl Evidence {
         ends.into_iter().flatten().max().unwrap_or(0)
     }
 
-    /// The wall clock at the start of the run, nanoseconds since 1970, as its file says.
+    /// Returns the recorded wall clock time at the start of the test run, in nanoseconds since 1970.
     pub(crate) fn started_wall_ns(&self) -> Option<i128> {
         self.info.started_at.parse::<jiff::Timestamp>().ok().map(jiff::Timestamp::as_nanosecond)
     }
 
-    /// The machine's own wall clock at a monotonic moment: no clock of a node, which a fault may have bent.
+    /// Converts a monotonic time to the host's wall clock, which no fault can skew.
     pub(crate) fn wall_ns(&self, t: u64) -> Option<i128> {
         self.started_wall_ns().map(|start| start + i128::from(t) - i128::from(self.info.started_ns))
     }

@@ -9,7 +9,7 @@ use super::finding::Finding;
 use super::values::Id;
 use crate::history::format::{Save, SaveEvent};
 
-/// One submission, from its call to its answer.
+/// One submission, with its start time and its result.
 #[derive(Debug)]
 struct Submission<'a> {
     invoked: u64,
@@ -36,20 +36,19 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             ([id], _) => clients.entry(client).or_default().push((submission, *id)),
             ([], Some(answer)) => {
                 let text = format!(
-                    "{client}: {task} was answered {:?} at {} and is not there",
+                    "{client}: the submit of {task} returned {:?} at {}, but the job is not in the log",
                     answer.ev,
                     case.when(answer.t)
                 );
                 if whole { finding.violation(text) } else { finding.doubt(text) }
             }
-            ([], None) => finding.count("without a promise, and not there", 1),
-            (several, _) => {
-                finding.violation(format!("{client}: {task} is there {} times: {several:?}", several.len()))
-            }
+            ([], None) => finding.count("unacknowledged and not in the log", 1),
+            (several, _) => finding
+                .violation(format!("{client}: {task} is in the log {} times: {several:?}", several.len())),
         }
     }
     if !case.evidence.saves.iter().any(|save| save.ev == SaveEvent::Saved) {
-        finding.doubt("nothing was saved: the JobTrackers were never away for long enough");
+        finding.doubt("nothing was saved: the JobTrackers were never unavailable for long enough");
     }
     clients.into_iter().for_each(|(client, submissions)| in_order(case, &mut finding, client, submissions));
     finding
@@ -60,7 +59,7 @@ fn word(submission: &Submission<'_>) -> &'static str {
         Some(SaveEvent::Committed) => "accepted",
         Some(SaveEvent::Saved) => "saved",
         Some(SaveEvent::Failed) => "refused",
-        Some(SaveEvent::Invoke) | None => "not answered",
+        Some(SaveEvent::Invoke) | None => "without a result",
     }
 }
 
@@ -80,7 +79,7 @@ fn submissions<'a>(case: &'a Analysis<'_>) -> BTreeMap<(&'a str, &'a str), Submi
     all
 }
 
-/// What began later than another one was answered is later in the log.
+/// Checks that a submission that started after another one returned is later in the log.
 fn in_order(case: &Analysis<'_>, finding: &mut Finding, client: &str, mut all: Vec<(Submission<'_>, Id)>) {
     all.sort_by_key(|(submission, _)| submission.invoked);
     let mut answered: Vec<(u64, Id, &str)> = all
@@ -99,7 +98,8 @@ fn in_order(case: &Analysis<'_>, finding: &mut Finding, client: &str, mut all: V
         }
         if let Some((before, task)) = latest.filter(|(before, _)| before > id) {
             finding.violation(format!(
-                "{client}: {task} was answered before {id} was submitted at {}, and is {before}",
+                "{client}: {task} was acknowledged before {id} was submitted at {}, but has the later \
+                 id {before}",
                 case.when(submission.invoked)
             ));
         }

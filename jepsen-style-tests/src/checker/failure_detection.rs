@@ -7,9 +7,10 @@ use super::finding::Finding;
 use super::trace::{End, Execution};
 use crate::history::format::{ExecEvent, FaultOutcome};
 
-/// The default of `scheduler.reclaim_after`, the second that is promised beyond it, and a shared machine's slack.
+/// The default of `scheduler.reclaim_after`, plus the second that the guarantee allows, plus slack for a
+/// shared host.
 const PATIENCE_NS: u64 = (10 + 1 + 3) * 1_000_000_000;
-/// How long before a reclaim its cause may lie.
+/// The maximum time between a fault and a reclaim that it causes.
 const CAUSE_NS: u64 = 30_000_000_000;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
@@ -18,10 +19,10 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         let Some((index, End::Reclaimed)) = execution.ended else { continue };
         let Some(t) = time_of(case, index) else { continue };
         finding.checked(1);
-        finding.count("taken back", 1);
+        finding.count("reclaimed", 1);
         if !case.disturbed(t, t, CAUSE_NS) {
             finding.violation(format!(
-                "{} of {} was taken back at {} and nothing had disturbed its TaskTracker",
+                "{} of {} was reclaimed at {}, although no fault had affected its TaskTracker",
                 execution.id,
                 execution.run,
                 case.when(t)
@@ -32,11 +33,12 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         let held = case.trace.executions.iter().filter(|execution| held_through(case, execution, pause));
         for execution in held {
             finding.checked(1);
-            finding.count("held by somebody who stood still", 1);
+            finding.count("held by a paused TaskTracker", 1);
             let ended = execution.ended.and_then(|(index, _)| time_of(case, index));
             if ended.is_none_or(|ended| ended > pause.from + PATIENCE_NS) {
                 finding.violation(format!(
-                    "{} of {} stood still with {} from {} to {} and it was not taken back in time",
+                    "{} held run {} (execution {}) while paused from {} to {}, and the run was not \
+                     reclaimed in time",
                     pause.targets.join(", "),
                     execution.run,
                     execution.id,
@@ -49,14 +51,15 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-/// When an entry was made, on the run's own clock, as far as the machine's time tells.
+/// Estimates the monotonic time of a log entry from its cluster time.
 fn time_of(case: &Analysis<'_>, index: u64) -> Option<u64> {
     let at = case.log.entries.get(&index)?.at?;
     let since_start = i128::from(at.0) * 1_000_000 - case.evidence.started_wall_ns()?;
     u64::try_from(i128::from(case.evidence.info.started_ns) + since_start).ok()
 }
 
-/// A TaskTracker paused for longer than the patience, and nothing else disturbed meanwhile or shortly before.
+/// Returns whether the fault paused a TaskTracker beyond the reclaim deadline, with no other fault during the
+/// pause or shortly before it.
 fn stands_still(case: &Analysis<'_>, fault: &FaultWindow) -> bool {
     let trackers = !fault.targets.iter().any(|target| case.evidence.info.nodes.contains(target));
     let alone = !case.faults.iter().any(|other| {

@@ -8,12 +8,13 @@ use super::operation::{Operation, OperationResult};
 use super::reply::SubmitResult;
 use crate::history::format::ExecEvent;
 
-/// Three of four quiet jobs begin within one fourth of the time that a job of the flood waits. Who stands in the line waits for
-/// all of it; the last of the four may have met a new leader.
+/// The p75 wait of the quiet jobs must be at most 1/n of the median wait of the flooding jobs. A job in the
+/// same queue would wait just as long as they do. The slowest quarter is exempt, because a leader change may
+/// delay it.
 const PART: u64 = 4;
-/// A shorter line says nothing.
+/// The comparison is meaningless if the flooding jobs wait less than this.
 const LINE_NS: u64 = 2_000_000_000;
-/// How long the consequences of a fault may last.
+/// How long the effects of a fault may last.
 const AFTERMATH_NS: u64 = 20_000_000_000;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
@@ -28,7 +29,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             continue;
         }
         if call.failure.as_ref().is_some_and(|failure| failure.reason == "BUSY") {
-            finding.violation(format!("{} of the quiet group {group} was refused as BUSY", call.req));
+            finding.violation(format!("{} of the quiet group {group} was rejected as BUSY", call.req));
         }
         let waited = waited(case, call);
         quiet.extend(
@@ -38,28 +39,26 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     finding.checked(quiet.len());
     let line = part_of(&mut loud, 1, 2);
     let most = part_of(&mut quiet, 3, 4);
-    for (what, waited) in
-        [("ms of the line, median", line), ("ms that three of four quiet jobs waited", most)]
-    {
+    for (what, waited) in [("ms wait of flooding jobs, median", line), ("ms wait of quiet jobs, p75", most)] {
         finding.count(what, usize::try_from(waited.unwrap_or(0) / 1_000_000).unwrap_or(usize::MAX));
     }
     match (line, most) {
         (Some(line), Some(most)) if line >= LINE_NS => {
             if most > line / PART {
                 finding.violation(format!(
-                    "three of four quiet jobs waited up to {} ms, and one of the flood {} ms",
+                    "quiet jobs waited {} ms (p75), and flooding jobs {} ms (median)",
                     most / 1_000_000,
                     line / 1_000_000
                 ));
             }
         }
         (_, None) => {}
-        (_, Some(_)) => finding.doubt("the flood made no line that others could have stood in"),
+        (_, Some(_)) => finding.doubt("the flood built no backlog that could have delayed other jobs"),
     }
     finding
 }
 
-/// From the call to the first beginning, of a new job that was due at once.
+/// Returns the time from the submit of a new real-time job to its first start.
 fn waited(case: &Analysis<'_>, call: &Operation) -> Option<u64> {
     let OperationResult::Submitted(answers) = &call.answer else { return None };
     let [SubmitResult::Accepted(id)] = answers[..] else { return None };
@@ -68,7 +67,7 @@ fn waited(case: &Analysis<'_>, call: &Operation) -> Option<u64> {
     Some(begun.saturating_sub(call.invoked))
 }
 
-/// So many of so many are not above it.
+/// Returns the quantile `numerator / denominator` of the values.
 fn part_of(all: &mut [u64], some: usize, of: usize) -> Option<u64> {
     all.sort_unstable();
     all.get(all.len().saturating_sub(1) * some / of).copied()

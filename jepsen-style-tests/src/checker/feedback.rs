@@ -16,7 +16,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut handled: BTreeSet<RunRef> = BTreeSet::new();
     for heard in &case.evidence.heard {
         let Ok(run) = heard.run.parse::<RunRef>() else {
-            finding.violation(format!("{} is no run", heard.run));
+            finding.violation(format!("invalid run id {}", heard.run));
             continue;
         };
         let state = case.replay.model.jobs.get(&run.job).and_then(|job| job.runs.get(&run.number));
@@ -25,12 +25,17 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         match wanted.map(|run| run.state) {
             Some(State::Ended(fate)) if FinalState::from_word(&heard.state) == Some(fate) => {}
             Some(State::Ended(fate)) => {
-                finding.violation(format!("{run} was heard as {} and ended as {fate:?}", heard.state));
+                finding.violation(format!(
+                    "the feedback for {run} reported {}, but the run finished as {fate:?}",
+                    heard.state
+                ));
             }
-            // How its runs ended was forgotten with it.
-            None if is_deleted => finding.count("heard of a deleted job", 1),
-            Some(_) | None if !case.replay.is_whole() => finding.count("heard of an unknown end", 1),
-            Some(_) | None => finding.violation(format!("{run} was heard, and no end of it was wanted")),
+            // The final states of the runs were deleted with the job.
+            None if is_deleted => finding.count("received for a deleted job", 1),
+            Some(_) | None if !case.replay.is_whole() => {
+                finding.count("received for an unknown final state", 1)
+            }
+            Some(_) | None => finding.violation(format!("feedback for {run} was received, but none was due")),
         }
         let again = if heard.ok { !handled.insert(run) } else { false };
         finding.count(if heard.ok { "handled" } else { "handlers that failed" }, 1);
@@ -47,7 +52,8 @@ fn every_end_was_heard(case: &Analysis<'_>, finding: &mut Finding, handled: &BTr
             finding.checked(1);
             let run_ref = RunRef { job: *job, number: *number };
             if !handled.contains(&run_ref) {
-                let text = format!("{run_ref} ended as {:?} and nobody heard it", run.state);
+                let text =
+                    format!("{run_ref} finished as {:?}, but no client handled its feedback", run.state);
                 if case.replay.is_whole() { finding.violation(text) } else { finding.doubt(text) }
             }
         }
@@ -58,7 +64,8 @@ fn only_success_is_acknowledged(case: &Analysis<'_>, finding: &mut Finding, hand
     for (_, logged) in case.log.commands() {
         let Command::FeedbackHeard { runs, .. } = &logged.command else { continue };
         for run in runs.iter().filter(|run| !handled.contains(*run)) {
-            finding.violation(format!("{run} was acknowledged, and no handler had succeeded"));
+            finding
+                .violation(format!("the feedback for {run} was acknowledged, but no handler had succeeded"));
         }
     }
 }

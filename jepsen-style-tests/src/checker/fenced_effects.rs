@@ -25,9 +25,9 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
                 Id(before)
             )),
             (true, true) => finding.count("accepted", 1),
-            (false, false) => finding.count("refused as stale", 1),
+            (false, false) => finding.count("rejected as stale", 1),
             (false, true) => finding.violation(format!(
-                "an effect of {} by {} was refused at {}, and none newer had been accepted",
+                "an effect of {} by {} was rejected at {}, although no newer one had been accepted",
                 effect.run,
                 Id(token),
                 case.when(effect.t)

@@ -5,21 +5,21 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// How many examples of a violation are kept; all are counted.
+/// The maximum number of stored examples. All violations are counted.
 const EXAMPLES_MAX: usize = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Verdict {
     Valid,
-    /// Nothing of the run was about this rule.
+    /// The test run had nothing for this rule to check.
     NotExercised,
     Unknown,
     Invalid,
 }
 
 impl Verdict {
-    /// Of the whole run: any invalid, else any unknown, else valid.
+    /// Returns the worst verdict of the exercised rules, or unknown if no rule was exercised.
     pub(crate) fn combine(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
         verdicts
             .into_iter()
@@ -31,7 +31,7 @@ impl Verdict {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Finding {
-    /// How many things the rule was applied to.
+    /// The number of items that the rule checked.
     pub(crate) checked: u64,
     pub(crate) counts: BTreeMap<String, u64>,
     pub(crate) violations: u64,
@@ -55,7 +55,7 @@ impl Finding {
         }
     }
 
-    /// Something that could not be judged, and why.
+    /// Records why something could not be checked.
     pub(crate) fn doubt(&mut self, why: impl Into<String>) {
         let why = why.into();
         if !self.doubts.contains(&why) && self.doubts.len() < EXAMPLES_MAX {

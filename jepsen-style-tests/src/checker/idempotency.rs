@@ -17,10 +17,13 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         let Some(first) = replies.first() else { continue };
         finding.checked(1);
         if places.len() > 1 {
-            finding.count("requests that came more than once", 1);
+            finding.count("duplicate requests", 1);
         }
         if let Some(other) = replies.iter().find(|reply| reply != &first) {
-            finding.violation(format!("{request} came {} times: {first:?}, then {other:?}", places.len()));
+            finding.violation(format!(
+                "{request} is in the log {} times, with different replies: {first:?}, then {other:?}",
+                places.len()
+            ));
         }
     }
     let mut made_by = BTreeMap::new();
@@ -30,10 +33,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             let SubmitResult::Accepted(id) = answer else { continue };
             if let Some(other) = made_by.insert(*id, &operation.req).filter(|other| **other != operation.req)
             {
-                finding.violation(format!(
-                    "{other} and {} were both answered with the new job {id}",
-                    operation.req
-                ));
+                finding.violation(format!("{other} and {} both returned the new job {id}", operation.req));
             }
         }
     }

@@ -8,9 +8,9 @@ use super::operation::OperationResult;
 use super::reply::CancelResult;
 use crate::history::format::ExecEvent;
 
-/// The promise is a second; the rest is for a machine that is shared.
+/// The guarantee is one second. The rest is slack for a shared host.
 const TOLD_WITHIN_NS: u64 = 2_500_000_000;
-/// How long after a fault its consequences may last.
+/// How long the effects of a fault may last.
 const AFTERMATH_NS: u64 = 15_000_000_000;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
@@ -31,7 +31,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             let until = answered.max(begun) + TOLD_WITHIN_NS;
             let ended = of_it(ExecEvent::End);
             if ended.is_some_and(|ended| ended <= until) {
-                finding.count("ended by themselves in time", 1);
+                finding.count("finished before the deadline", 1);
                 continue;
             }
             let disturbed = case.disturbed(operation.invoked, until, AFTERMATH_NS);
@@ -40,14 +40,17 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             finding.checked(1);
             match of_it(ExecEvent::Interrupted) {
                 Some(told) if told <= until => {
-                    finding.count(if disturbed { "told around faults" } else { "told in time" }, 1);
+                    finding.count(
+                        if disturbed { "interrupted around faults" } else { "interrupted in time" },
+                        1,
+                    );
                 }
-                // It ended, or its process did: nobody was left to be told.
+                // The execution or its process ended, so there was nothing left to interrupt.
                 None if disturbed && ended.is_none_or(|ended| ended <= until) => {
                     finding.count("ended around faults", 1);
                 }
                 told => finding.violation(format!(
-                    "{} was answered cancel requested at {}, and {} was told {}",
+                    "the cancel of {} returned CANCEL_REQUESTED at {}; interrupt of {}: {}",
                     id,
                     case.when(answered),
                     execution.id,

@@ -15,17 +15,18 @@ use super::operation::{Operation, OperationResult, Outcome};
 use super::values::seconds;
 use job_state::{JobLifecycle, Op};
 
-/// Configurations that are looked at for one answer; beyond that the job is unknown.
+/// The maximum number of configurations that are explored per response. Beyond it, the job's verdict is
+/// unknown.
 const CONFIGURATIONS_MAX: usize = 200_000;
-/// Operations of one job that may be under way at once, for ever unknown ones included.
+/// The maximum number of concurrent operations on one job, including those whose outcome stays unknown.
 const OPEN_MAX: usize = 60;
 
-/// One operation as one job sees it.
+/// The part of an operation that concerns one job.
 #[derive(Clone, Debug)]
 struct Call {
     req: String,
     invoked: u64,
-    /// None of one whose answer never came.
+    /// `None` if no response arrived.
     ended: Option<u64>,
     op: Op,
 }
@@ -41,7 +42,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             SearchResult::None { stuck_at } => {
                 finding.violation(explain(&job, &calls, stuck_at, case.evidence.info.started_ns));
             }
-            SearchResult::TooMuch => finding.doubt(format!("{job}: too many orders to look at")),
+            SearchResult::TooMuch => finding.doubt(format!("{job}: too many orders to search")),
         }
     }
     finding
@@ -58,7 +59,8 @@ fn calls(case: &Analysis<'_>, finding: &mut Finding) -> BTreeMap<String, Vec<Cal
         for (i, task) in tasks.iter().enumerate() {
             match Op::of(operation, i) {
                 Some(op) => all.entry(task.clone()).or_default().push(call(operation, op)),
-                // Runs by hand bring an ended job back; a job that is deleted was never there.
+                // These actions are not modelled here: a manual run revives a finished job, and a delete
+                // erases it.
                 None if ["retry", "suspend", "resume", "trigger", "delete"]
                     .contains(&operation.f.as_str()) =>
                 {
@@ -68,7 +70,7 @@ fn calls(case: &Analysis<'_>, finding: &mut Finding) -> BTreeMap<String, Vec<Cal
             }
         }
     }
-    finding.count("jobs with acts by hand, not judged", beyond.len());
+    finding.count("jobs with manual actions, not checked", beyond.len());
     all.retain(|task, _| !beyond.contains(task));
     all
 }
@@ -84,7 +86,7 @@ fn call(operation: &Operation, op: Op) -> Call {
 #[derive(Debug, PartialEq)]
 enum SearchResult {
     AnOrder,
-    /// The answer that fits nowhere.
+    /// No order explains the response of this call.
     None {
         stuck_at: usize,
     },
@@ -109,7 +111,8 @@ fn search(calls: &[Call]) -> SearchResult {
             slots[slot] = Some(i);
             continue;
         }
-        let slot = slots.iter().position(|open| *open == Some(i)).expect("it was opened before");
+        let slot =
+            slots.iter().position(|open| *open == Some(i)).expect("an invocation precedes its response");
         match until_taken(&configurations, slot, &slots, calls) {
             None => return SearchResult::TooMuch,
             Some(next) if next.is_empty() => return SearchResult::None { stuck_at: i },
@@ -162,7 +165,7 @@ fn explain(job: &str, calls: &[Call], stuck_at: usize, start_ns: u64) -> String 
             format!("{} [{} .. {end}] {:?}", call.req, seconds(call.invoked, start_ns), call.op)
         })
         .collect();
-    format!("{job}: the answer to {} fits into no order of: {}", stuck.req, told.join("; "))
+    format!("{job}: no order of these operations explains the response to {}: {}", stuck.req, told.join("; "))
 }
 
 #[cfg(test)]
@@ -199,7 +202,7 @@ mod tests {
             call(60, 70, Op::Get { seen: Some(ObservedState::Ended(JOB, FinalState::Succeeded)) }),
         ];
         assert_eq!(search(&calls), SearchResult::AnOrder);
-        // A submit whose answer never came may have been done, or not.
+        // A submit without a response may or may not have taken effect.
         let lost = Op::Submit { periodic: false, replaces: false, answer: None };
         let seen = call(30, 40, cancel(CancelResult::Cancelled(JOB)));
         assert_eq!(search(&[call(0, None, lost.clone()), seen]), SearchResult::AnOrder);
@@ -216,7 +219,7 @@ mod tests {
             search(&[call(0, 10, submit()), call(20, 30, not_found.clone())]),
             SearchResult::None { stuck_at: 1 }
         );
-        // Concurrent with the submit it may stand before it.
+        // A cancel that is concurrent with the submit may be ordered before it.
         assert_eq!(search(&[call(0, 25, submit()), call(20, 30, not_found)]), SearchResult::AnOrder);
         let cancelled = cancel(CancelResult::Cancelled(JOB));
         let requested = cancel(CancelResult::CancelRequested(JOB));

@@ -5,11 +5,11 @@ use super::analysis::Analysis;
 use super::finding::Finding;
 use super::operation::{Operation, Outcome};
 
-/// How soon after the heal a first write is answered.
+/// The time after healing within which the first write must be acknowledged.
 const LEADER_NS: u64 = 5_000_000_000;
-/// How soon each node answers again.
+/// The time after healing within which every node must respond.
 const NODE_NS: u64 = 10_000_000_000;
-/// For a machine that is shared.
+/// Additional time for a shared host.
 const SLACK_NS: u64 = 5_000_000_000;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
@@ -18,26 +18,26 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let after: Vec<&Operation> =
         case.operations.iter().filter(|operation| operation.invoked >= healed).collect();
     if after.is_empty() {
-        finding.doubt("nothing was asked for after the heal");
+        finding.doubt("no operation was sent after healing");
         return finding;
     }
     let ok = |operation: &&&Operation| operation.outcome == Outcome::Ok;
     let writes = after.iter().filter(ok).filter(|operation| operation.is_mutation());
     match writes.filter_map(|operation| operation.ended).min() {
         None if after.iter().any(|operation| operation.is_mutation()) => {
-            finding.violation("no write was answered after the heal");
+            finding.violation("no write was acknowledged after healing");
         }
-        None => finding.doubt("nothing was written after the heal"),
+        None => finding.doubt("no write was sent after healing"),
         Some(first) => {
             finding.checked(1);
             let within = first - healed;
             finding.count(
-                "ms from the heal to the first write",
+                "ms from healing to the first write",
                 usize::try_from(within / 1_000_000).unwrap_or(0),
             );
             if within > LEADER_NS + SLACK_NS {
                 finding.violation(format!(
-                    "the first write after the heal was answered at {}",
+                    "the first write after healing was acknowledged only at {}",
                     case.when(first)
                 ));
             }
@@ -59,9 +59,9 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             match through(read) {
                 (_, true) => finding.checked(1),
                 (true, false) => {
-                    finding.violation(format!("no {word} through {node} was answered after the heal"))
+                    finding.violation(format!("no {word} through {node} succeeded after healing"))
                 }
-                (false, false) => finding.doubt(format!("no {word} was asked of {node} after the heal")),
+                (false, false) => finding.doubt(format!("no {word} was sent to {node} after healing")),
             }
         }
     }
@@ -77,20 +77,21 @@ fn caught_up(case: &Analysis<'_>, finding: &mut Finding) {
         let last = log.iter().map(|entry| entry.index).max().unwrap_or(0);
         finding.checked(1);
         if last < acked {
-            finding.violation(format!("{node} ends at index {last}, {acked} was acknowledged"));
+            finding
+                .violation(format!("the log of {node} ends at index {last}, but {acked} was acknowledged"));
         }
     }
 }
 
 fn drained(case: &Analysis<'_>, finding: &mut Finding) {
     if !case.replay.is_whole() {
-        return finding.doubt("the replay ended early, so what is still under way is not known");
+        return finding.doubt("the replay ended early, so the active executions are unknown");
     }
     let model = &case.replay.model;
     let of_ended = model.executing().filter(|(_, run)| !model.jobs[&run.job].spec.is_periodic());
     let left: Vec<String> = of_ended.map(|(execution, run)| format!("{run} ({execution})")).collect();
     finding.count("still executing at the end", left.len());
     if !left.is_empty() {
-        finding.violation(format!("still executing when all should be drained: {}", left.join(", ")));
+        finding.violation(format!("still executing after the drain: {}", left.join(", ")));
     }
 }

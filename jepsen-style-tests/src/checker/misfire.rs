@@ -16,12 +16,12 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         runs.entry(execution.run.job).or_default().insert(execution.due);
     }
     for (id, job) in &case.trace.jobs {
-        // Runs by hand are due when they are asked for, and a new revision begins anew.
+        // Manual runs are due when they are requested, and a new revision restarts the schedule.
         if !job.spec().is_periodic() || job.revisions.len() > 1 || job.was_acted_on() {
             continue;
         }
         let (made, _, spec) = &job.revisions[0];
-        // Missed instants that ran, by the tick that made them due.
+        // Counts the missed occurrences that ran, by the tick that made them due.
         let mut stampede: BTreeMap<u64, usize> = BTreeMap::new();
         for due in runs.get(id).into_iter().flatten() {
             let Some((index, now)) = case.trace.first_tick(*made, *due) else { continue };
@@ -29,11 +29,11 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             if now - due <= spec.misfire_after_ms.0 {
                 continue;
             }
-            finding.count("missed instants that ran late", 1);
+            finding.count("missed occurrences that ran late", 1);
             *stampede.entry(index).or_default() += 1;
             if spec.misfire == Misfire::Skip {
                 finding.violation(format!(
-                    "{id} ran for {}, {} ms late, and its policy is to skip",
+                    "{id} ran for {}, {} ms late, although its policy is to skip",
                     WallTime(*due),
                     now - due
                 ));
@@ -46,7 +46,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         };
         for (index, count) in stampede.into_iter().filter(|(_, count)| *count > most) {
             finding.violation(format!(
-                "{id}: {count} missed instants ran after the tick at {index}, {most} may"
+                "{id}: {count} missed occurrences ran after the tick at {index}; the limit is {most}"
             ));
         }
     }

@@ -271,7 +271,7 @@ pub(crate) struct RuleFinding {
     pub(crate) finding: Finding,
 }
 
-/// All rules over one run, and the verdict of the whole.
+/// Evaluates all rules on one test run. Returns the overall verdict and each rule's finding.
 pub(crate) fn check(case: &Analysis<'_>) -> (Verdict, Vec<RuleFinding>) {
     let judged: Vec<RuleFinding> =
         RULES.iter().map(|rule| RuleFinding { rule: *rule, finding: (rule.judge)(case) }).collect();

@@ -20,7 +20,7 @@ use super::reply::CancelResult;
 use super::trace::{JobTrace, Suspension};
 use super::values::{Id, WallTime};
 
-/// How far beyond the end of a run plans are read.
+/// How far beyond the end of a revision its plans are checked.
 const HORIZON_MS: i64 = 3600 * 1000;
 
 /// One revision of a recurring job, and the range of state machine time in which it applies.
@@ -29,17 +29,19 @@ struct RevisionPeriod<'a> {
     number: u64,
     spec: &'a Spec,
     from: i64,
-    /// Where the next revision or a cancel ends it; else where the log ends.
+    /// The time at which the next revision or a cancel ends the period, or the end of the log.
     to: i64,
-    /// Ticks before this index were its own; one that shares the entry of its end may stand behind it.
+    /// Ticks before this index belong to the period. A tick at this index may follow the command that ended
+    /// it.
     to_index: u64,
-    /// A cancel, a delete or another revision ended it, or a suspend from which it was not resumed: not the end of the log.
+    /// True if the period was ended by a cancel, a delete, another revision or a suspend without a resume.
+    /// False if it lasts to the end of the log.
     was_ended: bool,
-    /// When it was resumed last.
+    /// The time of the last resume.
     resumed: i64,
 }
 
-/// A leader that has just come plans what it finds within this.
+/// The time within which a new leader plans the existing jobs.
 const PLANNING_MS: i64 = 2_000;
 
 pub(super) fn judge_cron(case: &Analysis<'_>) -> Finding {
@@ -47,14 +49,14 @@ pub(super) fn judge_cron(case: &Analysis<'_>) -> Finding {
     for era in eras(case, JobType::Cron) {
         let expression = era.spec.expression.as_deref().unwrap_or_default();
         if never_fires(expression) {
-            finding.violation(format!("{} was accepted, and {expression:?} never fires", era.id));
+            finding.violation(format!("{} was accepted, although {expression:?} never fires", era.id));
         }
         let zone = era.spec.zone.as_deref().unwrap_or_default();
         let job = &case.trace.jobs[&era.id];
         let planned_to = job.plans.iter().flat_map(|(_, plan)| plan.instants.iter().map(|at| at.0)).max();
         let until = planned_to.unwrap_or(era.to).min(era.to.saturating_add(HORIZON_MS)).max(era.to);
         match cron_instants(expression, zone, era.from, until) {
-            Err(why) => finding.doubt(format!("{}: {why} is not judged here", era.id)),
+            Err(why) => finding.doubt(format!("{}: the checker does not support {why}", era.id)),
             Ok(instants) => {
                 plans_follow(&mut finding, &era, job, &instants);
                 let demanded = demanded(case, &mut finding, &era, &instants, Some(job));
@@ -65,9 +67,9 @@ pub(super) fn judge_cron(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-/// How many of the instants must have a fate: those that a tick of the era saw, and where something ended it, those that
-/// were due then. Instants of a calendar are planned by a leader: those that none could plan, since none was in office when
-/// they became due, end with their job.
+/// Returns how many occurrences must have an outcome: those up to the period's last tick or, if a command
+/// ended the period, those that were due then. Cron occurrences need a leader to plan them. If no leader
+/// could do so before the job ended, they are exempt.
 fn demanded(
     case: &Analysis<'_>,
     finding: &mut Finding,
@@ -90,7 +92,7 @@ fn demanded(
             .map(|at| at.0)
     });
     let planned_to = ends.max().unwrap_or(i64::MIN);
-    // Who is resumed waits for its plan, too.
+    // A resumed job must also wait for its plan.
     let in_office = in_office_since(case, era.to_index).max(era.resumed).saturating_add(PLANNING_MS);
     let excused = |at: i64| at > planned_to && (at > ticked_to || era.to <= in_office);
     let demanded = instants[..due].partition_point(|at| !excused(*at));
@@ -98,7 +100,7 @@ fn demanded(
     demanded
 }
 
-/// When the leader came, by the machine's time, in whose term this index stands.
+/// Returns the cluster time at which the term of the entry at `index` started.
 fn in_office_since(case: &Analysis<'_>, index: u64) -> i64 {
     let mut before = case.log.entries.range(..=index).rev();
     let Some(term) = before.next().map(|(_, entry)| entry.term) else { return i64::MIN };
@@ -106,7 +108,7 @@ fn in_office_since(case: &Analysis<'_>, index: u64) -> i64 {
     of_term.filter_map(|(_, entry)| entry.at).map(|at| at.0).min().unwrap_or(i64::MAX)
 }
 
-/// A count of n gives n instants on the grid of the first one; without a count they never end.
+/// Checks that a count of n gives n evenly spaced occurrences, and that a job without a count never stops.
 pub(super) fn judge_repeat(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for era in eras(case, JobType::Repeat) {
@@ -134,14 +136,14 @@ fn eras<'a>(case: &'a Analysis<'_>, job_type: JobType) -> Vec<RevisionPeriod<'a>
                 }
                 CancelResult::AlreadyFinished { .. } | CancelResult::NotFound => None,
             });
-            // What is due when its job is deleted is forgotten with it; what a tick saw had its fate.
+            // A delete discards the due occurrences, so only those up to the previous tick have an outcome.
             let deleted = job.deleted.map(|(index, at)| {
                 let seen = case.trace.ticks.partition_point(|(tick, _)| *tick < index);
                 (index, case.trace.ticks[..seen].last().map_or(at, |(_, now)| at.min(*now)))
             });
             let ended = replaced.into_iter().chain(cancelled).chain(deleted).min();
             let (to_index, to) = ended.unwrap_or((last_index + 1, last_now));
-            // Of what it did not outlast no instant was planned.
+            // If the period ended during a suspension, no occurrence after the suspend was planned.
             let over = |rest: &&Suspension| {
                 rest.from.index <= to_index && rest.to.is_none_or(|resumed| resumed.index > to_index)
             };
@@ -166,17 +168,18 @@ fn eras<'a>(case: &'a Analysis<'_>, job_type: JobType) -> Vec<RevisionPeriod<'a>
     eras
 }
 
-/// The plans that were taken, one after another, are the calendar: no gap, no repeat, none of an old revision.
+/// Checks that the accepted plans together match the schedule, with no gap, no duplicate and no occurrence of
+/// an old revision.
 fn plans_follow(finding: &mut Finding, era: &RevisionPeriod<'_>, job: &JobTrace, instants: &[i64]) {
     let mut last = era.from;
     let mut rest = instants.iter().copied().peekable();
     for (index, plan) in &job.plans {
         if plan.revision != era.number || plan.after.0 != last && plan.resumed.is_none() {
-            // Refused, or of another revision.
+            // The plan was rejected or belongs to another revision.
             continue;
         }
         if plan.resumed.is_some() {
-            // What had been planned when it was suspended is planned anew.
+            // Occurrences that were planned before the suspension are planned again.
             let after = plan.after.0;
             rest = instants[instants.partition_point(|at| *at <= after)..].iter().copied().peekable();
             last = after;
@@ -190,10 +193,10 @@ fn plans_follow(finding: &mut Finding, era: &RevisionPeriod<'_>, job: &JobTrace,
         for at in &plan.instants {
             last = at.0;
             let Some(expected) = rest.next() else { continue };
-            finding.count("planned instants", 1);
+            finding.count("planned occurrences", 1);
             if at.0 != expected {
                 finding.violation(format!(
-                    "index {index}: {} planned {at} where its calendar has {}",
+                    "index {index}: {} planned {at}, but its schedule has {}",
                     era.id,
                     WallTime(expected)
                 ));
@@ -203,7 +206,8 @@ fn plans_follow(finding: &mut Finding, era: &RevisionPeriod<'_>, job: &JobTrace,
     }
 }
 
-/// A plan goes over a range of instants: as many as the calendar has.
+/// Checks that a skipped range counts as many occurrences as the schedule has in it. Returns the end of the
+/// range.
 fn gone_over(
     finding: &mut Finding,
     era: &RevisionPeriod<'_>,
@@ -217,7 +221,7 @@ fn gone_over(
     }
     if count != range.count {
         finding.violation(format!(
-            "index {index}: the plan of {} goes over {} instants up to {}, the calendar has {count}",
+            "index {index}: the plan of {} skips {} occurrences up to {}, but the schedule has {count}",
             era.id, range.count, range.last
         ));
     }
@@ -249,7 +253,7 @@ fn fates(
             }
             if numbers.len() > 1 {
                 finding.violation(format!(
-                    "{} has the runs {numbers:?} for the one instant {}",
+                    "{} has the runs {numbers:?} for the single occurrence {}",
                     era.id,
                     WallTime(*due)
                 ));
@@ -262,9 +266,13 @@ fn fates(
         finding.checked(1);
         finding.count("instants", 1);
         if let Some(ledger) = ledger {
-            finding.count("looked up in the ledger", 1);
+            finding.count("looked up in the run history", 1);
             if !ledger.rows.iter().any(|row| row.covers(*due)) {
-                finding.violation(format!("{}: the instant {} is not in the ledger", era.id, WallTime(*due)));
+                finding.violation(format!(
+                    "{}: the occurrence {} is not in the run history",
+                    era.id,
+                    WallTime(*due)
+                ));
                 continue;
             }
         }
@@ -275,17 +283,17 @@ fn fates(
         match skipped.iter().find(|settled| settled.covers(*due)) {
             Some(settled) => finding.count(settled.word(), 1),
             None if case.replay.is_whole() => {
-                finding.violation(format!("{}: the instant {} has no fate", era.id, WallTime(*due)));
+                finding.violation(format!("{}: the occurrence {} has no outcome", era.id, WallTime(*due)));
             }
-            None => finding.count("not followed, as the replay ended early", 1),
+            None => finding.count("not checked because the replay ended early", 1),
         }
     }
     if !case.replay.is_whole() {
-        finding.doubt("the replay ended early, so skipped instants are not known");
+        finding.doubt("the replay ended early, so the skipped occurrences are unknown");
     }
 }
 
-/// The job's ledger, read in one piece after the era had ended and all its runs with it.
+/// Returns the job's run history, if it was read in a single page after all runs had finished.
 fn ledger<'a>(case: &'a Analysis<'_>, era: &RevisionPeriod<'_>) -> Option<&'a RunHistoryPage> {
     let drained = case.evidence.info.drained_ns;
     let id = era.id.to_string();

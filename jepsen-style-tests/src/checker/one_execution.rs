@@ -17,7 +17,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     for execution in &trace.executions {
         finding.checked(1);
         if let Some(highest) = highest.filter(|highest| execution.id <= *highest) {
-            finding.violation(format!("the execution {} was made after {highest}", execution.id));
+            finding.violation(format!("execution {} was created after {highest}", execution.id));
         }
         highest = highest.max(Some(execution.id));
         finding.count("further attempts at a run", usize::from(!runs.insert(execution.run)));
@@ -25,7 +25,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         for other in &execution.beside {
             let same_run = trace.executions[trace.by_id[other]].run == execution.run;
             if same_run || relies {
-                let what = if same_run { "had it" } else { "of its previous cycle had not ended" };
+                let what = if same_run { "held the run" } else { "of its previous cycle had not ended" };
                 finding.violation(format!(
                     "{} was dispatched as {} at {} while {other} {what}",
                     execution.run, execution.id, execution.dispatched
@@ -34,12 +34,13 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         }
     }
     if case.trace.unanswered > 0 {
-        finding.doubt(format!("{} replies are not known", case.trace.unanswered));
+        finding.doubt(format!("{} replies are unknown", case.trace.unanswered));
     }
     finding
 }
 
-/// In all that was ever said of it; and never run by hand, which asks for no cycle.
+/// Returns whether all revisions rely on the previous cycle, and the job had no manual runs, which ignore
+/// that setting.
 fn relies_on_its_previous_cycle(job: &JobTrace) -> bool {
     let relies = job.revisions.iter().all(|(.., spec)| spec.rely_on_prev_cycle && spec.is_periodic());
     relies && job.retried.is_empty()

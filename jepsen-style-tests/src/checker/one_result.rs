@@ -23,7 +23,8 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
                 let current = trace.by_id.get(&execution).and_then(|i| trace.executions[*i].ended);
                 if run.is_some() && current.is_none_or(|(ended, _)| ended > index) {
                     finding.violation(format!(
-                        "index {index}: the completion of {execution} was stale while it had the run"
+                        "index {index}: the completion of {execution} was treated as stale, although it \
+                         held the run"
                     ));
                 }
             }
@@ -40,22 +41,23 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
                 }
             }
             CompleteResult::Accepted if said.contains(&(execution, completed.action)) => {
-                finding.count("completions that came again", 1);
+                finding.count("duplicate completions", 1);
             }
             CompleteResult::Accepted => finding.violation(format!(
-                "index {index}: the completion of {execution} was accepted, and it did not have the run {}",
+                "index {index}: the completion of {execution} was accepted, although it did not hold \
+                 the run {}",
                 run.map(|run| run.to_string()).unwrap_or_default()
             )),
         }
     }
     after_the_end(case, &mut finding);
     if trace.unanswered > 0 {
-        finding.doubt(format!("{} replies are not known", trace.unanswered));
+        finding.doubt(format!("{} replies are unknown", trace.unanswered));
     }
     finding
 }
 
-/// Nothing is dispatched of a run that has its result.
+/// Checks that no run is dispatched after its final result.
 fn after_the_end(case: &Analysis<'_>, finding: &mut Finding) {
     let mut ended = BTreeMap::new();
     for execution in &case.trace.executions {

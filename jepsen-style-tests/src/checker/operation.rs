@@ -18,10 +18,10 @@ pub(crate) struct Operation {
     pub(crate) job: Option<String>,
     pub(crate) node: Option<String>,
     pub(crate) invoked: u64,
-    /// None while it is open: as good as unknown for ever.
+    /// `None` if the outcome is unknown. The operation then stays open forever.
     pub(crate) ended: Option<u64>,
     pub(crate) outcome: Outcome,
-    /// What its client was told of a failure, or said itself.
+    /// The error that the client received or generated itself.
     pub(crate) failure: Option<Failure>,
     pub(crate) asked: Value,
     pub(crate) answer: OperationResult,
@@ -31,9 +31,9 @@ pub(crate) struct Operation {
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub(crate) struct Failure {
-    /// As the protocol names it, such as `BUSY`.
+    /// The protocol's name for the error reason, such as `BUSY`.
     pub(crate) reason: String,
-    /// When to come again.
+    /// How long the client should wait before it retries.
     pub(crate) retry_after_ms: Option<u64>,
     #[serde(skip)]
     pub(crate) at: u64,
@@ -49,7 +49,7 @@ pub(crate) enum Outcome {
 /// The result that a client received for an operation.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum OperationResult {
-    /// Not ok, or nothing that is checked.
+    /// The operation did not succeed, or its result is not checked.
     None,
     Submitted(Vec<SubmitResult>),
     Cancelled(CancelResult),
@@ -57,7 +57,7 @@ pub(crate) enum OperationResult {
     Refused(String),
     Got(Option<ObservedJob>),
     Listed(Page),
-    /// One page of a job's ledger.
+    /// One page of a job's run history.
     RunHistoryPage(RunHistoryPage),
     Unreadable(String),
 }
@@ -66,7 +66,7 @@ pub(crate) enum OperationResult {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Page {
     pub(crate) jobs: Vec<ObservedJob>,
-    /// The token of the next one; empty on the last.
+    /// The token of the next page. It is empty on the last page.
     pub(crate) next: String,
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct Page {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RunHistoryPage {
     pub(crate) rows: Vec<HistoryRow>,
-    /// It begins with the first row and ends with the last.
+    /// True if this page is the entire history.
     pub(crate) is_whole: bool,
 }
 
@@ -102,7 +102,7 @@ pub(crate) struct ObservedJob {
 }
 
 impl ObservedJob {
-    /// Its state in lower case, without the protocol's prefix.
+    /// Returns the state in lower case, without the protocol's prefix.
     pub(crate) fn word(&self) -> String {
         let state = self.state.to_ascii_lowercase();
         state.rsplit("state_").next().unwrap_or_default().to_owned()
@@ -130,18 +130,18 @@ impl Operation {
         matches!(self.f.as_str(), "get" | "list" | "heard")
     }
 
-    /// A read that said it may be stale has no part in real-time order.
+    /// Returns whether the read allowed stale data, which exempts it from the real-time order.
     pub(crate) fn is_stale_read(&self) -> bool {
         let consistency = self.asked.get("consistency").and_then(Value::as_str);
         consistency.is_some_and(|word| word.to_ascii_lowercase().ends_with("stale"))
     }
 
-    /// The node group of a submit of one job.
+    /// Returns the node group, if the operation submits a single job.
     pub(crate) fn node_group(&self) -> Option<&str> {
         self.asked.get("spec")?.get("node_group")?.as_str()
     }
 
-    /// The jobs that a submit asked for.
+    /// Returns the jobs of a submit.
     pub(crate) fn specs(&self) -> Result<Vec<Spec>, String> {
         let one = self.asked.get("spec").map(std::slice::from_ref);
         let many = self.asked.get("specs").and_then(Value::as_array).map(Vec::as_slice);
@@ -149,7 +149,7 @@ impl Operation {
         specs.map(|spec| Spec::deserialize(spec).map_err(|why| format!("{}: {why}", self.req))).collect()
     }
 
-    /// The task ids that it is about.
+    /// Returns the task ids that the operation refers to.
     pub(crate) fn task_ids(&self) -> Vec<String> {
         if let Some(job) = &self.job {
             return vec![job.clone()];
@@ -161,7 +161,7 @@ impl Operation {
     }
 }
 
-/// Pairs the lines; what is not well-formed is told.
+/// Pairs invocations with completions. Also returns a description of each malformed event.
 pub(crate) fn pair(history: &[Event]) -> (Vec<Operation>, Vec<String>) {
     let mut operations: Vec<Operation> = Vec::new();
     let mut open: BTreeMap<u64, usize> = BTreeMap::new();
@@ -173,22 +173,28 @@ pub(crate) fn pair(history: &[Event]) -> (Vec<Operation>, Vec<String>) {
         let p = event.p;
         if event.kind == EventKind::Invoke {
             if let Some(why) = retired.get(&p) {
-                wrong.push(format!("process {p} goes on with {} after {why} ended as unknown", event.req));
+                wrong.push(format!(
+                    "process {p} invoked {} after {why} ended with an unknown outcome",
+                    event.req
+                ));
             }
             if let Some(&i) = open.get(&p) {
-                wrong.push(format!("process {p} began {} inside {}", event.req, operations[i].req));
+                wrong.push(format!(
+                    "process {p} invoked {} while {} was in flight",
+                    event.req, operations[i].req
+                ));
             }
             open.insert(p, operations.len());
             operations.push(invoked(event));
             continue;
         }
         let Some(i) = open.remove(&p) else {
-            wrong.push(format!("process {p} ended {}, which it had not begun", event.req));
+            wrong.push(format!("process {p} completed {} without invoking it", event.req));
             continue;
         };
         let operation = &mut operations[i];
         if operation.req != event.req {
-            wrong.push(format!("process {p} began {} and ended {}", operation.req, event.req));
+            wrong.push(format!("process {p} invoked {} but completed {}", operation.req, event.req));
             continue;
         }
         operation.ended = Some(event.t);
@@ -240,7 +246,8 @@ fn answer(operation: &Operation, v: &Value) -> OperationResult {
     let of = v.get("answer").or_else(|| v.get("answers"));
     if let Some(refused) = of.and_then(|of| of.get("refused")) {
         let reason = refused.get("reason").and_then(Value::as_str).unwrap_or("?");
-        // At the door a live job with the same name is an error like others; in the log it is an answer of its own.
+        // The API reports a conflict with an active job as an error, while the log has a separate result for
+        // it.
         let holder = refused.get("job").and_then(|job| Id::deserialize(job).ok());
         return match holder.filter(|_| reason == "JOB_EXISTS") {
             Some(holder) => OperationResult::Submitted(vec![SubmitResult::Conflict(holder)]),
@@ -248,15 +255,19 @@ fn answer(operation: &Operation, v: &Value) -> OperationResult {
         };
     }
     let read = match operation.f.as_str() {
-        "submit" | "submit_batch" => of.ok_or("no answer".into()).and_then(submitted),
-        "cancel" => of.ok_or("no answer".into()).and_then(|of| {
+        "submit" | "submit_batch" => of.ok_or("the result is missing".into()).and_then(submitted),
+        "cancel" => of.ok_or("the result is missing".into()).and_then(|of| {
             CancelResult::deserialize(of)
                 .map(OperationResult::Cancelled)
                 .map_err(|why| format!("{why}: {of}"))
         }),
-        "suspend" | "resume" | "trigger" | "delete" => of.ok_or("no answer".into()).and_then(|of| {
-            ActionResult::deserialize(of).map(OperationResult::Acted).map_err(|why| format!("{why}: {of}"))
-        }),
+        "suspend" | "resume" | "trigger" | "delete" => {
+            of.ok_or("the result is missing".into()).and_then(|of| {
+                ActionResult::deserialize(of)
+                    .map(OperationResult::Acted)
+                    .map_err(|why| format!("{why}: {of}"))
+            })
+        }
         "get" => got(v),
         "list" => listed(v),
         "runs" => ledger(&operation.asked, v),

@@ -9,17 +9,17 @@ use super::finding::Finding;
 use super::values::Id;
 use crate::history::format::{Exec, ExecEvent};
 
-/// What keeps a TaskTracker's process from stopping itself.
+/// The faults that prevent a TaskTracker from stopping its executions.
 const PARALYSING: &[&str] = &["pause", "starv", "cpu", "freeze"];
 
 /// One attempt as its TaskTracker saw it.
 struct Attempt<'a> {
     begin: &'a Exec,
-    /// When its runner was told to stop.
+    /// The time at which the runner was interrupted.
     interrupted: Option<u64>,
-    /// None while nobody saw its end.
+    /// `None` if the end of the attempt was not observed.
     end: Option<u64>,
-    /// The last that was seen of its process: later it may have been dead.
+    /// The last observation of the attempt's process, which may have died afterwards.
     last_sign: u64,
 }
 
@@ -36,17 +36,18 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
                 continue;
             }
             if older.last_sign <= newer.begin.t {
-                finding.count("attempts of which nothing more was seen", 1);
+                finding.count("attempts without later observations", 1);
                 continue;
             }
             finding.count("overlaps", 1);
             if older.interrupted.is_some_and(|told| told <= newer.begin.t) {
-                finding.count("overlaps after it was told to stop", 1);
+                finding.count("overlaps after an interrupt", 1);
             } else if paralysed(case, older, newer.begin.t) {
-                finding.count("overlaps with a paralysed TaskTracker", 1);
+                finding.count("overlaps with a stalled TaskTracker", 1);
             } else {
                 finding.violation(format!(
-                    "{} of {} began on {} at {} while {} still ran on {} since {}, which nothing kept from stopping",
+                    "{} of {} started on {} at {} while {} was still running on {} (since {}), and no \
+                     fault prevented it from stopping",
                     Id(newer.begin.execution),
                     newer.begin.run,
                     newer.begin.tracker,
@@ -98,8 +99,9 @@ impl<'a> ProcessLifetimes<'a> {
         self.0[of.tracker.as_str()][&of.pid].1
     }
 
-    /// When the process that began it was killed, or at the latest when another of its name was first seen after the
-    /// last that was seen of it: two processes may bear one name at once.
+    /// Returns when the process that started an attempt died: at its kill, or at the latest when a successor
+    /// appeared. Two processes can share an identity, so a successor must appear after the process was last
+    /// observed.
     fn death(&self, case: &Analysis<'_>, begin: &Exec) -> Option<u64> {
         let kills = case.faults.iter().filter(|fault| {
             let kills = ["kill", "power", "restart"].iter().any(|word| fault.what.contains(word));

@@ -14,9 +14,9 @@ struct ResourceBound {
     allowed: fn(u64, u64) -> u64,
 }
 
-/// The write buffers and caches of both databases, and the layers over them: any work fills them in the end.
+/// The size of all write buffers and caches of both databases. Any workload fills them eventually.
 const BUFFERS_BYTES: u64 = 384 << 20;
-/// What a job with its result takes of them, payload and all: 4 to 7 KiB were measured.
+/// The buffer space for one job with its payload and result. Measurements gave 4 to 7 KiB.
 const KEPT_BYTES: u64 = 8 << 10;
 
 const QUANTITIES: [ResourceBound; 3] = [
@@ -25,9 +25,10 @@ const QUANTITIES: [ResourceBound; 3] = [
         of: |usage| usage.memory_bytes,
         allowed: |before, changes| before + (32 << 20) + BUFFERS_BYTES.min(changes * KEPT_BYTES),
     },
-    // Tables and logs become some files more; the flood had hundreds of connections, one after another.
+    // The databases may add a few files. A leak would be far larger, because the flood opens hundreds of
+    // connections.
     ResourceBound { what: "open files", of: |usage| usage.open_files, allowed: |before, _| before + 40 },
-    // Near, on a machine that is shared.
+    // The limit is generous, because the host may be shared.
     ResourceBound {
         what: "µs for a submit",
         of: |usage| usage.submit_us,
@@ -48,7 +49,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-/// What is not as it was, of each JobTracker.
+/// Describes each resource of each JobTracker that has not returned to normal.
 pub(crate) fn left_by(flood: &Flood) -> Vec<String> {
     let mut left = Vec::new();
     for before in &flood.before {

@@ -5,13 +5,13 @@ use super::analysis::Analysis;
 use super::finding::Finding;
 use super::operation::{Operation, Outcome};
 
-/// What says that there is too much to do, or to keep.
+/// The error reasons that indicate overload or a lack of disk space.
 const TOO_MUCH: [&str; 2] = ["BUSY", "DISK_LOW"];
-/// What a client hears, or says itself, when nobody answered: leaders change, and a machine may have no time. So these are
-/// no violation unless a third of the calls end so.
+/// The error reasons of calls that were not served. Leader changes and a busy host cause some of these, so
+/// they are a violation only if they affect more than a third of the calls.
 const NO_ANSWER: [&str; 6] =
     ["DEADLINE_EXCEEDED", "OUTCOME_UNKNOWN", "NO_LEADER", "NOT_LEADER", "NO_JOBTRACKER", "SHUTTING_DOWN"];
-/// The deadline of a call is a second; the rest is for a machine that is shared.
+/// The deadline of a call is one second. The rest is slack for a shared host.
 const HANGS_NS: u64 = 6_000_000_000;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
@@ -23,19 +23,20 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         all += 1;
         match (call.outcome, &call.failure) {
             (Outcome::Ok, _) => finding.count("taken", 1),
-            (_, None) => finding.violation(format!("{} was never answered", call.req)),
+            (_, None) => finding.violation(format!("{} never completed", call.req)),
             (_, Some(failure)) if TOO_MUCH.contains(&failure.reason.as_str()) => {
                 too_much += 1;
                 if failure.retry_after_ms.is_none_or(|delay| delay == 0) {
                     let (call, reason) = (&call.req, &failure.reason);
-                    finding.violation(format!(
-                        "{call} was refused as {reason}, and not told when to come again"
-                    ));
+                    finding.violation(format!("{call} was rejected as {reason} without a retry delay"));
                 }
             }
             (_, Some(failure)) if NO_ANSWER.contains(&failure.reason.as_str()) => silent += 1,
             (_, Some(failure)) => {
-                finding.violation(format!("{} was refused as {}, not as too much", call.req, failure.reason));
+                finding.violation(format!(
+                    "{} was rejected as {}, which does not indicate overload",
+                    call.req, failure.reason
+                ));
             }
         }
         if let Some(took) = took(call).filter(|took| *took > HANGS_NS) {
@@ -43,13 +44,13 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         }
     }
     finding.checked(all);
-    finding.count("told that it is too much", too_much);
-    finding.count("without an answer", silent);
+    finding.count("rejected for overload", too_much);
+    finding.count("without a response", silent);
     if silent * 3 > all {
-        finding.violation(format!("{silent} of {all} calls had no answer within their deadline"));
+        finding.violation(format!("{silent} of {all} calls had no response within their deadline"));
     }
     if too_much == 0 {
-        finding.doubt("nobody was told that it is too much: there was no flood");
+        finding.doubt("no call was rejected, so the cluster was not overloaded");
     }
     finding
 }

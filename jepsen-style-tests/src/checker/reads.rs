@@ -21,7 +21,7 @@ pub(crate) struct ReadComparison {
     pub(crate) filtered_pages: usize,
     pub(crate) jobs_listed: usize,
     pub(crate) wrong: Vec<String>,
-    /// Where the next page begins: behind which id, by its token.
+    /// Maps each page token to the id after which its page starts.
     tokens: BTreeMap<String, Id>,
 }
 
@@ -38,7 +38,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-/// Reads that may be stale go forward, on each JobTracker that lives on.
+/// Checks that the index of stale reads never decreases on a JobTracker that no fault affected.
 fn monotonic(case: &Analysis<'_>, finding: &mut Finding) {
     for node in &case.evidence.info.nodes {
         let stale = case.operations.iter().filter(|read| read.is_read() && read.is_stale_read());
@@ -55,10 +55,10 @@ fn monotonic(case: &Analysis<'_>, finding: &mut Finding) {
                 continue;
             }
             finding.checked(1);
-            finding.count("stale reads that went forward", 1);
+            finding.count("pairs of consecutive stale reads", 1);
             if shown < seen {
                 finding.violation(format!(
-                    "{second} through {node} named index {shown} after {first} had named {seen}"
+                    "{second} through {node} reported index {shown} after {first} had reported {seen}"
                 ));
             }
         }
@@ -66,7 +66,8 @@ fn monotonic(case: &Analysis<'_>, finding: &mut Finding) {
 }
 
 impl ReadComparison {
-    /// Where pages continue, known from all answers: a token may be used before the model comes to its page.
+    /// Collects all page tokens in advance, because a token may be used before the replay reaches the page
+    /// that returned it.
     pub(crate) fn of(operations: &[Operation]) -> ReadComparison {
         let pages = operations.iter().filter_map(|operation| match &operation.answer {
             OperationResult::Listed(page) if !page.next.is_empty() => {
@@ -77,7 +78,7 @@ impl ReadComparison {
         ReadComparison { tokens: pages.collect(), ..ReadComparison::default() }
     }
 
-    /// The model is at the read's index.
+    /// Compares a read with the model, which must be at the read's index.
     pub(crate) fn compare(&mut self, model: &Model, read: &Operation) {
         let wrong = match &read.answer {
             OperationResult::Got(seen) => {
@@ -105,10 +106,10 @@ impl ReadComparison {
         let mut shown = BTreeMap::new();
         for seen in &page.jobs {
             if shown.insert(seen.id, seen).is_some() {
-                return Some(format!("{} stands twice on one page", seen.id));
+                return Some(format!("{} appears twice on one page", seen.id));
             }
             if seen.id <= from {
-                return Some(format!("{} stands on a page that begins behind {from}", seen.id));
+                return Some(format!("{} appears on a page that starts after {from}", seen.id));
             }
             let wrong = job_is(model, seen);
             if wrong.is_some() {
@@ -118,8 +119,8 @@ impl ReadComparison {
         for (id, job) in model.jobs.range(from..).filter(|(id, _)| **id > from && **id <= to) {
             let listed = shown.contains_key(id);
             match filter.takes(model, *id, &job.spec) {
-                Some(true) if !listed => return Some(format!("{id} matches and was not listed")),
-                Some(false) if listed => return Some(format!("{id} was listed and does not match")),
+                Some(true) if !listed => return Some(format!("{id} matches but was not listed")),
+                Some(false) if listed => return Some(format!("{id} was listed but does not match")),
                 _ => {}
             }
         }
@@ -131,22 +132,22 @@ fn got(model: &Model, read: &Operation, seen: Option<&ObservedJob>) -> Option<St
     let Some(seen) = seen else {
         let asked = read.asked.get("job_id").and_then(Value::as_str);
         let known = asked.and_then(|id| id.parse().ok()).filter(|id| model.jobs.contains_key(id));
-        return known.map(|id: Id| format!("{id} was not found and is there"));
+        return known.map(|id: Id| format!("{id} exists but was not found"));
     };
     job_is(model, seen)
 }
 
-/// What of a job that was shown is not so.
+/// Describes how a job that was read differs from the model, if it does.
 fn job_is(model: &Model, seen: &ObservedJob) -> Option<String> {
     let Some(job) = model.jobs.get(&seen.id) else {
-        return Some(format!("{} was shown and is not there", seen.id));
+        return Some(format!("{} was returned but does not exist", seen.id));
     };
     let state = model.shown_state(seen.id)?;
     let shown = seen.word();
-    // An ended job is judged by one of its runs; the contract does not say by which.
+    // A finished job shows the state of one of its runs, and the protocol does not specify which.
     let both_ended = FinalState::from_word(state).is_some() && FinalState::from_word(&shown).is_some();
     let open = shown.is_empty() || (both_ended && job.spec.is_periodic());
-    (shown != state && !open).then(|| format!("{} was shown {shown} and is {state}", seen.id))
+    (shown != state && !open).then(|| format!("{} was returned as {shown} but is {state}", seen.id))
 }
 
 struct Filter<'a> {
@@ -176,7 +177,7 @@ impl Filter<'_> {
         texts.iter().any(|text| !text.is_empty()) || !self.states.is_empty()
     }
 
-    /// None where the contract leaves open which state a job shows.
+    /// Returns `None` if the protocol does not specify which state the job shows.
     fn takes(&self, model: &Model, id: Id, spec: &super::command::Spec) -> Option<bool> {
         let names = (self.node_group.is_empty() || self.node_group == spec.node_group)
             && (self.kind.is_empty() || self.kind == spec.kind)

@@ -12,13 +12,13 @@ use super::reply::Reply;
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     pub(crate) model: Model,
-    /// Recorded, else what the model says; in the order of an entry's commands.
+    /// The replies to each entry's commands, in order. The model supplies those that were not recorded.
     pub(crate) replies: BTreeMap<u64, Vec<Option<Reply>>>,
     pub(crate) compared: usize,
     pub(crate) filled_in: usize,
-    /// The first reply that is not the model's; the replay ends there.
+    /// The first reply that differs from the model's. The replay ends there.
     pub(crate) disagreement: Option<String>,
-    /// Why the replay ended early otherwise.
+    /// Any other reason why the replay ended early.
     pub(crate) stopped: Option<String>,
     pub(crate) reads: ReadComparison,
 }
@@ -39,7 +39,7 @@ impl Replay {
         }
         for (&index, entry) in &log.entries {
             if let Some((from, to)) = first_gap.filter(|(from, _)| index > *from) {
-                let why = format!("nobody exported the entries {from} to {to}");
+                let why = format!("no node exported the entries {from} to {to}");
                 replay.stopped.get_or_insert(why);
             }
             while let Some((_, read)) = reads.next_if(|(rdx, _)| *rdx < index) {
@@ -72,7 +72,7 @@ impl Replay {
             return recorded.cloned();
         }
         match (self.model.apply(command, recorded), recorded) {
-            (Err(why), _) => self.stopped = Some(format!("index {index}: the model does not know {why}")),
+            (Err(why), _) => self.stopped = Some(format!("index {index}: the model does not support {why}")),
             (Ok(told), None) => {
                 self.filled_in += 1;
                 return Some(told);
@@ -81,7 +81,7 @@ impl Replay {
                 self.compared += 1;
                 if told != *recorded {
                     self.disagreement = Some(format!(
-                        "index {index}: {command:?} was answered {recorded:?}, the model says {told:?}"
+                        "index {index}: {command:?} returned {recorded:?}, but the model expects {told:?}"
                     ));
                 }
             }

@@ -13,7 +13,8 @@ use super::values::{Id, RunRef, WallTime};
 pub(crate) enum Reply {
     Done {},
     ClientOpened(Id),
-    /// Of what came into the log: an element that was refused at the door is left out, as it is of the command's jobs.
+    /// The results of the jobs in the log. Jobs that were rejected before the proposal are omitted, as in the
+    /// command.
     #[serde(deserialize_with = "without_refused")]
     Submitted(Vec<SubmitResult>),
     Cancelled(CancelResult),
@@ -45,7 +46,7 @@ impl Reply {
         Reply::Refused(Rejection { reason: reason.into() })
     }
 
-    /// The ids that this reply names and that may have been made by it.
+    /// Returns the ids in this reply that its command may have allocated.
     pub(crate) fn ids(&self) -> Vec<Id> {
         match self {
             Reply::ClientOpened(id) | Reply::Online(id) => vec![*id],
@@ -79,7 +80,7 @@ pub(crate) enum SubmitResult {
 }
 
 impl SubmitResult {
-    /// The job that now does what was submitted; none of a conflict.
+    /// Returns the job that fulfils the submit, or `None` after a conflict or a rejection.
     pub(crate) fn job(&self) -> Option<Id> {
         match self {
             SubmitResult::Accepted(id) | SubmitResult::Exists(id) => Some(*id),
@@ -186,7 +187,7 @@ pub(crate) enum FinalState {
 }
 
 impl FinalState {
-    /// Also as states of jobs and runs are written, `RUN_STATE_SUCCEEDED`; none for a live one.
+    /// Parses a name such as `succeeded` or `RUN_STATE_SUCCEEDED`. Returns `None` if the state is not final.
     pub(crate) fn from_word(word: &str) -> Option<FinalState> {
         let word = word.to_ascii_lowercase();
         Some(match word.rsplit("state_").next().unwrap_or(&word) {
@@ -208,7 +209,8 @@ impl<'de> Deserialize<'de> for FinalState {
             Value::Object(object) if object.len() == 1 => object.keys().next().map(String::as_str),
             _ => None,
         };
-        word.and_then(FinalState::from_word).ok_or_else(|| D::Error::custom(format!("{value} is no fate")))
+        word.and_then(FinalState::from_word)
+            .ok_or_else(|| D::Error::custom(format!("invalid final state {value}")))
     }
 }
 

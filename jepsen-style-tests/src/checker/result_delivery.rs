@@ -10,14 +10,15 @@ use super::finding::Finding;
 use super::values::Id;
 use crate::history::format::ExecEvent;
 
-/// A runner's end is written down before its result is kept; a process that dies in between has nothing to report.
+/// The end of an execution is recorded before its result is stored. A process that dies in between has no
+/// result to report.
 const KEPT_WITHIN_NS: u64 = 500_000_000;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut reported: BTreeSet<Id> =
         case.trace.completions.iter().map(|completed| completed.execution).collect();
-    // Who was cut off at that moment gives back what it stopped, finished or not.
+    // A disconnected TaskTracker returns the executions that it stopped, even if they have just finished.
     for (_, logged) in case.log.commands() {
         if let Command::Return { executions, .. } = &logged.command {
             reported.extend(executions);
@@ -28,7 +29,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         let execution = Id(end.execution);
         let interrupted = case.seen_of(execution).any(|exec| exec.ev == ExecEvent::Interrupted);
         let died_then = case.faults.iter().any(|fault| {
-            // A second process of `w1` is the host `w1b`.
+            // The duplicate of `w1` runs on the host `w1b`.
             let hits = fault.targets.iter().any(|target| target.starts_with(&end.tracker));
             let ends = ["kill", "twin", "power"].iter().any(|word| fault.what.contains(word));
             // A failpoint ends the process at the end of its window.
@@ -42,7 +43,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         finding.checked(1);
         if !reported.contains(&execution) {
             let text = format!(
-                "{} ended {execution} of {} at {} and never reported it",
+                "{} finished {execution} of {} at {} but never reported it",
                 end.tracker,
                 end.run,
                 case.when(end.t)

@@ -8,11 +8,12 @@ use super::trace::Execution;
 use super::values::Id;
 use crate::history::format::{Exec, ExecEvent};
 
-/// The run's start is written down in milliseconds, and its two clocks are read one after the other.
+/// The measurement error. The start of the test run is recorded in milliseconds, and its two clocks are not
+/// read atomically.
 const READING_NS: i128 = 5_000_000;
-/// How late a first beginning may be while nothing disturbs it and slots are free, on a machine that is shared.
+/// How late a first attempt may start on a shared host, with free slots and without faults.
 const LATE_NS: i128 = 1_500_000_000;
-/// How long after a fault its consequences may last: the bound for a new leader, and reclaiming.
+/// How long the effects of a fault may last, including an election and reclaims.
 const AFTERMATH_NS: u64 = 20_000_000_000;
 
 pub(super) fn judge_early(case: &Analysis<'_>) -> Finding {
@@ -21,7 +22,7 @@ pub(super) fn judge_early(case: &Analysis<'_>) -> Finding {
         finding.checked(1);
         if late < -READING_NS {
             let text = format!(
-                "{} of {} began at {}, {:.3} ms before it was due",
+                "{} of {} started at {}, {:.3} ms before it was due",
                 Id(exec.execution),
                 exec.run,
                 case.when(exec.t),
@@ -57,7 +58,7 @@ pub(super) fn judge_late(case: &Analysis<'_>) -> Finding {
             let calm = case.calm_after(due, AFTERMATH_NS);
             if exec.t > calm.saturating_add(AFTERMATH_NS) && slots_were_free(case, execution) {
                 finding.violation(format!(
-                    "{} of {} began at {}, {:.0} ms late, with free slots and calm since {}",
+                    "{} of {} started at {}, {:.0} ms late, with free slots and no fault since {}",
                     execution.id,
                     execution.run,
                     case.when(exec.t),
@@ -70,7 +71,7 @@ pub(super) fn judge_late(case: &Analysis<'_>) -> Finding {
         quiet.push(late);
         if late > LATE_NS && slots_were_free(case, execution) {
             finding.violation(format!(
-                "{} of {} began at {}, {:.0} ms late, with free slots and without a fault",
+                "{} of {} started at {}, {:.0} ms late, with free slots and without a fault",
                 execution.id,
                 execution.run,
                 case.when(exec.t),
@@ -90,18 +91,19 @@ pub(super) fn judge_late(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-/// Each beginning with how late it was, nanoseconds.
+/// Returns each start event and its delay in nanoseconds.
 fn beginnings<'a>(case: &'a Analysis<'_>) -> impl Iterator<Item = (&'a Exec, i128)> {
     let begun = case.evidence.execs.iter().filter(|exec| exec.ev == ExecEvent::Begin);
     begun.filter_map(|exec| Some((exec, case.evidence.wall_ns(exec.t)? - i128::from(exec.due_ns))))
 }
 
-#[expect(clippy::cast_precision_loss, reason = "for people")]
+#[expect(clippy::cast_precision_loss, reason = "the value is only displayed")]
 fn ms(ns: i128) -> f64 {
     ns as f64 / 1e6
 }
 
-/// Between its due time and its dispatch its node group never had all slots taken.
+/// Returns whether no dispatch filled a TaskTracker's last slot between the execution's due time and its
+/// dispatch.
 fn slots_were_free(case: &Analysis<'_>, execution: &Execution) -> bool {
     let mut others = case.trace.executions.iter().filter(|other| {
         let within = other.dispatched_at >= execution.due && other.dispatched <= execution.dispatched;

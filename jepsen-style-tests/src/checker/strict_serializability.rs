@@ -24,7 +24,7 @@ fn positions(case: &Analysis<'_>, finding: &mut Finding) {
         let places = case.requests.get(&operation.req).map(Vec::as_slice).unwrap_or_default();
         match operation.outcome {
             Outcome::Fail if !places.is_empty() => finding.violation(format!(
-                "{} was refused as surely not applied and stands in the log at {}",
+                "{} was rejected as definitely not applied, but is in the log at {}",
                 operation.req, places[0].0
             )),
             Outcome::Fail => {}
@@ -39,16 +39,16 @@ fn positions(case: &Analysis<'_>, finding: &mut Finding) {
 
 fn answered(case: &Analysis<'_>, finding: &mut Finding, operation: &Operation, places: &[(u64, usize)]) {
     let Some(pos) = operation.pos else {
-        return finding.count("answers without a position", 1);
+        return finding.count("responses without a position", 1);
     };
     finding.checked(1);
     finding.count("answers", 1);
     if !case.log.entries.contains_key(&pos) {
-        return finding.doubt(format!("{}: nobody exported the entry {pos}", operation.req));
+        return finding.doubt(format!("{}: no node exported the entry {pos}", operation.req));
     }
     if !places.iter().any(|(index, _)| *index == pos) {
         return finding.violation(format!(
-            "{} ({}) was answered from {pos}, and the command there is not it",
+            "the response to {} ({}) has the position {pos}, but that entry does not contain the request",
             operation.req, operation.f
         ));
     }
@@ -56,17 +56,18 @@ fn answered(case: &Analysis<'_>, finding: &mut Finding, operation: &Operation, p
     let replies: Vec<&Reply> =
         at_pos.filter_map(|(index, place)| case.replay.replies.get(index)?.get(*place)?.as_ref()).collect();
     if replies.is_empty() {
-        return finding.doubt(format!("{}: nobody knows the reply at {pos}", operation.req));
+        return finding.doubt(format!("{}: the reply at {pos} is unknown", operation.req));
     }
     let same = replies.iter().any(|reply| match (&operation.answer, reply) {
         (OperationResult::Submitted(told), Reply::Submitted(applied)) => {
-            // What was refused at the door never came here.
+            // Jobs that were rejected before the proposal are not in the log.
             told.iter().filter(|answer| !matches!(answer, SubmitResult::Refused(_))).eq(applied)
         }
         (OperationResult::Cancelled(told), Reply::Cancelled(applied)) => told == applied,
         (OperationResult::Acted(told), Reply::Acted(applied)) => told == applied,
         (OperationResult::Refused(told), Reply::Refused(applied)) => *told == applied.reason,
-        // All that was asked for was refused at the door; the empty request is in the log, to be answered again.
+        // All jobs were rejected before the proposal. The empty request is logged so that a retry gets the
+        // same result.
         (OperationResult::Refused(told), Reply::Submitted(applied)) => {
             applied.is_empty() && told == "invalid_argument"
         }
@@ -75,7 +76,7 @@ fn answered(case: &Analysis<'_>, finding: &mut Finding, operation: &Operation, p
     });
     if !same {
         finding.violation(format!(
-            "{} ({}) was told {:?}; at {pos} it got {:?}",
+            "{} ({}) returned {:?}, but the reply at {pos} is {:?}",
             operation.req, operation.f, operation.answer, replies[0]
         ));
     }
@@ -84,7 +85,7 @@ fn answered(case: &Analysis<'_>, finding: &mut Finding, operation: &Operation, p
 fn replies(case: &Analysis<'_>, finding: &mut Finding) {
     let replay = &case.replay;
     finding.checked(replay.compared);
-    finding.count("replies that the model gave too", replay.compared);
+    finding.count("replies compared with the model", replay.compared);
     finding.count("replies filled in by the model", replay.filled_in);
     if let Some(disagreement) = &replay.disagreement {
         finding.violation(disagreement.clone());
@@ -94,7 +95,8 @@ fn replies(case: &Analysis<'_>, finding: &mut Finding) {
     }
 }
 
-/// A sweep over invocations and completions: nothing stands at or before what had been answered before it began.
+/// Sweeps over invocations and completions, and checks that no operation is ordered before one that completed
+/// before it started.
 fn real_time(case: &Analysis<'_>, finding: &mut Finding) {
     let ok = case.operations.iter().filter(|operation| operation.outcome == Outcome::Ok);
     let mut edges: Vec<(u64, bool, &Operation)> = Vec::new();
@@ -102,7 +104,7 @@ fn real_time(case: &Analysis<'_>, finding: &mut Finding) {
         edges.push((operation.invoked, true, operation));
         edges.extend(operation.ended.map(|ended| (ended, false, operation)));
     }
-    // At the same nanosecond they count as concurrent: invocations first.
+    // Operations that touch at the same nanosecond count as concurrent, so invocations sort first.
     edges.sort_by_key(|(t, begins, _)| (*t, !*begins));
     let mut written: Option<(u64, &Operation)> = None;
     let mut read: Option<(u64, &Operation)> = None;
@@ -115,8 +117,8 @@ fn real_time(case: &Analysis<'_>, finding: &mut Finding) {
             continue;
         }
         let (written_before, read_before) = floor.get(&operation.req).copied().unwrap_or((None, None));
-        finding.count("positions held against real time", 1);
-        // A write stands behind all that was written or read before it; a read may stand where another did.
+        finding.count("positions checked against real time", 1);
+        // A write needs a higher index than all earlier writes and reads. A read may have the same index.
         let late = match operation.is_read() {
             true => {
                 written_before.or(read_before).is_some() && {
@@ -131,9 +133,10 @@ fn real_time(case: &Analysis<'_>, finding: &mut Finding) {
         };
         if late {
             let before = written_before.into_iter().chain(read_before).max_by_key(|(index, _)| *index);
-            let (least, other) = before.expect("something stood before it");
+            let (least, other) = before.expect("an earlier operation exists");
             finding.violation(format!(
-                "{} ({}) began at {} and stands at {index}, behind {} ({}) at {least}, which had ended",
+                "{} ({}) started at {} and has index {index}, although {} ({}) had already completed \
+                 with index {least}",
                 operation.req,
                 operation.f,
                 case.when(operation.invoked),

@@ -10,14 +10,14 @@ use super::values::Id;
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for (word, count) in &case.trace.acts {
-        finding.count(format!("answered {word}"), *count);
+        finding.count(format!("returned {word}"), *count);
     }
     for (id, job) in &case.trace.jobs {
         for rest in &job.rests {
             finding.checked(1);
             finding.count("suspended", 1);
             finding.count("resumed", usize::from(rest.to.is_some()));
-            finding.count("asked for by hand meanwhile", rest.asked.len());
+            finding.count("manual runs during a suspension", rest.asked.len());
             rests(case, &mut finding, *id, rest);
         }
         if let Some((deleted, _)) = job.deleted {
@@ -25,7 +25,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             finding.count("deleted", 1);
             for late in case.trace.of_job(*id).filter(|execution| execution.dispatched > deleted) {
                 finding.violation(format!(
-                    "{id} was deleted at {deleted}, and {} was dispatched as {} at {}",
+                    "{id} was deleted at {deleted}, but {} was dispatched as {} at {}",
                     late.run, late.id, late.dispatched
                 ));
             }
@@ -42,7 +42,7 @@ fn rests(case: &Analysis<'_>, finding: &mut Finding, id: Id, rest: &Suspension) 
     let asked = |execution: &&Execution| rest.asked.contains(&execution.run);
     for execution in case.trace.of_job(id).filter(within).filter(|execution| !asked(execution)) {
         finding.violation(format!(
-            "{id} was suspended at {}, and {} was dispatched as {} at {}",
+            "{id} was suspended at {}, but {} was dispatched as {} at {}",
             rest.from.index, execution.run, execution.id, execution.dispatched
         ));
     }

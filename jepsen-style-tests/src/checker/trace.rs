@@ -14,30 +14,30 @@ use super::values::{Id, RunRef};
 pub(crate) struct Trace {
     /// Each run that a manual retry made, and the run that it retries, if the command names it.
     pub(crate) retry_of: BTreeMap<RunRef, Option<RunRef>>,
-    /// In the order of the log.
+    /// All executions, in log order.
     pub(crate) executions: Vec<Execution>,
     pub(crate) by_id: BTreeMap<Id, usize>,
     by_job: BTreeMap<Id, Vec<usize>>,
     pub(crate) jobs: BTreeMap<Id, JobTrace>,
     pub(crate) completions: Vec<Completed>,
     pub(crate) cancels: Vec<Cancelled>,
-    /// How often suspend, resume, trigger and delete were answered with what.
+    /// The number of times that suspend, resume, trigger and delete returned each result.
     pub(crate) acts: BTreeMap<&'static str, usize>,
     pub(crate) trackers: BTreeMap<Id, Session>,
-    /// Times of the machine at ticks, with their indexes.
+    /// The log index and cluster time of each tick.
     pub(crate) ticks: Vec<(u64, i64)>,
-    /// Commands whose reply nobody knows.
+    /// The number of commands whose reply is unknown.
     pub(crate) unanswered: usize,
     executing: BTreeMap<Id, usize>,
     current: BTreeMap<(String, String), Id>,
-    /// Requests that were performed.
+    /// The requests that were applied.
     done: BTreeSet<Request>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Execution {
     pub(crate) id: Id,
-    /// Its place among all executions.
+    /// The position in `Trace::executions`.
     pub(crate) place: usize,
     pub(crate) run: RunRef,
     pub(crate) task_id: String,
@@ -45,23 +45,23 @@ pub(crate) struct Execution {
     pub(crate) attempt: u64,
     pub(crate) session: Id,
     pub(crate) dispatched: u64,
-    /// The machine's time at that.
+    /// The cluster time of the dispatch.
     pub(crate) dispatched_at: i64,
     pub(crate) ended: Option<(u64, End)>,
-    /// What else of the same job was under way when it was dispatched.
+    /// The other executions of the same job that were active at the dispatch.
     pub(crate) beside: Vec<Id>,
-    /// How many executed on its session with it, and how many may.
+    /// The number of active executions in the session, including this one, and the session's capacity.
     pub(crate) load: (usize, u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
     Completed(Action),
-    /// A push that was not taken.
+    /// The TaskTracker returned the execution without starting it.
     Returned,
-    /// It had begun, was stopped and given back.
+    /// The TaskTracker started the execution, then stopped and returned it.
     Interrupted,
-    /// Taken back: by name, or with its session.
+    /// The execution was reclaimed, individually or because its session ended.
     Reclaimed,
 }
 
@@ -74,14 +74,14 @@ pub(crate) struct Session {
 
 #[derive(Debug)]
 pub(crate) struct JobTrace {
-    /// Each revision with the index and the machine's time at which it came.
+    /// Each revision, with the log index and cluster time of its submit.
     pub(crate) revisions: Vec<(u64, i64, Rc<Spec>)>,
-    /// Indexes at which it was made to live again by hand.
+    /// The log indexes of manual retries and triggers.
     pub(crate) retried: Vec<u64>,
     pub(crate) plans: Vec<(u64, JobPlan)>,
-    /// When it was suspended.
+    /// The periods in which the job was suspended.
     pub(crate) rests: Vec<Suspension>,
-    /// The index and the machine's time at which it was deleted.
+    /// The log index and cluster time of the delete.
     pub(crate) deleted: Option<(u64, i64)>,
     /// How many executions of any job had been dispatched before each revision.
     pub(crate) dispatched: Vec<usize>,
@@ -99,12 +99,12 @@ impl JobTrace {
         }
     }
 
-    /// Whether somebody asked for something of it by hand.
+    /// Returns whether the job was manually retried, triggered, suspended or deleted.
     pub(crate) fn was_acted_on(&self) -> bool {
         !self.retried.is_empty() || !self.rests.is_empty() || self.deleted.is_some()
     }
 
-    /// Whether something after this index could bring it back to life.
+    /// Returns whether a replacement or a manual run in this range of indexes could have reactivated the job.
     pub(crate) fn revived_between(&self, after: u64, until: u64) -> bool {
         let replaced = self.revisions.iter().skip(1).map(|(index, ..)| *index);
         replaced.chain(self.retried.iter().copied()).any(|index| index >= after && index <= until)
@@ -115,9 +115,9 @@ impl JobTrace {
 #[derive(Debug)]
 pub(crate) struct Suspension {
     pub(crate) from: LogPosition,
-    /// None while it lasts, and where the job ended in it for good.
+    /// `None` if the job is still suspended, or finished while it was suspended.
     pub(crate) to: Option<LogPosition>,
-    /// Runs that somebody asked for meanwhile.
+    /// The runs that were requested manually during the suspension.
     pub(crate) asked: Vec<RunRef>,
 }
 
@@ -125,9 +125,9 @@ pub(crate) struct Suspension {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogPosition {
     pub(crate) index: u64,
-    /// The machine's time.
+    /// The cluster time.
     pub(crate) at: i64,
-    /// How many executions of any job had been dispatched before it: entries hold several commands.
+    /// The total number of earlier dispatched executions. It orders commands and dispatches within one entry.
     pub(crate) dispatched: usize,
 }
 
@@ -137,20 +137,20 @@ pub(crate) struct Completed {
     pub(crate) execution: Id,
     pub(crate) action: Action,
     pub(crate) answer: CompleteResult,
-    /// It was the one that ended the execution.
+    /// True if this completion ended the execution.
     pub(crate) ended_it: bool,
 }
 
 #[derive(Debug)]
 pub(crate) struct Cancelled {
     pub(crate) index: u64,
-    /// The machine's time.
+    /// The cluster time.
     pub(crate) at: i64,
     pub(crate) target: JobRef,
     pub(crate) answer: CancelResult,
-    /// The job's executions under way at that place.
+    /// The job's active executions at this position.
     pub(crate) executing: Vec<Id>,
-    /// How many executions of any job had been dispatched before it: entries hold several commands.
+    /// The total number of earlier dispatched executions. It orders commands and dispatches within one entry.
     pub(crate) dispatched: usize,
 }
 
@@ -172,8 +172,8 @@ impl Trace {
         trace
     }
 
-    /// A request that comes again gets the answer of its first time, and nothing happens: a suspend that was stuck in the
-    /// network may come after its job was resumed.
+    /// Returns whether the request is a duplicate, which gets the original reply and has no effect. For
+    /// example, a delayed copy of a suspend may arrive after the job was resumed.
     fn came_before(&mut self, command: &Command, reply: &Reply) -> bool {
         let performed = command.request().filter(|_| !matches!(reply, Reply::Refused(_)));
         performed.is_some_and(|request| !self.done.insert(request.clone()))
@@ -313,7 +313,7 @@ impl Trace {
         let Some(job) = answer.job().and_then(|id| self.jobs.get_mut(&id)) else { return };
         match answer {
             ActionResult::Suspended(_) => {
-                // It ended in the rest before, and was made to live again.
+                // The job may have finished during its previous suspension, and been reactivated since.
                 if let Some(rest) = job.rests.last_mut() {
                     rest.to.get_or_insert(place);
                 }
@@ -338,7 +338,7 @@ impl Trace {
         }
     }
 
-    /// Whether it was under way.
+    /// Ends an execution, and returns whether it was active.
     fn end(&mut self, index: u64, id: Id, how: End) -> bool {
         let Some(i) = self.executing.remove(&id) else { return false };
         self.executions[i].ended = Some((index, how));
@@ -370,12 +370,12 @@ impl Trace {
         executing.map(|execution| execution.id).collect()
     }
 
-    /// All executions of a job, in the order of the log.
+    /// Returns all executions of a job, in log order.
     pub(crate) fn of_job(&self, id: Id) -> impl Iterator<Item = &Execution> {
         self.by_job.get(&id).into_iter().flatten().map(|i| &self.executions[*i])
     }
 
-    /// The first tick at or behind an index that saw this time.
+    /// Returns the first tick at or after `index` whose time is at least `due`.
     pub(crate) fn first_tick(&self, index: u64, due: i64) -> Option<(u64, i64)> {
         let i = self.ticks.partition_point(|(at, now)| *at < index || *now < due);
         self.ticks.get(i).copied()

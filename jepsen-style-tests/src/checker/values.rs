@@ -8,10 +8,11 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-/// How many bits of a position are its place within one entry.
+/// The number of bits of an id that hold its position within the log entry.
 const ORDINAL_BITS: u32 = 20;
 
-/// A place in the log, `42.0`: a job, a session, a client or an execution. As one number it is the fencing token.
+/// A log position such as `42.0`, which identifies a job, session, client or execution. Its integer form is
+/// the fencing token.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Id(pub(crate) u64);
 
@@ -44,9 +45,9 @@ impl fmt::Debug for Id {
 impl FromStr for Id {
     type Err = String;
 
-    /// `42.0`, or the one number that an execution's id is for user code.
+    /// Parses `42.0`, or the integer form in which user code sees an execution id.
     fn from_str(text: &str) -> Result<Id, String> {
-        let wrong = || format!("{text:?} is no id");
+        let wrong = || format!("invalid id {text:?}");
         match text.split_once('.') {
             None => text.parse().map(Id).map_err(|_| wrong()),
             Some((index, ordinal)) => {
@@ -64,7 +65,7 @@ impl<'de> Deserialize<'de> for Id {
         match Value::deserialize(from)? {
             Value::String(text) => text.parse().map_err(D::Error::custom),
             Value::Number(number) if number.is_u64() => Ok(Id(number.as_u64().unwrap_or_default())),
-            other => Err(D::Error::custom(format!("{other} is no id"))),
+            other => Err(D::Error::custom(format!("invalid id {other}"))),
         }
     }
 }
@@ -91,8 +92,11 @@ impl fmt::Debug for RunRef {
 impl FromStr for RunRef {
     type Err = String;
     fn from_str(text: &str) -> Result<RunRef, String> {
-        let (job, number) = text.split_once('/').ok_or_else(|| format!("{text:?} is no run"))?;
-        Ok(RunRef { job: job.parse()?, number: number.parse().map_err(|_| format!("{text:?} is no run"))? })
+        let (job, number) = text.split_once('/').ok_or_else(|| format!("invalid run id {text:?}"))?;
+        Ok(RunRef {
+            job: job.parse()?,
+            number: number.parse().map_err(|_| format!("invalid run id {text:?}"))?,
+        })
     }
 }
 
@@ -124,7 +128,7 @@ impl fmt::Debug for WallTime {
 impl FromStr for WallTime {
     type Err = String;
     fn from_str(text: &str) -> Result<WallTime, String> {
-        let at: jiff::Timestamp = text.parse().map_err(|error| format!("{text:?} is no time: {error}"))?;
+        let at: jiff::Timestamp = text.parse().map_err(|error| format!("invalid time {text:?}: {error}"))?;
         Ok(WallTime(at.as_millisecond()))
     }
 }
@@ -142,7 +146,7 @@ pub(crate) struct DurationMs(pub(crate) i64);
 impl<'de> Deserialize<'de> for DurationMs {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<DurationMs, D::Error> {
         let value = Value::deserialize(from)?;
-        let wrong = || D::Error::custom(format!("{value} is no span"));
+        let wrong = || D::Error::custom(format!("invalid duration {value}"));
         let parse = |number: &str, unit: i64| {
             number.parse::<i64>().ok().and_then(|number| number.checked_mul(unit)).map(DurationMs)
         };
@@ -158,9 +162,9 @@ impl<'de> Deserialize<'de> for DurationMs {
     }
 }
 
-/// Monotonic nanoseconds as seconds since the start of a run, for people.
+/// Formats a monotonic time as seconds since the start of the test run.
 pub(crate) fn seconds(ns: u64, start_ns: u64) -> String {
-    #[expect(clippy::cast_precision_loss, reason = "for people, to the millisecond")]
+    #[expect(clippy::cast_precision_loss, reason = "only milliseconds are displayed")]
     let s = (i128::from(ns) - i128::from(start_ns)) as f64 / 1e9;
     format!("{s:.3} s")
 }

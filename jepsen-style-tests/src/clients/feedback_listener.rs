@@ -12,32 +12,32 @@ use crate::history::format::ReceivedFeedback;
 use crate::history::recorder::Recorder;
 use crate::host::network::enter;
 
-/// The group of JobClients that hears.
+/// The client group that receives the feedback.
 pub(crate) const EARS: &str = "ears";
-/// One run in so many fails at first, and one of those again.
+/// The handler fails at first for one run in this many. For half of those runs it fails twice.
 const FAILS_ONE_IN: u64 = 4;
 
 /// One JobClient that receives feedback in a client namespace.
 pub(crate) struct FeedbackListener {
     pub(crate) host: &'static str,
     pub(crate) namespace: String,
-    /// JobTrackers, with commas between.
+    /// The JobTrackers' addresses, separated by commas.
     pub(crate) addresses: String,
 }
 
-/// Where all of them write.
+/// Creates the recorder that all listeners share.
 ///
 /// # Errors
-/// If the file cannot be made.
+/// If the file cannot be created.
 pub(crate) fn record(kept: &Path) -> anyhow::Result<Arc<Recorder>> {
     Recorder::create(&kept.join("heard.jsonl")).map(Arc::new)
 }
 
 impl FeedbackListener {
-    /// Listens on a thread of its own until `stop` says so.
+    /// Receives feedback on a new thread until `stop` becomes true.
     ///
     /// # Errors
-    /// If there can be no thread.
+    /// If the thread cannot be started.
     pub(crate) fn start(
         self,
         record: &Arc<Recorder>,
@@ -57,7 +57,7 @@ impl FeedbackListener {
             let listen = builder
                 .open()?
                 .listen(EARS, move |feedback| std::future::ready(handle(host, &record, &feedback)));
-            // A run that was given up tells nobody to stop.
+            // An aborted test run drops the sender, which also stops the listener.
             let until = async { drop(stop.wait_for(|stop| *stop).await) };
             Ok(listen.run_until(until).await?)
         })
@@ -78,5 +78,5 @@ fn handle(host: &str, record: &Recorder, feedback: &Feedback) -> Result<(), Stri
         attempt: told.attempt,
         ok: !fails,
     });
-    if fails { Err("one of those that fail at first".into()) } else { Ok(()) }
+    if fails { Err("the handler fails as planned".into()) } else { Ok(()) }
 }

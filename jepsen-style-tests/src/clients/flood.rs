@@ -23,30 +23,31 @@ use crate::history::format::{Flood, Usage};
 use crate::host::network::enter;
 use crate::host::timestamps::monotonic_ns;
 
-/// Each has a TaskTracker.
+/// The flooding node groups. Each has one TaskTracker.
 pub(crate) const GROUPS: [&str; 2] = ["loud1", "loud2"];
-/// What a job takes; so a group is served 32 a second.
+/// The duration of a job. A group can therefore run 32 jobs per second.
 const WORK_MS: u64 = 500;
-/// How many times what is served is asked for.
+/// The ratio of the offered load to the capacity.
 const TIMES: u32 = 3;
-/// How many jobs of a group may wait: a line of ten seconds, on any machine.
+/// The backlog limit of a group. It amounts to about ten seconds of work on any host.
 const WAITING_MAX: u64 = 300;
-/// Clients of a group on each host, so many that a slow answer to one leaves the others asking.
+/// The number of clients per group and host. There are enough that one slow response does not reduce the
+/// load.
 const CALLERS: u32 = 24;
-/// A client lives so long; its successor has a connection of its own.
+/// After this time a client is replaced by one with a new connection.
 const LIFE: Duration = Duration::from_secs(5);
-/// What a job carries, so that calls that are kept in memory by mistake are seen there.
+/// The payload is large enough that leaked requests show in the memory usage.
 const PAYLOAD_BYTES: usize = 1024;
-/// Submits through each JobTracker for one measurement.
+/// The number of submits through each JobTracker per measurement.
 const PROBES: usize = 15;
-/// How long the JobTrackers may take to be as before. Their allocator gives memory back after ten seconds.
+/// How long the JobTrackers may take to recover. Their allocator releases memory after ten seconds.
 const EBB_PATIENCE: Duration = Duration::from_secs(40);
 const BETWEEN: Duration = Duration::from_secs(1);
 
-/// Sets the limit, and measures while it is calm.
+/// Sets the backlog limit and measures the baseline.
 ///
 /// # Errors
-/// If the cluster takes no limit, or a JobTracker is not there.
+/// If the limit cannot be set, or a JobTracker is not running.
 pub(crate) async fn expect(cluster: &Cluster, shared: &Arc<SharedClientState>) -> anyhow::Result<Flood> {
     cluster.admin.limit("group_waiting_max", WAITING_MAX).await?;
     let groups = GROUPS.map(str::to_owned).to_vec();
@@ -54,10 +55,10 @@ pub(crate) async fn expect(cluster: &Cluster, shared: &Arc<SharedClientState>) -
     Ok(Flood { groups, from_ns: 0, to_ns: 0, before, after: Vec::new() })
 }
 
-/// Lasts as long as the order says.
+/// Floods the cluster for the configured time.
 ///
 /// # Errors
-/// If there can be no clients.
+/// If the clients cannot be started.
 pub(crate) async fn come(
     flood: &mut Flood,
     cluster: &Cluster,
@@ -87,14 +88,14 @@ pub(crate) async fn come(
         join(host).await?;
     }
     flood.to_ns = monotonic_ns();
-    println!("  the flood is over: {} jobs were asked for", numbers.load(Ordering::Relaxed));
+    println!("  the flood has ended after {} submits", numbers.load(Ordering::Relaxed));
     Ok(())
 }
 
-/// Measures until nothing is left of the flood, or the patience ends.
+/// Measures resource usage until it has returned to normal or the timeout expires.
 ///
 /// # Errors
-/// If a JobTracker is not there.
+/// If a JobTracker is not running.
 pub(crate) async fn ebb(
     flood: &mut Flood,
     cluster: &Cluster,
@@ -106,14 +107,14 @@ pub(crate) async fn ebb(
         flood.after.extend(measure(cluster, shared, &when).await?);
         let left = left_by(flood);
         if left.is_empty() || began.elapsed() > EBB_PATIENCE {
-            println!("  after {:.1?} the flood has left {left:?}", began.elapsed());
+            println!("  resources above their limits {:.1?} after the flood: {left:?}", began.elapsed());
             return Ok(());
         }
         sleep(BETWEEN).await;
     }
 }
 
-/// What each JobTracker uses, as the kernel says, and how quickly it answers.
+/// Measures each JobTracker's submit latency, and its resource usage according to the kernel.
 async fn measure(
     cluster: &Cluster,
     shared: &Arc<SharedClientState>,
@@ -128,7 +129,7 @@ async fn measure(
         let mut took = Vec::new();
         for number in 0..PROBES {
             let began = Instant::now();
-            // Whatever the answer is, it took so long.
+            // Only the latency matters, not the result.
             client
                 .submit(job(format!("{name}-{number}"), Kind::Sleep, JobBehavior { ms: 1, failures: 0 }))
                 .await;
@@ -150,7 +151,8 @@ async fn measure(
 fn memory_bytes(pid: u32) -> anyhow::Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
-    let kib = line.and_then(|line| line.split_whitespace().next()).context("no RssAnon in its status")?;
+    let kib =
+        line.and_then(|line| line.split_whitespace().next()).context("the process status has no RssAnon")?;
     Ok(kib.parse::<u64>()? * 1024)
 }
 
@@ -162,7 +164,7 @@ struct FloodHost {
     doors: Vec<(String, String)>,
     rng: Rng,
     shared: Arc<SharedClientState>,
-    /// For the names of the jobs.
+    /// A counter that makes the task ids unique.
     numbers: Arc<AtomicU64>,
     stop: watch::Receiver<bool>,
 }
@@ -223,7 +225,7 @@ impl FloodClient {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
         let work = JobBehavior { ms: WORK_MS, failures: 0 };
         let mut one = job(format!("{}-{number}", self.group), Kind::Sleep, work);
-        // Blanks behind JSON are JSON.
+        // JSON allows trailing spaces.
         let mut payload = one.payload.to_vec();
         payload.resize(PAYLOAD_BYTES, b' ');
         (one.node_group, one.payload) = (self.group.into(), payload.into());
@@ -231,7 +233,8 @@ impl FloodClient {
     }
 }
 
-/// Between two calls of one client, so that all of a group ask for [`TIMES`] what it is served.
+/// Returns the mean interval between a client's calls that makes a group submit [`OVERLOAD_FACTOR`] times its
+/// capacity.
 fn mean_gap() -> Duration {
     let clients = CALLERS * u32::try_from(CLIENTS.len()).expect("there are two hosts");
     Duration::from_millis(WORK_MS) * clients / (CONCURRENCY * TIMES)

@@ -25,7 +25,7 @@ pub(crate) struct ActionOutcome {
     pub(crate) committed: Option<pb::Committed>,
 }
 
-/// The same call under four names.
+/// Sends a job action. The four RPCs differ only in their names and types.
 macro_rules! call {
     ($jobs:ident.$call:ident, $task:ident, $idempotency:ident, $target:ident in $request:ident, $word:path) => {{
         let target = match &$task.job_id {

@@ -22,14 +22,14 @@ use crate::history::format::{Event, EventKind};
 use crate::history::recorder::Recorder;
 use crate::history::responses;
 
-/// One try.
+/// The timeout of one attempt.
 const TRY_PATIENCE: Duration = Duration::from_secs(1);
-/// All tries of one operation.
+/// The timeout of all attempts of one operation.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// One client in so many gives up after the first try, so that some outcomes stay unknown.
+/// One operation in this many is abandoned after its first attempt, so that some outcomes stay unknown.
 const GIVES_UP_ONE_IN: u32 = 4;
 const BETWEEN_TRIES: Duration = Duration::from_millis(50);
-/// The largest answer: a page of jobs.
+/// The size limit for a response. The largest response is a page of jobs.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// The state that all clients of a test run share.
@@ -38,13 +38,13 @@ pub(crate) struct SharedClientState {
     pub(crate) history: Recorder,
     processes: AtomicU64,
     requests: AtomicU64,
-    /// Operations that were answered.
+    /// The number of acknowledged operations.
     pub(crate) answered: AtomicU64,
     pub(crate) refused: AtomicU64,
     pub(crate) unknown: AtomicU64,
-    /// Of those that were answered, how many change something.
+    /// The number of acknowledged operations that were writes.
     pub(crate) changes: AtomicU64,
-    /// Requests whose client died while it waited, and that a successor sent again.
+    /// The number of requests that were resent because their client was killed while they were in flight.
     pub(crate) inherited: AtomicU64,
 }
 
@@ -82,7 +82,7 @@ pub(crate) struct Client {
     process: u64,
     name: String,
     mortality: Option<KillSignal>,
-    /// It tries once, and takes the answer as it is.
+    /// If true, the client never retries a call.
     hasty: bool,
 }
 
@@ -93,7 +93,7 @@ pub(crate) enum CallOutcome<T> {
         node: String,
         answer: T,
     },
-    /// Surely not done.
+    /// The operation was definitely not applied.
     Refused(RpcError),
     Unknown(RpcError),
 }
@@ -117,18 +117,18 @@ impl Client {
         Client { shared, doors, rng, process, name, mortality: None, hasty: false }
     }
 
-    /// The same, which dies when its host's clients are killed. A successor takes over: it has the request id that was
-    /// under way, as an application has that writes it down before it calls, connections of its own, and nothing else.
+    /// Lets a nemesis kill this client. Its replacement opens new connections and inherits only the id of the
+    /// request in flight, like an application that stores the id before it calls.
     pub(crate) fn mortal(self, mortality: KillSignal) -> Client {
         Client { mortality: Some(mortality), ..self }
     }
 
-    /// The same, which repeats no call.
+    /// Disables retries.
     pub(crate) fn hasty(self) -> Client {
         Client { hasty: true, ..self }
     }
 
-    /// The same, asking this JobTracker only.
+    /// Creates a client that calls only this JobTracker.
     pub(crate) fn only(shared: Arc<SharedClientState>, name: String, door: NodeChannel) -> Client {
         Client::new(shared, name, vec![door], Rng::with_seed(0))
     }
@@ -217,7 +217,7 @@ impl Client {
         .await
     }
 
-    /// Suspend, resume, trigger or delete.
+    /// Suspends, resumes, triggers or deletes a job.
     pub(crate) async fn act(&mut self, act: ActionKind, task: JobHandle) -> CallOutcome<Value> {
         let op = OperationInfo { f: act.word(), job: Some(&task.task_id), v: task.to_json(), reads: false };
         let answered = |answer: &ActionOutcome| {
@@ -236,7 +236,7 @@ impl Client {
         }
     }
 
-    /// A linearizable read of one job; `None` if there is none.
+    /// Performs a linearizable read of one job. The result is `None` if the job does not exist.
     pub(crate) async fn get(&mut self, task: JobHandle) -> CallOutcome<Option<pb::StoredJob>> {
         let target = match &task.job_id {
             Some(id) => pb::get_job_request::Target::JobId(id.clone()),
@@ -253,7 +253,7 @@ impl Client {
                 let request = request.clone();
                 async move {
                     match jobs(channel).get_job(timed(request)).await {
-                        // That there is none is an answer too.
+                        // A read that finds no job has succeeded too.
                         Err(status) if is_not_found(&status) => {
                             Ok(Response::new(pb::GetJobResponse::default()))
                         }
@@ -269,7 +269,7 @@ impl Client {
         }
     }
 
-    /// One page of a linearizable list.
+    /// Reads one page of a list of jobs.
     pub(crate) async fn list(&mut self, request: pb::ListJobsRequest) -> CallOutcome<pb::ListJobsResponse> {
         let states: Vec<String> = request.states().map(responses::state).collect();
         let v = json!({
@@ -292,7 +292,7 @@ impl Client {
         .await
     }
 
-    /// One page of a job's ledger; in the history it is a `runs`.
+    /// Reads one page of a job's run history. The operation is recorded as `runs`.
     pub(crate) async fn runs(
         &mut self,
         task_id: &str,
@@ -319,7 +319,7 @@ impl Client {
         .await
     }
 
-    /// Invokes, tries until it is answered, and writes how it ended.
+    /// Records the invocation, performs the call with its retries, and records the outcome.
     async fn call<T, Calling>(
         &mut self,
         op: OperationInfo<'_>,
@@ -369,7 +369,7 @@ impl Client {
     where
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
-        // A client that asks one JobTracker only has a question that must be answered.
+        // A client of a single JobTracker needs the result, so it never gives up at random.
         let gives_up = self.hasty || self.doors.len() > 1 && self.rng.u32(..GIVES_UP_ONE_IN) == 0;
         let mut until = Instant::now() + if gives_up { Duration::ZERO } else { PATIENCE };
         let mut unknown = None;
@@ -383,19 +383,19 @@ impl Client {
             let Some(tried) = tried else {
                 self.successor().await;
                 until = Instant::now() + PATIENCE;
-                unknown = Some(RpcError::unknown(Reason::OutcomeUnknown, "its client died"));
+                unknown = Some(RpcError::unknown(Reason::OutcomeUnknown, "the client was killed"));
                 continue;
             };
             let fault = match tried {
                 Ok(Ok(response)) => {
                     return CallOutcome::Answered { node: door.node, answer: response.into_inner() };
                 }
-                // Refused where it stands in the log, so it is there, and changed nothing.
+                // The state machine rejected the request, so it is in the log although it changed nothing.
                 Ok(Err(status)) if status.metadata().contains_key(LOG_INDEX_TRAILER) => {
                     return CallOutcome::Unknown(RpcError::from(status));
                 }
                 Ok(Err(status)) => RpcError::from(status),
-                Err(_) => RpcError::unknown(Reason::DeadlineExceeded, "no answer in time"),
+                Err(_) => RpcError::unknown(Reason::DeadlineExceeded, "the call timed out"),
             };
             let definite = fault.certainty == Certainty::NotApplied;
             if !fault.reason.is_retryable() || Instant::now() >= until {
@@ -410,10 +410,10 @@ impl Client {
             }
             sleep(BETWEEN_TRIES).await;
         }
-        unreachable!("the tries end with the patience")
+        unreachable!("the loop returns when the timeout expires")
     }
 
-    /// Somebody else goes on, when the host may have clients again.
+    /// Replaces the killed client as soon as the fault is healed.
     async fn successor(&mut self) {
         self.shared.inherited.fetch_add(1, Ordering::Relaxed);
         self.alive().await;
@@ -422,10 +422,10 @@ impl Client {
         }
     }
 
-    /// The dead ask nothing.
+    /// Waits until a fault that killed this host's clients is healed.
     async fn alive(&mut self) {
         if let Some(mortality) = &mut self.mortality {
-            // Without a nemesis nobody dies.
+            // If the sender was dropped, no nemesis can kill the client any more.
             let _ = mortality.wait_for(|dead| !dead).await;
         }
     }
@@ -457,7 +457,7 @@ fn tell(event: &mut Event, fault: &RpcError) {
     event.err = Some(fault.to_string());
 }
 
-/// Ends when the clients of the host are killed.
+/// Completes when the clients of the host are killed.
 async fn killed(mortality: Option<KillSignal>) {
     if let Some(mut mortality) = mortality
         && mortality.wait_for(|dead| *dead).await.is_ok()
@@ -472,7 +472,7 @@ async fn killed(mortality: Option<KillSignal>) {
 pub(crate) struct JobHandle {
     pub(crate) node_group: String,
     pub(crate) task_id: String,
-    /// By its id, if there is one; else by its key.
+    /// If this is `None`, the job is addressed by its key.
     pub(crate) job_id: Option<String>,
 }
 
@@ -493,7 +493,7 @@ fn jobs(channel: Channel) -> JobServiceClient<Channel> {
     JobServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// Tells the JobTracker how long the caller will wait.
+/// Creates a request that carries the client's deadline.
 pub(crate) fn timed<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(TRY_PATIENCE);

@@ -13,7 +13,7 @@ use crate::cluster::tasktracker::TrackerEnvironment;
 use crate::host::disk::text;
 use crate::host::network::Host;
 
-/// It sends what it has saved before it ends.
+/// The process sends its saved jobs before it exits, which takes time.
 const END_PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -24,10 +24,10 @@ pub(crate) struct Submitter {
 }
 
 impl Submitter {
-    /// One that was never started.
+    /// Prepares a submitter without starting it.
     ///
     /// # Errors
-    /// If its directories cannot be made.
+    /// If its directories cannot be created.
     pub(crate) fn make(host: Host, around: &TrackerEnvironment<'_>) -> anyhow::Result<Submitter> {
         let name = host.name.clone();
         let kept = around.kept.join("nodes").join(&name);
@@ -43,31 +43,31 @@ impl Submitter {
         ] {
             args.extend([flag.to_owned(), value.to_owned()]);
         }
-        let program = std::env::current_exe().context("this program has a path")?;
+        let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
         let (env, log) = (around.env.to_vec(), kept.join("submitter.log"));
         let recipe = ProcessSpec { host, program, args, env, log };
         Ok(Submitter { name, recipe, life: Mutex::new(None) })
     }
 
     /// # Errors
-    /// If it cannot be started.
+    /// If the process cannot be started.
     pub(crate) async fn start(&self) -> anyhow::Result<()> {
         *self.life.lock().await = Some(self.recipe.start()?);
         Ok(())
     }
 
-    /// SIGKILL; whether there was one that lived.
+    /// Sends SIGKILL, and returns whether there was a process.
     ///
     /// # Errors
-    /// If it does not die.
+    /// If the process does not exit in time.
     pub(crate) async fn kill(&self) -> anyhow::Result<bool> {
         self.end_by(Signal::KILL).await
     }
 
-    /// SIGTERM: it submits no more, sends what it has saved, and ends.
+    /// Sends SIGTERM. The process stops submitting, sends its saved jobs and exits.
     ///
     /// # Errors
-    /// If it does not end in time.
+    /// If the process does not exit in time.
     pub(crate) async fn stop(&self) -> anyhow::Result<bool> {
         self.end_by(Signal::TERM).await
     }
@@ -77,7 +77,7 @@ impl Submitter {
         process.signal(signal);
         anyhow::ensure!(
             process.end(END_PATIENCE).await.is_some(),
-            "the submitter {} does not end",
+            "the submitter {} did not exit in time",
             self.name
         );
         Ok(true)

@@ -17,13 +17,13 @@ const STATUS_PATIENCE: Duration = Duration::from_millis(500);
 const CHANGE_PATIENCE: Duration = Duration::from_secs(15);
 const TRANSFER_PATIENCE: Duration = Duration::from_secs(3);
 
-/// A connection that is made when it is needed, and again when it broke.
+/// Returns a channel that connects on first use and reconnects after a failure.
 ///
 /// # Panics
-/// Never: the address is one that the harness gave.
+/// If the address is invalid. The harness generates only valid ones.
 pub(crate) fn channel(address: &str) -> Channel {
     Endpoint::from_shared(format!("http://{address}"))
-        .expect("an ip and a port are an address")
+        .expect("an IP address and a port form a valid URI")
         .connect_timeout(Duration::from_secs(1))
         .tcp_nodelay(true)
         .http2_keep_alive_interval(Duration::from_secs(1))
@@ -42,7 +42,7 @@ pub(crate) struct AdminClient {
 }
 
 impl AdminClient {
-    /// Guests are members for a while only: they are asked who leads, and need not agree.
+    /// Guests are temporary members. They are queried for the leader, but need not agree on it.
     pub(crate) fn of(nodes: &[Arc<JobTracker>], guests: &[Arc<JobTracker>]) -> AdminClient {
         let all = nodes.iter().chain(guests);
         let channels = all.map(|node| (node.name.clone(), channel(&node.client))).collect();
@@ -57,27 +57,27 @@ impl AdminClient {
         ClusterServiceClient::new(self.channel(node))
     }
 
-    /// Makes the JobTrackers one cluster.
+    /// Initializes a cluster of all JobTrackers.
     ///
     /// # Errors
-    /// If none of them can.
+    /// If the call fails or times out.
     pub(crate) async fn init(&self) -> anyhow::Result<()> {
         let addresses: Vec<String> = self.nodes.iter().map(|node| node.peer.clone()).collect();
         let mut first = self.cluster(&self.nodes[0].name);
         timeout(CHANGE_PATIENCE, first.init(pb::InitRequest { addresses, ..Default::default() }))
             .await
-            .context("no answer to the init")??;
+            .context("initializing the cluster timed out")??;
         Ok(())
     }
 
-    /// What one JobTracker knows; `None` if it does not answer at once.
+    /// Returns the status of one JobTracker, or `None` if it does not respond promptly.
     pub(crate) async fn status(&self, node: &str) -> Option<pb::StatusResponse> {
         let answer =
             timeout(STATUS_PATIENCE, async { self.cluster(node).status(pb::StatusRequest {}).await });
         Some(answer.await.ok()?.ok()?.into_inner())
     }
 
-    /// The name of the leader, by the JobTracker that knows the highest term.
+    /// Returns the name of the leader, according to the JobTracker with the highest term.
     pub(crate) async fn leader(&self) -> Option<String> {
         let mut best: Option<(u64, String)> = None;
         for node in self.channels.keys() {
@@ -93,7 +93,7 @@ impl AdminClient {
         best.map(|(_, name)| name)
     }
 
-    /// Asks for this JobTracker to lead; says whether it does.
+    /// Transfers the leadership to this JobTracker, and returns whether that succeeded.
     pub(crate) async fn transfer(&self, to: &str) -> bool {
         let Some(leader) = self.leader().await.filter(|leader| leader != to) else {
             return self.leader().await.is_some_and(|leader| leader == to);
@@ -104,34 +104,34 @@ impl AdminClient {
         matches!(asked.await, Ok(Ok(_)))
     }
 
-    /// Ends an upgrade.
+    /// Finishes an upgrade by raising the feature level.
     ///
     /// # Errors
-    /// If a JobTracker cannot follow, or none answers.
+    /// If a JobTracker does not support the level, or the call times out.
     pub(crate) async fn finish_upgrade(&self) -> anyhow::Result<()> {
         let mut first = self.cluster(&self.nodes[0].name);
         timeout(CHANGE_PATIENCE, first.finish_upgrade(pb::FinishUpgradeRequest {}))
             .await
-            .context("no answer")??;
+            .context("finishing the upgrade timed out")??;
         Ok(())
     }
 
-    /// Changes a limit that all JobTrackers keep, as `raftsman cluster limits --set` does.
+    /// Changes a cluster-wide limit, as `raftsman cluster limits --set` does.
     ///
     /// # Errors
-    /// If the cluster refuses it, or does not answer in time.
+    /// If the cluster rejects the change, or the call times out.
     pub(crate) async fn limit(&self, name: &str, value: u64) -> anyhow::Result<()> {
         let changes = vec![pb::LimitChange { name: name.into(), value }];
         let mut first = self.cluster(&self.nodes[0].name);
         let set = first.set_limits(pb::SetLimitsRequest { changes, idempotency: None });
-        timeout(CHANGE_PATIENCE, set).await.context("no answer to the limit")??;
+        timeout(CHANGE_PATIENCE, set).await.context("setting the limit timed out")??;
         Ok(())
     }
 
-    /// Waits until all JobTrackers name the same leader; says how long that took.
+    /// Waits until all JobTrackers report the same leader, and returns how long that took.
     ///
     /// # Errors
-    /// If they do not within `patience`.
+    /// If they do not agree within `time_limit`.
     pub(crate) async fn agree(&self, patience: Duration) -> anyhow::Result<Duration> {
         let began = Instant::now();
         loop {
@@ -148,26 +148,27 @@ impl AdminClient {
         }
     }
 
-    /// Takes a JobTracker with an empty disk into the cluster: the id of its old disk goes, the new one comes and votes.
+    /// Adds a JobTracker with an empty disk to the cluster. Its old node id is removed, and the new one
+    /// becomes a voter.
     ///
     /// # Errors
-    /// If the cluster does not take it in time.
+    /// If the change does not complete in time.
     pub(crate) async fn admit(&self, node: &JobTracker, patience: Duration) -> anyhow::Result<()> {
         persist(patience, move || self.admit_once(node)).await
     }
 
-    /// Takes a JobTracker out of the cluster, also the one that leads.
+    /// Removes a JobTracker from the cluster, even if it is the leader.
     ///
     /// # Errors
-    /// If the cluster does not let it go in time.
+    /// If the change does not complete in time.
     pub(crate) async fn dismiss(&self, node: &JobTracker, patience: Duration) -> anyhow::Result<()> {
         persist(patience, move || self.dismiss_once(node)).await
     }
 
-    /// Whether the leader counts a JobTracker among the members.
+    /// Returns whether the leader lists a JobTracker as a member.
     ///
     /// # Errors
-    /// If nobody says so in time.
+    /// If no leader responds in time.
     pub(crate) async fn has(&self, node: &JobTracker, patience: Duration) -> anyhow::Result<bool> {
         let members = persist(patience, move || self.members()).await?;
         Ok(members.iter().any(|one| one.peer_address == node.peer))
@@ -175,7 +176,7 @@ impl AdminClient {
 
     async fn members(&self) -> anyhow::Result<Vec<pb::ClusterNode>> {
         let leader = self.leader().await.context("no leader")?;
-        Ok(self.status(&leader).await.context("the leader does not answer")?.nodes)
+        Ok(self.status(&leader).await.context("the leader does not respond")?.nodes)
     }
 
     async fn dismiss_once(&self, node: &JobTracker) -> anyhow::Result<()> {
@@ -183,22 +184,24 @@ impl AdminClient {
         let Some(member) = members.iter().find(|one| one.peer_address == node.peer) else { return Ok(()) };
         let mut cluster = self.cluster(&self.leader().await.context("no leader")?);
         let remove = pb::RemoveNodeRequest { node: member.node_id.clone(), ..Default::default() };
-        timeout(CHANGE_PATIENCE, cluster.remove_node(remove)).await.context("no answer to the removal")??;
+        timeout(CHANGE_PATIENCE, cluster.remove_node(remove))
+            .await
+            .context("removing the node timed out")??;
         Ok(())
     }
 
-    /// One try; every step may be repeated.
+    /// Makes one attempt to add the node. Every step is idempotent.
     async fn admit_once(&self, node: &JobTracker) -> anyhow::Result<()> {
         let leader = self.leader().await.context("no leader")?;
-        anyhow::ensure!(leader != node.name, "the new one seems to lead");
-        let status = self.status(&leader).await.context("the leader does not answer")?;
-        let own = self.status(&node.name).await.context("the new one does not answer")?.node_id;
+        anyhow::ensure!(leader != node.name, "the new node is still reported as the leader");
+        let status = self.status(&leader).await.context("the leader does not respond")?;
+        let own = self.status(&node.name).await.context("the new node does not respond")?.node_id;
         let mut cluster = self.cluster(&leader);
         let same_name = |one: &&pb::ClusterNode| one.peer_address == node.peer;
         for old in status.nodes.iter().filter(same_name).filter(|one| one.node_id != own) {
             let remove = cluster
                 .remove_node(pb::RemoveNodeRequest { node: old.node_id.clone(), ..Default::default() });
-            timeout(CHANGE_PATIENCE, remove).await.context("no answer to the removal")??;
+            timeout(CHANGE_PATIENCE, remove).await.context("removing the node timed out")??;
         }
         match status.nodes.iter().find(|one| one.node_id == own).map(pb::ClusterNode::role) {
             Some(pb::NodeRole::Follower | pb::NodeRole::Leader | pb::NodeRole::Candidate) => return Ok(()),
@@ -206,16 +209,16 @@ impl AdminClient {
             Some(pb::NodeRole::Outsider | pb::NodeRole::Unspecified) | None => {
                 let add = cluster
                     .add_node(pb::AddNodeRequest { peer_address: node.peer.clone(), ..Default::default() });
-                timeout(CHANGE_PATIENCE, add).await.context("no answer to the addition")??;
+                timeout(CHANGE_PATIENCE, add).await.context("adding the node timed out")??;
             }
         }
         let promote = cluster.promote_node(pb::PromoteNodeRequest { node: own, ..Default::default() });
-        timeout(CHANGE_PATIENCE, promote).await.context("no answer to the promotion")??;
+        timeout(CHANGE_PATIENCE, promote).await.context("promoting the node timed out")??;
         Ok(())
     }
 }
 
-/// Tries again until it works or the patience ends: every step may be repeated.
+/// Repeats an idempotent operation until it succeeds or `time_limit` expires.
 async fn persist<T, Trying>(patience: Duration, once: impl Fn() -> Trying) -> anyhow::Result<T>
 where
     Trying: Future<Output = anyhow::Result<T>>,

@@ -14,7 +14,7 @@ pub(crate) struct Bug {
     pub(crate) name: String,
     pub(crate) promise: u8,
     pub(crate) lane: String,
-    /// The rule that must notice it.
+    /// The rule that must detect the bug.
     pub(crate) checker: String,
 }
 

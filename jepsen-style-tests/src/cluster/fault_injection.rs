@@ -7,7 +7,7 @@ pub(crate) struct InjectionGuard {
     _failpoints: fail::FailScenario<'static>,
 }
 
-/// Makes it true of this process, and says so on stderr.
+/// Enables the faults that the environment selects for this process.
 #[cfg(feature = "failpoints")]
 pub(crate) fn arm() -> InjectionGuard {
     tell_the_bug();
@@ -18,7 +18,7 @@ pub(crate) fn arm() -> InjectionGuard {
     InjectionGuard { _failpoints: fail::FailScenario::setup() }
 }
 
-/// Makes it true of this process, and says so on stderr.
+/// Enables the faults that the environment selects for this process.
 #[cfg(not(feature = "failpoints"))]
 pub(crate) fn arm() -> InjectionGuard {
     tell_the_bug();

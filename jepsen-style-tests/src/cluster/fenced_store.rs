@@ -33,10 +33,10 @@ pub(crate) struct FencedStoreServer {
 }
 
 impl FencedStoreServer {
-    /// Serves until the runtime ends. Needs a runtime.
+    /// Serves the store on the current runtime until that shuts down.
     ///
     /// # Errors
-    /// If the socket or the record cannot be made.
+    /// If the socket or the record file cannot be created.
     pub(crate) fn serve(socket: &Path, record: &Path) -> anyhow::Result<Arc<FencedStoreServer>> {
         let listener = UnixListener::bind(socket).with_context(|| socket.display().to_string())?;
         let effects =
@@ -53,7 +53,7 @@ impl FencedStoreServer {
     async fn answer(self: Arc<FencedStoreServer>, stream: UnixStream) {
         let (reader, mut writer) = stream.into_split();
         let mut lines = BufReader::new(reader).lines();
-        // A TaskTracker that was killed in the middle of a line has written nothing.
+        // A partial line from a killed TaskTracker does not count as a write.
         while let Ok(Some(line)) = lines.next_line().await {
             let Ok(write) = serde_json::from_str::<FencedWrite>(&line) else { return };
             let answer: &[u8] = if self.write(write) { b"accepted\n" } else { b"stale\n" };
@@ -64,7 +64,7 @@ impl FencedStoreServer {
     }
 
     fn write(&self, write: FencedWrite) -> bool {
-        let mut greatest = self.greatest.lock().expect("nobody panics while it is held");
+        let mut greatest = self.greatest.lock().expect("no thread panics while it holds the lock");
         let max_seen = greatest.get(&write.run).copied().unwrap_or(0);
         let accepted = write.execution >= max_seen;
         if accepted {
@@ -93,16 +93,17 @@ impl FencedStoreClient {
         FencedStoreClient { socket }
     }
 
-    /// Writes once; says whether it was accepted.
+    /// Sends one write, and returns whether it was accepted.
     ///
     /// # Errors
-    /// If the harness is gone.
+    /// If the harness has exited.
     pub(crate) async fn write(&self, write: &FencedWrite) -> anyhow::Result<bool> {
         let (reader, mut writer) = UnixStream::connect(&self.socket).await?.into_split();
         let mut line = serde_json::to_vec(write)?;
         line.push(b'\n');
         writer.write_all(&line).await?;
-        let answer = BufReader::new(reader).lines().next_line().await?.context("the store hung up")?;
+        let answer =
+            BufReader::new(reader).lines().next_line().await?.context("the store closed the connection")?;
         Ok(answer == "accepted")
     }
 }

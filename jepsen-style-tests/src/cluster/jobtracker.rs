@@ -19,10 +19,10 @@ use crate::host::network::Host;
 
 const CLIENT_PORT: u16 = 5870;
 const PEER_PORT: u16 = 5871;
-/// The shipped drain timeout is 25 s.
+/// Longer than the default drain timeout of 25 s.
 const STOP_PATIENCE: Duration = Duration::from_secs(40);
 const DEATH_PATIENCE: Duration = Duration::from_secs(20);
-/// A frozen process takes no part in anything after this.
+/// The time that SIGSTOP needs to take effect.
 const FREEZE: Duration = Duration::from_millis(20);
 const LISTEN_PATIENCE: Duration = Duration::from_secs(30);
 
@@ -34,12 +34,12 @@ pub(crate) struct JobTracker {
     /// `ip:port` for the other JobTrackers.
     pub(crate) peer: String,
     pub(crate) disk: Disk,
-    /// The group that its writes are throttled in.
+    /// The name of the cgroup that throttles the process.
     pub(crate) throttle: String,
-    /// Where its faked wall clock is told, if it has one.
+    /// The file that sets the offset of the wall clock, if the process uses libfaketime.
     pub(crate) clock: Option<std::path::PathBuf>,
     recipe: ProcessSpec,
-    /// What its next start runs.
+    /// The binary for the next start.
     program: Mutex<PathBuf>,
     life: Mutex<Option<ProcessState>>,
     faults: Arc<FaultRecorder>,
@@ -49,7 +49,7 @@ pub(crate) struct JobTracker {
 #[derive(Debug)]
 struct ProcessState {
     process: Arc<Process>,
-    /// The harness ends it; else its end is a finding.
+    /// True if the harness causes the exit. Any other exit is reported.
     expected: Arc<AtomicBool>,
 }
 
@@ -60,30 +60,30 @@ pub(crate) struct Releases {
     pub(crate) new: PathBuf,
 }
 
-/// What differs between runs; the rest is the shipped default.
+/// The options that differ between test runs. All other settings have their defaults.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     pub(crate) binary: PathBuf,
-    /// `--set` of the configuration, `KEY=VALUE`.
+    /// The arguments for `--set`, each `KEY=VALUE`.
     pub(crate) settings: Vec<String>,
     pub(crate) env: Vec<(String, String)>,
     pub(crate) tracker_env: Vec<(String, String)>,
-    /// What the binary can panic at; empty if it cannot.
+    /// The failpoints of the binary. Empty if it was built without them.
     pub(crate) failpoints: Vec<String>,
-    /// The releases between which the JobTrackers go; they begin with the old one.
+    /// The releases of an upgrade test. The JobTrackers start with the old one.
     pub(crate) releases: Option<Releases>,
     pub(crate) filesystem: Filesystem,
     /// The node groups of the TaskTrackers, in their order.
     pub(crate) groups: [&'static str; TRACKERS.len()],
-    /// Whether there are JobTrackers that are members for a while.
+    /// Whether additional JobTrackers join the cluster temporarily.
     pub(crate) has_guests: bool,
 }
 
 impl JobTracker {
-    /// A JobTracker that was never started, on an empty disk.
+    /// Prepares a JobTracker with an empty disk, without starting it.
     ///
     /// # Errors
-    /// If its disk cannot be made.
+    /// If the disk cannot be created.
     pub(crate) async fn make(
         host: Host,
         dir: &Path,
@@ -122,23 +122,24 @@ impl JobTracker {
         Ok(JobTracker { name, client, peer, disk, throttle, clock, recipe, program, life, faults })
     }
 
-    /// From its next start on it is of this release.
+    /// Sets the binary for later starts.
     pub(crate) async fn becomes(&self, program: &Path) {
         program.clone_into(&mut *self.program.lock().await);
     }
 
-    /// Starts it on what its disk holds, unless it lives, and waits until it listens or ends.
+    /// Starts the process on its existing data unless it is running, and waits until it listens.
     ///
     /// # Errors
-    /// If it does not listen.
+    /// If the process exits or does not listen in time.
     pub(crate) async fn start(&self) -> anyhow::Result<()> {
         self.start_with(false, &[]).await
     }
 
-    /// Starts it with more in its environment; it may end by itself, even before it listens.
+    /// Starts the process with additional environment variables. It may exit at any time, even before it
+    /// listens.
     ///
     /// # Errors
-    /// If it lives and does not listen.
+    /// If the process keeps running but does not listen in time.
     pub(crate) async fn start_armed(&self, env: &[(String, String)]) -> anyhow::Result<()> {
         match self.start_with(true, env).await {
             Err(error) if self.lives().await => Err(error),
@@ -163,8 +164,10 @@ impl JobTracker {
                 sleep(Duration::from_millis(20)).await;
             }
         };
-        timeout(LISTEN_PATIENCE, listens).await.with_context(|| format!("{} does not listen", self.name))?;
-        anyhow::ensure!(!process.has_ended(), "{} ended at its start; see its log", self.name);
+        timeout(LISTEN_PATIENCE, listens)
+            .await
+            .with_context(|| format!("{} did not start listening in time", self.name))?;
+        anyhow::ensure!(!process.has_ended(), "{} exited during startup; see its log", self.name);
         Ok(())
     }
 
@@ -173,7 +176,7 @@ impl JobTracker {
         tokio::spawn(async move {
             let status = process.its_end().await;
             if !expected.load(Ordering::SeqCst) {
-                println!("  {name} ended by itself: {status}");
+                println!("  {name} exited unexpectedly: {status}");
                 faults.open("unexpected_end", status.to_string(), vec![name]).happened();
             }
         });
@@ -188,14 +191,14 @@ impl JobTracker {
         life.as_ref().filter(|life| !life.process.has_ended()).map(|life| life.process.pid())
     }
 
-    /// Its end, from now on, is no finding.
+    /// Allows the current process to exit without being reported.
     pub(crate) async fn expect_end(&self) {
         if let Some(life) = self.life.lock().await.as_ref() {
             life.expected.store(true, Ordering::SeqCst);
         }
     }
 
-    /// Waits until it has ended by itself.
+    /// Waits for the process to exit, and returns whether it did so in time.
     pub(crate) async fn ended_within(&self, patience: Duration) -> bool {
         let process = self.life.lock().await.as_ref().map(|life| Arc::clone(&life.process));
         match process {
@@ -204,25 +207,25 @@ impl JobTracker {
         }
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL.
     ///
     /// # Errors
-    /// If it does not die.
+    /// If the process does not exit in time.
     pub(crate) async fn kill(&self) -> anyhow::Result<()> {
         self.expect_end().await;
         self.signal(Signal::KILL).await;
-        anyhow::ensure!(self.ended_within(DEATH_PATIENCE).await, "{} does not die", self.name);
+        anyhow::ensure!(self.ended_within(DEATH_PATIENCE).await, "{} did not exit after SIGKILL", self.name);
         Ok(())
     }
 
-    /// SIGTERM; it hands its leadership over and drains.
+    /// Sends SIGTERM. The process transfers its leadership, drains and exits.
     ///
     /// # Errors
-    /// If it does not end in time.
+    /// If the process does not exit in time.
     pub(crate) async fn stop(&self) -> anyhow::Result<()> {
         self.expect_end().await;
         self.signal(Signal::TERM).await;
-        anyhow::ensure!(self.ended_within(STOP_PATIENCE).await, "{} does not stop on SIGTERM", self.name);
+        anyhow::ensure!(self.ended_within(STOP_PATIENCE).await, "{} did not exit after SIGTERM", self.name);
         Ok(())
     }
 
@@ -232,10 +235,10 @@ impl JobTracker {
         }
     }
 
-    /// Freezes it, so that nothing that it says from here on is heard, and takes its disk away without a flush.
+    /// Pauses the process so that it sends nothing more, shuts its disk down without a flush, and kills it.
     ///
     /// # Errors
-    /// If the machine does not allow it.
+    /// If the host does not support this.
     pub(crate) async fn lose_power(&self) -> anyhow::Result<()> {
         self.expect_end().await;
         self.signal(Signal::STOP).await;
@@ -244,7 +247,7 @@ impl JobTracker {
         self.kill().await
     }
 
-    /// After [`JobTracker::lose_power`] or a dead disk: whatever had reached the disk is there again.
+    /// Remounts the disk after [`JobTracker::lose_power`] or a disk failure. Only flushed data survives.
     ///
     /// # Errors
     /// If the disk cannot be mounted again.

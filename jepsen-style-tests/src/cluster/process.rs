@@ -20,11 +20,11 @@ pub(crate) struct ProcessSpec {
     pub(crate) program: PathBuf,
     pub(crate) args: Vec<String>,
     pub(crate) env: Vec<(String, String)>,
-    /// Both of its outputs are appended here.
+    /// The file to which stdout and stderr are appended.
     pub(crate) log: PathBuf,
 }
 
-/// A live process; it is killed when this is dropped.
+/// A running process. Dropping this value kills it.
 #[derive(Debug)]
 pub(crate) struct Process {
     pid: Pid,
@@ -32,7 +32,8 @@ pub(crate) struct Process {
 }
 
 impl ProcessSpec {
-    /// Needs the harness's one thread: the process dies with the thread that started it.
+    /// Starts the process. Call this on the main thread, because the process dies with the thread that
+    /// started it.
     ///
     /// # Errors
     /// If the program cannot be started.
@@ -40,10 +41,10 @@ impl ProcessSpec {
         self.start_with(&[])
     }
 
-    /// The same with more in its environment.
+    /// Starts the process with additional environment variables.
     ///
     /// # Errors
-    /// As [`ProcessSpec::start`].
+    /// See [`ProcessSpec::start`].
     pub(crate) fn start_with(&self, more: &[(String, String)]) -> anyhow::Result<Process> {
         let log = open_log(&self.log)?;
         let mut command = tokio::process::Command::new("nsenter");
@@ -80,26 +81,26 @@ impl Process {
         self.ended.borrow().is_some()
     }
 
-    /// Sends a signal; one that has ended gets none.
+    /// Sends a signal unless the process has exited.
     pub(crate) fn signal(&self, signal: Signal) {
         if !self.has_ended() {
-            // It may end at this very moment.
+            // The process may have exited since the check.
             let _ = kill_process(self.pid, signal);
         }
     }
 
-    /// Waits for its end, however long that takes.
+    /// Completes when the process exits. It has no deadline, so only background monitors use it.
     pub(crate) async fn its_end(&self) -> ExitStatus {
         let mut ended = self.ended.clone();
         let status = ended.wait_for(Option::is_some).await.map_or(None, |status| *status);
         match status {
             Some(status) => status,
-            // Nobody tells any more: the runtime is ending.
+            // The sender was dropped, so the runtime is shutting down.
             None => std::future::pending().await,
         }
     }
 
-    /// Waits for its end; `None` if that does not come in time.
+    /// Waits for the process to exit. Returns `None` on a timeout.
     pub(crate) async fn end(&self, within: Duration) -> Option<ExitStatus> {
         let mut ended = self.ended.clone();
         let status = timeout(within, ended.wait_for(Option::is_some)).await.ok()?.ok()?;

@@ -15,11 +15,11 @@ use crate::history::recorder::FaultRecorder;
 use crate::host::disk::{Disk, Filesystem, text};
 use crate::host::network::Host;
 
-/// In `nemesis.jsonl`: a job has killed it, or it has ended by itself.
+/// The fault kind in `nemesis.jsonl` for a TaskTracker that a job killed or that exited unexpectedly.
 pub(crate) const KILLED: &str = "tracker-killed";
-/// Executions at a time.
+/// The number of concurrent executions per TaskTracker.
 pub(crate) const CONCURRENCY: u32 = 16;
-/// A frozen process takes no part in anything after this.
+/// The time that SIGSTOP needs to take effect.
 const FREEZE: Duration = Duration::from_millis(20);
 const DEATH_PATIENCE: Duration = Duration::from_secs(20);
 
@@ -27,8 +27,7 @@ const DEATH_PATIENCE: Duration = Duration::from_secs(20);
 pub(crate) struct Tracker {
     pub(crate) name: String,
     recipe: ProcessSpec,
-    /// There while it is meant to live, even if it has ended.
-    /// Where its FailStore is.
+    /// The disk that holds the FailStore.
     disk: Disk,
     life: Mutex<Option<ProcessState>>,
     faults: Arc<FaultRecorder>,
@@ -38,11 +37,11 @@ pub(crate) struct Tracker {
 #[derive(Debug)]
 struct ProcessState {
     process: Arc<Process>,
-    /// The harness ends it; else a job did.
+    /// True if the harness causes the exit. Any other exit is attributed to a job.
     expected: Arc<AtomicBool>,
 }
 
-/// As whom a TaskTracker says hello.
+/// The node group and identity with which a TaskTracker registers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Identity<'a> {
     pub(crate) group: &'a str,
@@ -52,23 +51,23 @@ pub(crate) struct Identity<'a> {
 /// The addresses, paths and environment variables that a TaskTracker is started with.
 #[derive(Clone, Debug)]
 pub(crate) struct TrackerEnvironment<'a> {
-    /// Client addresses of the JobTrackers, with commas between.
+    /// The JobTrackers' client addresses, separated by commas.
     pub(crate) addresses: String,
-    /// For data directories.
+    /// The parent of the data directories.
     pub(crate) dir: &'a Path,
-    /// For what is kept of the run.
+    /// The directory for the records of the test run.
     pub(crate) kept: &'a Path,
-    /// The fenced store.
+    /// The socket of the fenced store.
     pub(crate) effects: PathBuf,
     pub(crate) faults: Arc<FaultRecorder>,
     pub(crate) env: &'a [(String, String)],
 }
 
 impl Tracker {
-    /// A TaskTracker that was never started. Its identity may be another's: a second process of the same name.
+    /// Prepares a TaskTracker without starting it. It may share its identity with another one.
     ///
     /// # Errors
-    /// If its disk cannot be made.
+    /// If the disk cannot be created.
     pub(crate) async fn make(
         host: Host,
         who: Identity<'_>,
@@ -92,16 +91,16 @@ impl Tracker {
         ] {
             args.extend([flag.to_owned(), value.to_owned()]);
         }
-        let program = std::env::current_exe().context("this program has a path")?;
+        let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
         let (env, log) = (around.env.to_vec(), node.join("tasktracker.log"));
         let recipe = ProcessSpec { host, program, args, env, log };
         Ok(Tracker { name, recipe, disk, life: Mutex::new(None), faults: Arc::clone(&around.faults) })
     }
 
-    /// Starts it unless it lives.
+    /// Starts the process unless it is running.
     ///
     /// # Errors
-    /// If it cannot be started.
+    /// If the process cannot be started.
     pub(crate) async fn start(&self) -> anyhow::Result<()> {
         let mut life = self.life.lock().await;
         if life.as_ref().is_none_or(|life| life.process.has_ended()) {
@@ -110,10 +109,11 @@ impl Tracker {
         Ok(())
     }
 
-    /// Kills it and starts it with more in its environment; it may end by itself, and is started again then.
+    /// Kills the process and starts it with additional environment variables. If it then exits, it is
+    /// restarted without them.
     ///
     /// # Errors
-    /// If it does not die, or cannot be started.
+    /// If the process cannot be killed or started.
     pub(crate) async fn start_armed(&self, env: &[(String, String)]) -> anyhow::Result<Arc<Process>> {
         self.kill().await?;
         let armed = self.begin_with(env, true)?;
@@ -140,10 +140,10 @@ impl Tracker {
         Ok(life)
     }
 
-    /// Starts it again if it ended by itself: a job may kill it.
+    /// Restarts the process if it has exited, for example because a job killed it.
     ///
     /// # Errors
-    /// If it cannot be started.
+    /// If the process cannot be started.
     pub(crate) async fn revive(&self) -> anyhow::Result<()> {
         let mut life = self.life.lock().await;
         if life.as_ref().is_some_and(|life| life.process.has_ended()) {
@@ -158,18 +158,18 @@ impl Tracker {
         }
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL.
     ///
     /// # Errors
-    /// If it does not die.
+    /// If the process does not exit in time.
     pub(crate) async fn kill(&self) -> anyhow::Result<()> {
         self.end_by(Signal::KILL).await
     }
 
-    /// Its host loses power: what its FailStore had not flushed is gone.
+    /// Simulates a power loss, which discards the FailStore's unflushed data.
     ///
     /// # Errors
-    /// If the machine does not allow it.
+    /// If the host does not support this.
     pub(crate) async fn lose_power(&self) -> anyhow::Result<()> {
         self.signal(Signal::STOP).await;
         sleep(FREEZE).await;
@@ -179,10 +179,10 @@ impl Tracker {
         self.disk.mount_it().await
     }
 
-    /// SIGTERM; it drains and leaves.
+    /// Sends SIGTERM. The process drains and exits.
     ///
     /// # Errors
-    /// If it does not end in time.
+    /// If the process does not exit in time.
     pub(crate) async fn stop(&self) -> anyhow::Result<()> {
         self.end_by(Signal::TERM).await
     }
@@ -191,7 +191,11 @@ impl Tracker {
         if let Some(ProcessState { process, expected }) = self.life.lock().await.take() {
             expected.store(true, Ordering::SeqCst);
             process.signal(signal);
-            anyhow::ensure!(process.end(DEATH_PATIENCE).await.is_some(), "{} does not end", self.name);
+            anyhow::ensure!(
+                process.end(DEATH_PATIENCE).await.is_some(),
+                "{} did not exit in time",
+                self.name
+            );
         }
         Ok(())
     }

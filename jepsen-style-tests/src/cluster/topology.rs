@@ -18,15 +18,15 @@ use crate::host::network::Network;
 use crate::host::sandbox::Sandbox;
 
 pub(crate) const NODES: [&str; 3] = ["n1", "n2", "n3"];
-/// JobTrackers that are members for a while, in runs that want them.
+/// The JobTrackers that the membership nemesis adds temporarily.
 pub(crate) const GUESTS: [&str; 2] = ["n4", "n5"];
 pub(crate) const TRACKERS: [&str; 3] = ["w1", "w2", "w3"];
-/// A second process of the identity `w1`.
+/// A second process with the identity `w1`.
 pub(crate) const TWIN: &str = "w1b";
 pub(crate) const CLIENTS: [&str; 2] = ["c1", "c2"];
-/// How often TaskTrackers that a job has killed are looked for.
+/// How often the harness checks for TaskTrackers that a job has killed.
 const REVIVE_EVERY: Duration = Duration::from_millis(500);
-/// An election, a replay, and what a loaded machine adds.
+/// Allows for an election and a log replay on a busy host.
 const AGREE_PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
@@ -39,9 +39,9 @@ pub(crate) struct Cluster {
     pub(crate) twin: Arc<Tracker>,
     pub(crate) admin: AdminClient,
     pub(crate) faults: Arc<FaultRecorder>,
-    /// What the binary can panic at; empty if it cannot.
+    /// The failpoints of the binary. Empty if it was built without them.
     pub(crate) failpoints: Vec<String>,
-    /// Between which the JobTrackers go, if they do.
+    /// The releases of an upgrade test.
     pub(crate) releases: Option<Releases>,
     /// JobClients with a FailStore, one on each host of [`CLIENTS`]; only some workloads start them.
     pub(crate) submitters: Vec<Submitter>,
@@ -50,10 +50,10 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Makes everything and starts the JobTrackers and the TaskTrackers.
+    /// Creates the network and disks, and starts the JobTrackers and TaskTrackers.
     ///
     /// # Errors
-    /// If the machine does not allow it or the cluster does not come up.
+    /// If the host does not support this, or the cluster does not start.
     pub(crate) async fn boot(
         place: &Sandbox,
         kept: &Path,
@@ -119,7 +119,7 @@ impl Cluster {
         }))
     }
 
-    /// Starts TaskTrackers anew that a job has killed, until the runtime ends.
+    /// Restarts TaskTrackers that a job has killed, until the runtime shuts down.
     pub(crate) fn keep_trackers_alive(self: &Arc<Cluster>) {
         let cluster = Arc::clone(self);
         tokio::spawn(async move {
@@ -127,30 +127,30 @@ impl Cluster {
                 sleep(REVIVE_EVERY).await;
                 for tracker in &cluster.trackers {
                     if let Err(error) = tracker.revive().await {
-                        println!("  {} cannot be started again: {error:#}", tracker.name);
+                        println!("  cannot restart {}: {error:#}", tracker.name);
                     }
                 }
             }
         });
     }
 
-    /// The JobTracker that leads; any if none does.
+    /// Returns the leader, or the first JobTracker if there is none.
     pub(crate) async fn leader(&self) -> Arc<JobTracker> {
         self.known_leader().await.unwrap_or_else(|| Arc::clone(&self.nodes[0]))
     }
 
-    /// The JobTracker that leads and lives, if one does.
+    /// Returns the leader if there is one and it is running.
     pub(crate) async fn known_leader(&self) -> Option<Arc<JobTracker>> {
         let name = self.admin.leader().await?;
         let leader = self.nodes.iter().find(|node| node.name == name)?;
         leader.lives().await.then(|| Arc::clone(leader))
     }
 
-    /// Everybody's network, processes, clocks and disks are as at the start. Faults have ended before; this finds what
-    /// they left.
+    /// Restores all networks, processes, clocks and disks. The nemeses have already healed their faults, so
+    /// this only repairs anything that they missed.
     ///
     /// # Errors
-    /// If something cannot be put right.
+    /// If something cannot be restored.
     pub(crate) async fn heal(&self) -> anyhow::Result<()> {
         self.network.heal().await?;
         for clients in &self.clients {
@@ -179,10 +179,10 @@ impl Cluster {
         self.twin.stop().await
     }
 
-    /// Ends all processes, JobTrackers last.
+    /// Stops all processes, JobTrackers last.
     ///
     /// # Errors
-    /// If one does not end.
+    /// If a process does not exit in time.
     pub(crate) async fn stop(&self) -> anyhow::Result<()> {
         for tracker in &self.trackers {
             tracker.stop().await?;

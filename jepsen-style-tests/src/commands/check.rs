@@ -15,7 +15,7 @@ use crate::checker::{Analysis, CrashMarker, Evidence, Finding, RuleFinding, Verd
 use crate::history::format::{Event, EventKind, RunInfo, Save, SaveEvent};
 use crate::workflows::evidence::EVIDENCE_FILE;
 
-/// Logical processes of submissions through a FailStore count from here.
+/// The first logical process id for submissions through a FailStore.
 const FIRST_OF_SAVES: u64 = 1 << 40;
 
 /// The arguments of `jst check`.
@@ -29,7 +29,7 @@ pub(crate) struct CheckArgs {
 }
 
 impl CheckArgs {
-    /// 0 is valid, 1 invalid, 2 unknown.
+    /// Returns the exit code: 0 for valid, 1 for invalid and 2 for unknown.
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
         if self.dir.join(EVIDENCE_FILE).exists() {
             return Ok(exit_code(super::workflows::judge(&self.dir)?));
@@ -38,7 +38,7 @@ impl CheckArgs {
     }
 }
 
-/// As the verdict is told to scripts.
+/// Converts a verdict to an exit code.
 pub(crate) fn exit_code(verdict: Verdict) -> ExitCode {
     match verdict {
         Verdict::Valid => ExitCode::SUCCESS,
@@ -47,10 +47,11 @@ pub(crate) fn exit_code(verdict: Verdict) -> ExitCode {
     }
 }
 
-/// Judges a run's directory: prints a table of the rules, writes `results.json` and, if wanted, `report.html`.
+/// Checks the directory of a test run. Prints a table of the rules, and writes `results.json` and optionally
+/// `report.html`.
 ///
 /// # Errors
-/// If there is no run that can be read, or the results cannot be written.
+/// If the test run cannot be read, or the results cannot be written.
 pub(crate) fn judge(dir: &Path, report: bool) -> anyhow::Result<Verdict> {
     let evidence = load(dir)?;
     let case = Analysis::new(&evidence);
@@ -114,7 +115,7 @@ pub(crate) fn word(verdict: Verdict) -> &'static str {
     }
 }
 
-/// One line a rule, then the worst example or doubt of those that are not valid.
+/// Formats one line per rule. A rule that is not valid also gets its first violation or doubt.
 pub(crate) fn table(verdict: Verdict, judged: &[RuleFinding]) -> String {
     let rows = judged.iter().map(|RuleFinding { rule, finding }| table_row(rule.id, rule.name, finding));
     rows.collect::<String>() + &format!("verdict: {}\n", word(verdict))
@@ -135,7 +136,7 @@ pub(super) fn table_row(id: &str, name: &str, finding: &Finding) -> String {
 }
 
 /// # Errors
-/// When the directory has no `run.json` that can be read: without it nothing is known of the run.
+/// If `run.json`, which describes the test run, cannot be read.
 fn load(dir: &Path) -> anyhow::Result<Evidence> {
     let path = dir.join("run.json");
     let text = fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
@@ -166,8 +167,8 @@ fn load(dir: &Path) -> anyhow::Result<Evidence> {
     Ok(Evidence { info, history, execs, effects, heard, faults, saves, logs, digests, crashes, unreadable })
 }
 
-/// To all other rules a submission through a FailStore is a submit whose outcome nobody knows: it may be done long after
-/// its answer.
+/// Converts submissions through a FailStore to submits with an unknown outcome, for the rules other than F2.
+/// They may be applied long after the call has returned.
 fn as_operations(saves: &[Save]) -> Vec<Event> {
     let invoked = saves.iter().filter(|save| save.ev == SaveEvent::Invoke);
     let events = invoked.zip(FIRST_OF_SAVES..).flat_map(|(save, p)| {
@@ -230,7 +231,7 @@ fn lines<T: DeserializeOwned>(path: &Path, missing: IfMissing, unreadable: &mut 
     read.collect()
 }
 
-/// What only a crash writes to standard error.
+/// Returns the lines of a log file that indicate a crash.
 fn crash_markers(node: &str, path: &Path) -> Vec<CrashMarker> {
     let Ok(bytes) = fs::read(path) else { return Vec::new() };
     let text = String::from_utf8_lossy(&bytes);

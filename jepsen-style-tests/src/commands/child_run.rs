@@ -24,18 +24,18 @@ pub(crate) struct RunRequest {
     pub(crate) seed: u64,
     pub(crate) time: Duration,
     pub(crate) env: Vec<(String, String)>,
-    /// Disks are written back every two seconds, whatever is synced.
+    /// If true, disks are written back every two seconds, even without fsync.
     pub(crate) write_back: bool,
 }
 
 /// The result of a test run in a child process.
 #[derive(Debug)]
 pub(crate) struct RunOutcome {
-    /// Unknown, too, if it did not come to its end.
+    /// The verdict is also unknown if the test run did not complete.
     pub(crate) verdict: Verdict,
-    /// The rules that were broken, each with its first violation.
+    /// The violated rules, each with its first violation.
     pub(crate) broken: Vec<(String, String)>,
-    /// What the harness saw without any rule.
+    /// The statistics and problems that the harness recorded without the checker.
     pub(crate) summary: Summary,
     pub(crate) dir: PathBuf,
 }
@@ -53,15 +53,15 @@ struct RuleResult {
 }
 
 impl RunRequest {
-    /// Runs it; what it prints is seen.
+    /// Performs the test run. The child process inherits stdout and stderr.
     ///
     /// # Errors
-    /// If this program cannot start itself.
+    /// If the child process cannot be started.
     pub(crate) async fn run(&self, binary: &Path, dir: &Path) -> anyhow::Result<RunOutcome> {
         if dir.exists() {
             fs::remove_dir_all(dir).with_context(|| dir.display().to_string())?;
         }
-        let program = std::env::current_exe().context("this program has a path")?;
+        let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
         let mut command = tokio::process::Command::new(program);
         command.args(["run", "--workload", &self.workload.name(), "--seed", &self.seed.to_string()]);
         command.args(["--time", &self.time.as_secs().to_string()]);
@@ -97,13 +97,13 @@ impl RunRequest {
 }
 
 impl RunOutcome {
-    /// The faults that it wrote down.
+    /// Returns the recorded faults.
     pub(crate) fn faults(&self) -> Vec<Fault> {
         let text = fs::read_to_string(self.dir.join("nemesis.jsonl")).unwrap_or_default();
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }
 
-    /// `A2, B1`, or what the harness saw.
+    /// Lists the violated rules, such as `A2, B1`, and the problems that the harness found.
     pub(crate) fn said(&self) -> String {
         let rules: Vec<&str> = self.broken.iter().map(|(id, _)| id.as_str()).collect();
         let all: Vec<&str> = rules.into_iter().chain(self.summary.wrong.iter().map(String::as_str)).collect();

@@ -25,34 +25,34 @@ const PATIENCE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct ProbeResult {
     pub(crate) family: Nemesis,
-    /// Why not, if not.
+    /// The reason why the nemesis is unsupported, if it is.
     pub(crate) problem: Option<String>,
 }
 
-/// Without it there are no namespaces and no mounts, and nothing can be run.
+/// Namespaces and mounts require root, so every test run does.
 pub(crate) fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
 
-/// Tries what these families need, on a thread of its own, which moves into its own network.
+/// Probes these nemeses on a separate thread, because probing changes the thread's network namespace.
 ///
 /// # Errors
-/// If even a temporary directory cannot be had.
+/// If the temporary directory cannot be created.
 pub(crate) async fn ask(families: Vec<Nemesis>) -> anyhow::Result<Vec<ProbeResult>> {
     let examined = tokio::task::spawn_blocking(move || {
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(examine(&families))
         });
-        thread.join().map_err(|_| anyhow::anyhow!("the doctor panicked"))?
+        thread.join().map_err(|_| anyhow::anyhow!("the probing thread panicked"))?
     });
     examined.await?
 }
 
-/// Tries what each of them needs.
+/// Tries the host features that each nemesis needs.
 ///
 /// # Errors
-/// If even a temporary directory cannot be had.
+/// If the temporary directory cannot be created.
 async fn examine(families: &[Nemesis]) -> anyhow::Result<Vec<ProbeResult>> {
     if !is_root() {
         let skipped = |family: &Nemesis| ProbeResult { family: *family, problem: Some("needs root".into()) };
@@ -65,7 +65,7 @@ async fn examine(families: &[Nemesis]) -> anyhow::Result<Vec<ProbeResult>> {
         let tried = match &stage {
             Ok(stage) => match timeout(PATIENCE, stage.try_out(*family)).await {
                 Ok(tried) => tried,
-                Err(_) => Err(anyhow::anyhow!("it hangs")),
+                Err(_) => Err(anyhow::anyhow!("the probe timed out")),
             },
             Err(error) => Err(anyhow::anyhow!("{error:#}")),
         };
@@ -82,7 +82,7 @@ struct TestBed {
 }
 
 impl TestBed {
-    /// Without namespaces nothing runs at all.
+    /// Fails if the host has no network namespaces, which every nemesis needs.
     async fn set(place: &Sandbox) -> anyhow::Result<TestBed> {
         let network = Network::build(place, &HOSTS).await?;
         Ok(TestBed { network, dir: place.dir().to_owned(), throttle: place.namespace("doctor") })
@@ -127,10 +127,10 @@ impl TestBed {
     async fn signals(&self, signals: &[Signal]) -> anyhow::Result<()> {
         let process = self.sleeper()?;
         signals.iter().for_each(|signal| process.signal(*signal));
-        process.end(PATIENCE).await.context("a process outlives SIGKILL").map(drop)
+        process.end(PATIENCE).await.context("a process survived SIGKILL").map(drop)
     }
 
-    /// How long a ping from one host to the other takes, if it arrives.
+    /// Returns the round-trip time between the two hosts, or an error if packets are dropped.
     async fn ping(&self) -> anyhow::Result<Duration> {
         let (from, to) = (self.network.host(HOSTS[0]), self.network.host(HOSTS[1]));
         let namespace = format!("--net=/run/netns/{}", from.namespace);
@@ -141,7 +141,7 @@ impl TestBed {
 
     async fn partition(&self) -> anyhow::Result<()> {
         let ways = both_ways(&[HOSTS[0].to_owned()], &[HOSTS[1].to_owned()]);
-        self.ping().await.context("two hosts do not reach one another")?;
+        self.ping().await.context("the two hosts cannot reach each other")?;
         self.network.close(&ways).await?;
         let closed = self.ping().await;
         self.network.open(&ways).await?;
@@ -159,11 +159,11 @@ impl TestBed {
         let delaying = Delay { base_ms: 300, jitter_ms: 0, seed: 0 }.start(&[HOSTS[1].to_owned()]).await?;
         let took = self.ping().await;
         delaying.stop().await?;
-        anyhow::ensure!(took? >= Duration::from_millis(300), "packets are not late");
+        anyhow::ensure!(took? >= Duration::from_millis(300), "packets are not delayed");
         Ok(())
     }
 
-    /// What was synced is there afterwards, and what was not is gone.
+    /// Checks that a power loss preserves synced data and discards unsynced data.
     async fn power(&self) -> anyhow::Result<()> {
         let disk = self.disk("power").await?;
         let [kept, lost] = ["kept", "lost"].map(|name| disk.mount().join(name));
@@ -173,8 +173,8 @@ impl TestBed {
         disk.cut().await?;
         disk.unmount().await?;
         disk.mount_it().await?;
-        anyhow::ensure!(fs::read(&kept).is_ok_and(|bytes| bytes == b"kept"), "what was synced is lost");
-        anyhow::ensure!(!fs::read(&lost).is_ok_and(|bytes| bytes == b"lost"), "what was not synced is kept");
+        anyhow::ensure!(fs::read(&kept).is_ok_and(|bytes| bytes == b"kept"), "synced data was lost");
+        anyhow::ensure!(!fs::read(&lost).is_ok_and(|bytes| bytes == b"lost"), "unsynced data survived");
         disk.unmount().await
     }
 
@@ -183,7 +183,7 @@ impl TestBed {
         disk.fill().await?;
         let refused = fs::write(disk.mount().join("more"), vec![1; 1 << 20]).is_err();
         disk.free()?;
-        anyhow::ensure!(refused, "a full disk takes more");
+        anyhow::ensure!(refused, "a full disk accepted a write");
         disk.unmount().await
     }
 
@@ -201,7 +201,7 @@ impl TestBed {
         disk.unmount().await
     }
 
-    /// A process that only counts is kept waiting.
+    /// Checks that a busy loop is throttled. The caller's timeout bounds the wait.
     async fn starve(&self) -> anyhow::Result<()> {
         let host = self.network.host(HOSTS[0]).clone();
         let args = vec!["-c".to_owned(), "while :; do :; done".into()];
@@ -232,7 +232,7 @@ impl TestBed {
     }
 }
 
-/// A connection is refused by a host that is there: that is an answer.
+/// Checks that a host is reachable. A refused connection proves that too.
 async fn connect(namespace: &str, ip: &str) -> anyhow::Result<()> {
     let script = format!("exec 3<>/dev/tcp/{ip}/9");
     let tried = run(&["nsenter", namespace, "timeout", "2", "bash", "-c", &script]).await;

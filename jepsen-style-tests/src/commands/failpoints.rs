@@ -15,13 +15,13 @@ use crate::nemesis::Nemesis;
 use crate::nemesis::failpoint::{struck, wants_a_long_log};
 use crate::workload::Workload;
 
-/// How often a place is tried before it counts as not reached.
+/// The number of attempts before a failpoint counts as not reached.
 const TRIES_MAX: u32 = 3;
 
-/// A run of few places is not longer than these need.
+/// The time per failpoint, so that a test run with few failpoints is short.
 const EACH_S: u64 = 7;
 const BASE_S: u64 = 5;
-/// By then logs have been shortened, and such a place needs that.
+/// The time until the logs have been compacted, which the snapshot installation failpoints need.
 const LONG_LOG_S: u64 = 15;
 
 /// The arguments of `jst failpoints`.
@@ -50,7 +50,7 @@ pub(crate) struct FailpointsArgs {
 /// The results for one failpoint.
 #[derive(Clone, Debug, Default)]
 struct FailpointResult {
-    /// Its number in the product's list.
+    /// The failpoint's position in the product's list.
     number: usize,
     tries: u32,
     panicked: u32,
@@ -68,27 +68,27 @@ impl FailpointResult {
 pub(crate) struct FailpointsSummary {
     pub(crate) unreached: Vec<String>,
     pub(crate) invalid: Vec<String>,
-    /// Nobody can say what these runs were.
+    /// The test runs with an unknown verdict.
     pub(crate) unknown: Vec<String>,
 }
 
 impl FailpointsSummary {
-    /// Each was reached and every run was valid.
+    /// Returns whether every failpoint was reached and every test run was valid.
     pub(crate) fn is_well(&self) -> bool {
         self.unreached.is_empty() && self.invalid.is_empty() && self.unknown.is_empty()
     }
 }
 
 impl FailpointsArgs {
-    /// So many, drawn from the seed.
+    /// Returns the arguments for a seeded sample of failpoints.
     pub(crate) fn some(some: usize, seed: u64, time: u64, dir: PathBuf) -> FailpointsArgs {
         FailpointsArgs { names: Vec::new(), some: Some(some), seed, time, binary: None, dir }
     }
 
-    /// Goes through all of them.
+    /// Tests all selected failpoints.
     ///
     /// # Errors
-    /// If the binary has no failpoints, one is asked for that it does not have, or a run tried none.
+    /// If the binary has no failpoints, a requested one does not exist, or a test run tried none.
     pub(crate) async fn run(self, binary: &Path) -> anyhow::Result<FailpointsSummary> {
         let all = binary_info::failpoints(binary).await?;
         let mut places = self.chosen(&all)?;
@@ -105,7 +105,7 @@ impl FailpointsArgs {
                 Verdict::Unknown => outcome.unknown.push(said()),
                 Verdict::Invalid | Verdict::NotExercised => outcome.invalid.push(said()),
             }
-            anyhow::ensure!(note(&mut places, &ran), "failpoints-{seed}: no place was tried");
+            anyhow::ensure!(note(&mut places, &ran), "failpoints-{seed}: no failpoint was tried");
         }
         let unreached = places.iter().filter(|(_, place)| place.panicked == 0);
         outcome.unreached = unreached.map(|(name, _)| name.clone()).collect();
@@ -115,7 +115,7 @@ impl FailpointsArgs {
 
     fn chosen(&self, all: &[String]) -> anyhow::Result<BTreeMap<String, FailpointResult>> {
         for name in &self.names {
-            anyhow::ensure!(all.contains(name), "no failpoint is called {name}");
+            anyhow::ensure!(all.contains(name), "unknown failpoint {name}");
         }
         let mut names: Vec<(usize, &String)> = all.iter().enumerate().collect();
         names.retain(|(_, name)| self.names.is_empty() || self.names.contains(name));
@@ -129,7 +129,7 @@ impl FailpointsArgs {
         Ok(names.into_iter().map(place).collect())
     }
 
-    /// All that are open, one after another as soon as each is over; what does not fit comes in the next run.
+    /// Schedules all pending failpoints back to back. Those that do not fit are left for the next test run.
     fn launch(&self, places: &BTreeMap<String, FailpointResult>, seed: u64, rng: &mut Rng) -> RunRequest {
         let open = places.iter().filter(|(_, place)| place.is_open());
         let mut open: Vec<(bool, &FailpointResult)> =
@@ -161,7 +161,7 @@ impl FailpointsArgs {
     }
 }
 
-/// Counts what a run struck; says whether it struck anything.
+/// Counts the failpoint attempts of a test run, and returns whether there were any.
 fn note(places: &mut BTreeMap<String, FailpointResult>, ran: &RunOutcome) -> bool {
     let struck = struck(&ran.faults());
     for one in &struck {
@@ -174,7 +174,7 @@ fn note(places: &mut BTreeMap<String, FailpointResult>, ran: &RunOutcome) -> boo
 }
 
 fn tell(places: &BTreeMap<String, FailpointResult>, runs: u64, outcome: &FailpointsSummary) {
-    println!("{:<32} {:>5} {:>8}  the runs were", "failpoint", "tries", "panicked");
+    println!("{:<32} {:>5} {:>8}  verdicts", "failpoint", "tries", "panicked");
     for (name, place) in places {
         let reached = if place.panicked == 0 { "NOT REACHED " } else { "" };
         println!(

@@ -16,7 +16,7 @@ use crate::nemesis::Nemesis;
 
 const LIBRARIES: [&str; 2] =
     ["/usr/lib/x86_64-linux-gnu/libeatmydata.so", "/usr/lib/aarch64-linux-gnu/libeatmydata.so"];
-/// How often the system writes back by itself what nobody asked it to; a real one does it every 5 to 30 s.
+/// The interval of the simulated background writeback. A real kernel writes back every 5 to 30 s.
 const WRITE_BACK_EVERY: Duration = Duration::from_secs(2);
 
 /// The mechanism that a negative control disables.
@@ -32,7 +32,7 @@ impl NegativeControl {
             .map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    /// What the JobTrackers need in their environment.
+    /// Returns the environment variables for the JobTrackers.
     ///
     /// # Errors
     /// If libeatmydata is not installed.
@@ -46,7 +46,7 @@ impl NegativeControl {
         }
     }
 
-    /// One that forgets is outvoted by the others: all must.
+    /// Makes every power loss affect all nodes, because the others would repair a single node that lost data.
     pub(crate) fn aim(self, plans: &mut [PlannedFault]) {
         plans
             .iter_mut()
@@ -59,18 +59,19 @@ impl NegativeControl {
 /// for a repair instead of losing the jobs that the checkers must miss.
 pub(crate) fn remove_sync_record(env: &[(String, String)], data: &Path) {
     if env.iter().any(|(_, value)| LIBRARIES.contains(&value.as_str())) {
-        // There is none before the first start.
+        // The file does not exist before the first start.
         let _ = std::fs::remove_file(data.join("synced"));
     }
 }
 
-/// Writes disks back now and then: a filesystem of which nothing was ever written is no JobTracker that forgot.
+/// Writes the disks back periodically. Otherwise a power loss would erase a whole node instead of its latest
+/// writes.
 pub(crate) fn write_back(cluster: &Arc<Cluster>) {
     let cluster = Arc::clone(cluster);
     tokio::spawn(async move {
         loop {
             for node in &cluster.nodes {
-                // It may be without power at this moment.
+                // This fails during a power loss.
                 let _ = run(&["sync", "-f", text(node.disk.mount())]).await;
             }
             sleep(WRITE_BACK_EVERY).await;

@@ -41,12 +41,13 @@ use crate::host::timestamps::{monotonic_ns, wall_text};
 use crate::nemesis::{self, Nemesis};
 use crate::workload::{AcknowledgedJobs, Workload, WorkloadDriver};
 
-/// Clients in each of the client's namespaces.
+/// The number of clients in each client namespace.
 const PLAYERS: u64 = 8;
 const WARM_UP: Duration = Duration::from_secs(3);
-/// A leader must be there after healing; the bound of the promise is the checker's, this one only ends the run.
+/// The time for electing a leader after healing. It only ends a stuck test run; the checker applies the
+/// guaranteed bound.
 const AGREE_PATIENCE: Duration = Duration::from_secs(60);
-/// Three times the patience of the cluster with a TaskTracker, and what the longest job takes.
+/// Three TaskTracker session timeouts, plus the duration of the longest job.
 const DRAIN_PATIENCE: Duration = Duration::from_secs(60);
 /// The time that one JobTracker has to list the feedback groups, before the next one is tried.
 const LIST_FEEDBACK_TIMEOUT: Duration = Duration::from_secs(15);
@@ -62,17 +63,18 @@ pub(crate) struct RunConfig {
     pub(crate) time: Duration,
     pub(crate) binary: PathBuf,
     pub(crate) dir: PathBuf,
-    /// Environment of JobTrackers and TaskTrackers: a planted bug.
+    /// Additional environment variables for the JobTrackers and TaskTrackers.
     pub(crate) env: Vec<(String, String)>,
-    /// Faults that are told; then none is drawn.
+    /// The faults from `--fault`. If there are any, no random schedule is generated.
     pub(crate) told: Vec<PlannedFault>,
     pub(crate) write_back: bool,
     pub(crate) control: Option<NegativeControl>,
-    /// The release with which the JobTrackers begin, for `upgrade`.
+    /// The release that the JobTrackers start with, for the `upgrade` nemesis.
     pub(crate) released: Option<PathBuf>,
 }
 
-/// An empty directory: nodes append to their files, and an earlier run of the same seed must not be judged with this one.
+/// Creates an empty directory. Nodes append to their files, so an earlier test run with the same seed must be
+/// removed.
 pub(super) fn empty(directory: &Path) -> io::Result<()> {
     match fs::remove_dir_all(directory) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -80,17 +82,17 @@ pub(super) fn empty(directory: &Path) -> io::Result<()> {
     }
 }
 
-/// Runs it and leaves everything in the order's directory.
+/// Performs the test run and writes its records to the configured directory.
 ///
 /// # Errors
-/// If the machine does not allow it, or the cluster does not come up or does not come back.
+/// If the host does not support the test run, or the cluster does not start or recover.
 pub(crate) async fn run(order: &RunConfig) -> anyhow::Result<Summary> {
-    anyhow::ensure!(is_root(), "a run needs root: it makes network namespaces and mounts; see jst doctor");
+    anyhow::ensure!(is_root(), "a test run needs root for namespaces and mounts; see jst doctor");
     let failpoints = failpoints(&order.binary).await;
     let (families, skipped) = allowed(&order.families(), failpoints.as_ref().err()).await?;
     anyhow::ensure!(
         order.released.is_some() || !families.contains(&Nemesis::Upgrade),
-        "upgrade needs the release to begin with: --released"
+        "the upgrade nemesis needs an older release; pass its binary with --released"
     );
     empty(&order.dir.join("nodes")).with_context(|| order.dir.display().to_string())?;
     let kept = fs::canonicalize(&order.dir)?;
@@ -175,11 +177,11 @@ pub(crate) async fn run(order: &RunConfig) -> anyhow::Result<Summary> {
     cluster.heal().await?;
     let healed_ns = monotonic_ns();
     let agreed = cluster.admin.agree(AGREE_PATIENCE).await?;
-    println!("  healed; a common leader after {agreed:.1?}");
-    // Operations go on for a moment, to show that the cluster serves again.
+    println!("  healed; all nodes agree on the leader after {agreed:.1?}");
+    // The clients continue briefly, to show that the cluster serves requests again.
     let mut closing = FinalPhase { cluster: &cluster, shared: &shared, tails: &tails, digests: &digested };
     let serves = closing.serves_again().await?;
-    println!("  each serves again after {serves:.1?}");
+    println!("  all nodes accept writes after {serves:.1?}");
     sleep(WARM_UP).await;
     let _ = tell_stop.send(true);
     for crowd in crowds {
@@ -201,7 +203,7 @@ pub(crate) async fn run(order: &RunConfig) -> anyhow::Result<Summary> {
     let drained_ns = monotonic_ns();
     if !undrained.is_empty() {
         let named = undrained[..undrained.len().min(5)].join(", ");
-        wrong.push(format!("{} jobs are live after {DRAIN_PATIENCE:?}: {named}", undrained.len()));
+        wrong.push(format!("{} jobs are still active after {DRAIN_PATIENCE:?}: {named}", undrained.len()));
     }
     let closing_began = Instant::now();
     wrong.extend(closing.read_all("drained").await?);
@@ -262,7 +264,7 @@ pub(crate) async fn run(order: &RunConfig) -> anyhow::Result<Summary> {
     Ok(summary)
 }
 
-/// Which of the families the machine allows, and which not.
+/// Splits the nemeses into those that this host supports and those that it does not.
 pub(super) async fn allowed(
     families: &[Nemesis],
     no_failpoints: Option<&anyhow::Error>,
@@ -333,7 +335,7 @@ impl ClientHost {
             let mut rng = Rng::with_seed(self.seed);
             let mut players = tokio::task::JoinSet::new();
             for number in 0..PLAYERS {
-                // Each has its own connections, as processes would.
+                // Each client has its own connections, as separate processes would.
                 let door =
                     |(node, address): &(String, String)| NodeChannel::new(node.clone(), address.clone());
                 let doors = self.doors.iter().map(door).collect();
@@ -359,7 +361,7 @@ impl ClientHost {
     }
 }
 
-/// Waits for a thread without blocking the others.
+/// Waits for a client thread that has been signalled to stop, without blocking the runtime.
 pub(crate) async fn join(thread: std::thread::JoinHandle<anyhow::Result<()>>) -> anyhow::Result<()> {
     while !thread.is_finished() {
         sleep(Duration::from_millis(20)).await;
@@ -382,7 +384,8 @@ impl FinalPhase<'_> {
         Client::only(Arc::clone(self.shared), name, door)
     }
 
-    /// A write through each JobTracker, so that how long the healed cluster leaves its clients waiting is seen.
+    /// Writes through each JobTracker, so that the history shows how long the healed cluster takes to
+    /// recover.
     async fn serves_again(&mut self) -> anyhow::Result<Duration> {
         let began = Instant::now();
         for node in &self.cluster.nodes {
@@ -395,7 +398,11 @@ impl FinalPhase<'_> {
                     break;
                 }
                 let waited = began.elapsed();
-                anyhow::ensure!(waited < AGREE_PATIENCE, "{} takes no job after {waited:.1?}", node.name);
+                anyhow::ensure!(
+                    waited < AGREE_PATIENCE,
+                    "{} still accepts no job after {waited:.1?}",
+                    node.name
+                );
                 number += 1;
                 sleep(POLL).await;
             }
@@ -403,7 +410,7 @@ impl FinalPhase<'_> {
         Ok(began.elapsed())
     }
 
-    /// Cancels what would never end by itself, and resumes what rests.
+    /// Cancels recurring jobs and resumes suspended one-shot jobs, so that all jobs can finish.
     async fn end_recurring(&mut self) -> anyhow::Result<()> {
         let mut client = self.client("close".into(), &self.cluster.nodes[0]);
         let mut cancelled = 0;
@@ -434,7 +441,7 @@ impl FinalPhase<'_> {
         Ok(())
     }
 
-    /// Waits until every job is final; says which do not come to an end.
+    /// Waits until all jobs have finished. Returns those that are still active at the timeout.
     async fn drain(&mut self) -> anyhow::Result<Vec<String>> {
         let began = Instant::now();
         let mut client = self.client("drain".into(), &self.cluster.nodes[1]);
@@ -460,7 +467,8 @@ impl FinalPhase<'_> {
         }
     }
 
-    /// Waits until JobClients have heard all that was to be told; says what they did not.
+    /// Waits until the JobClients have acknowledged all feedback. Returns a description of the problem on a
+    /// timeout.
     async fn all_heard(&mut self) -> anyhow::Result<Option<String>> {
         let began = Instant::now();
         loop {
@@ -480,18 +488,21 @@ impl FinalPhase<'_> {
             }
             match left {
                 Some(0) => {
-                    println!("  all feedback was heard after {:.1?}", began.elapsed());
+                    println!("  all feedback was acknowledged after {:.1?}", began.elapsed());
                     return Ok(None);
                 }
                 left if began.elapsed() > DRAIN_PATIENCE => {
-                    return Ok(Some(format!("{left:?} feedback was not heard after {DRAIN_PATIENCE:?}")));
+                    return Ok(Some(format!(
+                        "{left:?} feedback items are unacknowledged after {DRAIN_PATIENCE:?}"
+                    )));
                 }
                 _ => sleep(POLL).await,
             }
         }
     }
 
-    /// Every job through each JobTracker, the ledgers of the recurring ones, and the digests. Says what is wrong.
+    /// Reads all jobs through each JobTracker, and the run histories of the recurring jobs. Then compares the
+    /// digests, and returns a description of any problem with them.
     async fn read_all(&mut self, when: &str) -> anyhow::Result<Option<String>> {
         let mut counts = Vec::new();
         for (number, node) in self.cluster.nodes.iter().enumerate() {
@@ -505,7 +516,7 @@ impl FinalPhase<'_> {
                 }
             }
         }
-        println!("  {when}: {counts:?} jobs read through each");
+        println!("  {when}: {counts:?} jobs read per node");
         match digests(self.cluster, self.digests, when, AGREE_PATIENCE).await {
             Ok(index) => {
                 self.tails.reach(index.unwrap_or(0), AGREE_PATIENCE).await;
@@ -515,7 +526,7 @@ impl FinalPhase<'_> {
         }
     }
 
-    /// One more loss of power, of all at once.
+    /// Simulates a power loss on all JobTrackers at once, and restarts them.
     async fn lose_all_power(&mut self) -> anyhow::Result<()> {
         let nodes = &self.cluster.nodes;
         let names = nodes.iter().map(|node| node.name.clone()).collect();
@@ -532,7 +543,7 @@ impl FinalPhase<'_> {
         }
         open.stop(FaultOutcome::Installed, "");
         let agreed = self.cluster.admin.agree(AGREE_PATIENCE).await?;
-        println!("  all power lost and back; a common leader after {agreed:.1?}");
+        println!("  restarted after a power loss; all nodes agree on the leader after {agreed:.1?}");
         Ok(())
     }
 }
@@ -568,7 +579,7 @@ async fn read_ledger(client: &mut Client, job: &pb::StoredJob) -> anyhow::Result
             CallOutcome::Answered { answer, .. } if answer.next_page_token.is_empty() => return Ok(()),
             CallOutcome::Answered { answer, .. } => token = answer.next_page_token,
             CallOutcome::Refused(fault) | CallOutcome::Unknown(fault) => {
-                return Err(fault).context("cannot read a ledger");
+                return Err(fault).context("cannot read a run history");
             }
         }
     }
@@ -578,7 +589,7 @@ async fn version(binary: &Path) -> anyhow::Result<String> {
     Ok(crate::host::system_command::run(&[text(binary), "version", "-o", "id"]).await?.trim().to_owned())
 }
 
-/// The effective configuration, as the product tells it.
+/// Returns the effective configuration, as the product prints it.
 async fn config(binary: &Path, settings: &[String]) -> anyhow::Result<String> {
     of_config(binary, &["show", "--effective"], settings).await
 }
@@ -594,7 +605,7 @@ async fn of_config(binary: &Path, verb: &[&str], settings: &[String]) -> anyhow:
 }
 
 impl RunConfig {
-    /// Those that were named and those of the faults that are told.
+    /// Returns the nemeses from `--nemesis` and `--fault`.
     fn families(&self) -> Vec<Nemesis> {
         let mut families = self.nemeses.clone();
         for plan in &self.told {
@@ -605,7 +616,7 @@ impl RunConfig {
         families
     }
 
-    /// The command that runs it again.
+    /// Returns the command that repeats this test run.
     pub(crate) fn rerun(&self) -> String {
         let nemeses: Vec<String> = self.nemeses.iter().map(|family| family.name()).collect();
         let env: String = self.env.iter().map(|(name, value)| format!(" --env {name}={value}")).collect();
@@ -623,7 +634,8 @@ impl RunConfig {
     }
 }
 
-/// One file of what all TaskTrackers saw, one of what all submitters were answered, and faults in the order of their times.
+/// Merges the records of all TaskTrackers and of all submitters into one file each, and sorts the faults by
+/// time.
 fn gather(kept: &Path) -> anyhow::Result<Vec<Fault>> {
     gather_one::<Exec>(kept, "exec.jsonl", |line| line.t)?;
     gather_one::<Save>(kept, "saves.jsonl", |line| line.t)?;
@@ -637,7 +649,7 @@ fn gather(kept: &Path) -> anyhow::Result<Vec<Fault>> {
     Ok(faults)
 }
 
-/// What each host wrote into its own file of this name, in the order of the times.
+/// Merges the hosts' files with this name in time order.
 fn gather_one<T: serde::Serialize + serde::de::DeserializeOwned>(
     kept: &Path,
     name: &str,
@@ -658,7 +670,7 @@ fn gather_one<T: serde::Serialize + serde::de::DeserializeOwned>(
     record.flush()
 }
 
-/// A process may have died in the middle of its last line.
+/// Reads a file of JSON lines. It skips incomplete lines, which a killed process can leave behind.
 pub(super) fn lines<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<Vec<T>> {
     let text = fs::read_to_string(path).with_context(|| path.display().to_string())?;
     let whole = text.lines().filter(|line| line.ends_with('}'));

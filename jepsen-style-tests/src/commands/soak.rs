@@ -19,10 +19,10 @@ use crate::host::timestamps::wall_text;
 use crate::nemesis::Nemesis;
 use crate::workload::Workload;
 
-/// Families of faults in a run, at least and at most.
+/// The number of nemeses per test run.
 const FAMILIES: std::ops::RangeInclusive<usize> = 3..=5;
 
-/// The head of the table that rows are appended to.
+/// The header of the summary table.
 const HEAD: &str = "| began | commit | runs | operations | faults | verdicts |\n|---|---|---|---|---|---|\n";
 
 /// The arguments of `jst soak`.
@@ -74,7 +74,7 @@ struct SoakTotals {
     invalid: Vec<String>,
     unknown: Vec<String>,
     figures: Summary,
-    /// In how many runs each family of faults came about.
+    /// The number of test runs in which each nemesis was active.
     families: BTreeMap<String, u64>,
 }
 
@@ -84,15 +84,15 @@ struct SoakRunResult {
     dir: PathBuf,
     verdict: Verdict,
     families: Vec<Nemesis>,
-    /// None if it did not come to its end.
+    /// `None` if the test run did not complete.
     figures: Option<Summary>,
 }
 
 impl SoakArgs {
-    /// Runs until the time is over; says whether all was well.
+    /// Starts test runs until the time is up, and returns whether all were valid.
     ///
     /// # Errors
-    /// If a run cannot be started or the row cannot be written.
+    /// If a test run cannot be started, or the row cannot be written.
     pub(crate) async fn run(self, binary: &Path) -> anyhow::Result<bool> {
         let mut deck = NemesisDeck::of(self.seed, self.allowed().await?);
         let began = Instant::now();
@@ -129,11 +129,11 @@ impl SoakArgs {
         let allowed =
             findings.iter().filter(|finding| finding.problem.is_none()).map(|finding| finding.family);
         let allowed: Vec<Nemesis> = allowed.filter(|family| wanted.contains(family)).collect();
-        anyhow::ensure!(!allowed.is_empty(), "this machine allows none of the faults");
+        anyhow::ensure!(!allowed.is_empty(), "this host supports none of the nemeses; see jst doctor");
         Ok(allowed)
     }
 
-    /// A run in a process of its own.
+    /// Returns a future that performs one test run in a child process.
     fn one(
         &self,
         binary: &Path,
@@ -143,7 +143,7 @@ impl SoakArgs {
         let name = format!("{}-{seed}", order.workload.name());
         let dir = self.dir.join(&name);
         let families: Vec<String> = order.families.iter().map(|family| family.name()).collect();
-        let program = std::env::current_exe().context("this program has a path")?;
+        let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
         let mut command = tokio::process::Command::new(program);
         command.args(["run", "--workload", &order.workload.name()]);
         if !families.is_empty() {
@@ -161,7 +161,7 @@ impl SoakArgs {
     fn count(&self, outcome: SoakRunResult, total: &mut SoakTotals) -> anyhow::Result<()> {
         let SoakRunResult { name, dir, verdict, families, figures } = outcome;
         total.runs += 1;
-        // It may have been judged by nobody.
+        // Without a summary, the test run may never have been checked.
         let Some(figures) = figures else {
             total.unknown.push(name);
             return Ok(());
@@ -186,9 +186,9 @@ impl SoakArgs {
     fn row(&self, started_at: &str, next_seed: u64, total: &SoakTotals) -> String {
         let SoakTotals { runs, valid, invalid, unknown, figures, .. } = total;
         format!(
-            "| {started_at} | {}, configuration {} | {runs} × {} s, seeds {} to {} | {} answered, of them {} changes, \
-             {} sent again by a successor, {} refused, {} unknown | {} power cuts, {} kills of a leader: {} | \
-             {valid} valid, {} invalid{}, {} unknown{} |",
+            "| {started_at} | {}, configuration {} | {runs} × {} s, seeds {} to {} | {} acknowledged, \
+             including {} writes, {} resent after a client kill, {} rejected, {} unknown | {} power \
+             losses, {} leader kills: {} | {valid} valid, {} invalid{}, {} unknown{} |",
             self.commit,
             figures.config_hash,
             self.time,
@@ -231,7 +231,7 @@ impl NemesisDeck {
         NemesisDeck { rng: Rng::with_seed(seed), all, left: Vec::new() }
     }
 
-    /// So many that are not among those that were taken already.
+    /// Adds distinct nemeses to `taken` until it has `count` of them.
     fn deal(&mut self, count: usize, taken: &mut Vec<Nemesis>) {
         while taken.len() < count.min(self.all.len()) {
             match self.left.iter().rposition(|family| !taken.contains(family)) {
@@ -247,8 +247,8 @@ impl NemesisDeck {
     }
 }
 
-/// Workloads take turns; what a workload is named after is always there, and so is the death of leaders. A flood is compared
-/// with the calm before it, so it has no other faults.
+/// Chooses the workloads in round-robin order. Each gets its required nemeses, leader kills and some nemeses
+/// from the deck. A flood gets no faults, because it is compared with a baseline.
 pub(crate) fn draw(seed: u64, only: Option<Workload>, deck: &mut NemesisDeck) -> PlannedRun {
     let turn = usize::try_from(seed % Workload::SOAKED.len() as u64).expect("a small number");
     let workload = only.unwrap_or(Workload::SOAKED[turn]);
@@ -262,14 +262,15 @@ pub(crate) fn draw(seed: u64, only: Option<Workload>, deck: &mut NemesisDeck) ->
     PlannedRun { workload, families }
 }
 
-/// A setting comes about by itself; others may have found no time, or were not installed.
+/// Returns whether a nemesis was active. One that only changes settings always is. Others may have run out of
+/// time or failed.
 fn came_about(family: Nemesis, figures: &Summary) -> bool {
     let name = family.name();
     let of = format!("{name} of ");
     family.lane().is_none() || figures.faults.keys().any(|kind| *kind == name || kind.starts_with(&of))
 }
 
-/// What a soak is to reach, and whether this one did.
+/// Describes the coverage targets of a soak test, and whether each was met.
 fn bars(total: &SoakTotals) -> Vec<String> {
     let fewest = Nemesis::of_the_shipped()
         .iter()
@@ -278,20 +279,20 @@ fn bars(total: &SoakTotals) -> Vec<String> {
     let (fewest, which) = fewest.unwrap_or_default();
     let bars = [
         ("valid runs".to_owned(), total.valid, 60),
-        ("power cuts".to_owned(), total.figures.power_cuts(), 60),
-        ("kills of a leader".to_owned(), total.figures.leader_kills(), 150),
-        ("operations answered".to_owned(), total.figures.answered, 300_000),
-        (format!("runs of the rarest family, {which}"), fewest, 5),
+        ("power losses".to_owned(), total.figures.power_cuts(), 60),
+        ("leader kills".to_owned(), total.figures.leader_kills(), 150),
+        ("operations acknowledged".to_owned(), total.figures.answered, 300_000),
+        (format!("runs of the rarest nemesis, {which}"), fewest, 5),
     ];
     let mut told: Vec<String> = bars
         .into_iter()
         .map(|(what, is, least)| {
             let word = if is >= least { "met" } else { "NOT MET" };
-            format!("bar {word}: {is} {what}, at least {least}")
+            format!("target {word}: {is} {what}, at least {least}")
         })
         .collect();
     let well = total.invalid.is_empty() && total.unknown.is_empty();
-    told.push(format!("bar {}: all runs valid", if well { "met" } else { "NOT MET" }));
+    told.push(format!("target {}: all runs valid", if well { "met" } else { "NOT MET" }));
     told
 }
 
@@ -301,7 +302,7 @@ enum Verdict {
     Unknown,
 }
 
-/// The exit code of `jst run`.
+/// Converts the exit status of `jst run` to a verdict.
 fn verdict(status: ExitStatus) -> Verdict {
     match status.code() {
         Some(0) => Verdict::Valid,
@@ -364,7 +365,7 @@ mod tests {
             plan.family == Nemesis::Kill && matches!(plan.aim, FaultTarget::Leader | FaultTarget::All)
         });
         let kills = kills.count();
-        println!("{kills} kills of a leader are planned");
+        println!("{kills} leader kills are planned");
         assert!(kills >= 180, "{kills}");
     }
 
@@ -379,11 +380,11 @@ mod tests {
             ..SoakTotals::default()
         };
         let told = bars(&total);
-        assert!(told.contains(&"bar NOT MET: 59 valid runs, at least 60".to_owned()), "{told:?}");
+        assert!(told.contains(&"target NOT MET: 59 valid runs, at least 60".to_owned()), "{told:?}");
         assert!(
-            told.contains(&"bar met: 300000 operations answered, at least 300000".to_owned()),
+            told.contains(&"target met: 300000 operations acknowledged, at least 300000".to_owned()),
             "{told:?}"
         );
-        assert!(told.contains(&"bar NOT MET: all runs valid".to_owned()), "{told:?}");
+        assert!(told.contains(&"target NOT MET: all runs valid".to_owned()), "{told:?}");
     }
 }

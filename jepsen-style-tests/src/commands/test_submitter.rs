@@ -16,13 +16,13 @@ use crate::generator::spec::{JobBehavior, Kind, job, to_json};
 use crate::history::format::{Save, SaveEvent};
 use crate::host::timestamps::monotonic_ns;
 
-/// Callers that submit one after another, beside each other.
+/// The number of concurrent callers. Each submits one job at a time.
 const CALLERS: usize = 3;
-/// Between two submits of a caller, on average.
+/// The mean interval between a caller's submits.
 const GAP_MS: u64 = 80;
-/// Shorter than most outages of a run.
+/// Shorter than most outages in a test run, so that jobs are saved.
 const SAVE_AFTER: Duration = Duration::from_millis(400);
-/// How long what is saved may take to be sent at the end, when all is healed.
+/// The time for sending the saved jobs after all faults are healed.
 const DRAIN: Duration = Duration::from_secs(40);
 
 /// Runs a JobClient for the test harness.
@@ -42,10 +42,10 @@ pub(crate) struct TestSubmitter {
 }
 
 impl TestSubmitter {
-    /// Submits until SIGTERM, then sends what is saved.
+    /// Submits jobs until SIGTERM, and then sends the saved ones.
     ///
     /// # Errors
-    /// If the FailStore cannot be opened, or what it holds cannot be sent.
+    /// If the FailStore cannot be opened or drained.
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
@@ -59,11 +59,11 @@ impl TestSubmitter {
                 callers.spawn(call(client.clone(), Arc::clone(&book), caller));
             }
             raftsman::shutdown_signal().await;
-            // What is under way is not answered any more, and may be done or not.
+            // Submissions in flight get no result, and may or may not be applied.
             callers.shutdown().await;
             tokio::time::timeout(DRAIN, client.fail_store_drained())
                 .await
-                .context("the failstore is not empty")?;
+                .context("the FailStore was not drained in time")?;
             println!("{:?} {:?}", client.counters(), client.dead_letters().await?);
             Ok(())
         })
@@ -94,11 +94,11 @@ struct SaveRecorder {
 
 impl SaveRecorder {
     fn write(&self, task: &str, ev: SaveEvent, spec: serde_json::Value, err: Option<String>) {
-        let mut file = self.file.lock().expect("nobody panics while writing a line");
+        let mut file = self.file.lock().expect("no thread panics while it writes a line");
         let (t, client, task) = (monotonic_ns(), self.client.clone(), task.to_owned());
         let line = Save { t, client, task, ev, spec, err };
-        let mut text = serde_json::to_vec(&line).expect("a line can be written");
+        let mut text = serde_json::to_vec(&line).expect("the record can be written");
         text.push(b'\n');
-        file.write_all(&text).expect("a line can be written");
+        file.write_all(&text).expect("the record can be written");
     }
 }

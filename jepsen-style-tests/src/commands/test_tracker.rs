@@ -21,9 +21,9 @@ use crate::workflows::evidence::OBSERVATIONS_FILE;
 use crate::workflows::plan::labels_of;
 use crate::workflows::runner::{STEP_KIND, StepRunner, WORKFLOWS_VARIABLE};
 
-/// Between two writes of a job that writes.
+/// The interval between a job's writes to the fenced store.
 const WRITE_EVERY: Duration = Duration::from_millis(250);
-/// Above what a drain waits for a job that does not stop.
+/// How long a shutdown waits for running jobs.
 const DRAIN: Duration = Duration::from_secs(5);
 
 /// Runs a TaskTracker for the test harness.
@@ -56,7 +56,7 @@ impl TestTracker {
     /// Runs until SIGTERM.
     ///
     /// # Errors
-    /// If the SDK ends with one.
+    /// If the SDK returns an error.
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
@@ -96,7 +96,7 @@ struct ExecRecorder {
 impl ExecRecorder {
     fn saw(&self, context: &JobContext, ev: ExecEvent) {
         let planned = context.planned_time();
-        let mut file = self.file.lock().expect("nobody panics while writing a line");
+        let mut file = self.file.lock().expect("no thread panics while it writes a line");
         let line = Exec {
             t: monotonic_ns(),
             tracker: self.tracker.clone(),
@@ -110,9 +110,9 @@ impl ExecRecorder {
             execution: context.fencing_token(),
             ev,
         };
-        let mut text = serde_json::to_vec(&line).expect("a line can be written");
+        let mut text = serde_json::to_vec(&line).expect("the record can be written");
         text.push(b'\n');
-        file.write_all(&text).expect("a line can be written");
+        file.write_all(&text).expect("the record can be written");
     }
 }
 
@@ -131,7 +131,7 @@ impl RawRunner for Runner {
             let work: JobBehavior =
                 serde_json::from_slice(&payload).map_err(|error| JobError::fail(error.to_string()))?;
             match runner.kind {
-                // The SDK drops a future that does not stop; a task of its own it cannot reach.
+                // The SDK drops a future that ignores an interrupt, but it cannot drop a separate task.
                 Kind::Stubborn => tokio::spawn(async move { runner.disobey(&context, work).await }).await?,
                 Kind::Sleep | Kind::Fail | Kind::Effect | Kind::Poison => runner.obey(&context, work).await,
             }
@@ -140,7 +140,7 @@ impl RawRunner for Runner {
 }
 
 impl Runner {
-    /// Works, and stops when it is told to.
+    /// Runs the job until it finishes or is interrupted.
     async fn obey(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
         tokio::select! {
             done = self.work(context, work) => done,
@@ -151,7 +151,7 @@ impl Runner {
         }
     }
 
-    /// Writes down that it was told to stop, and works on.
+    /// Records an interrupt, but runs the job to its end.
     async fn disobey(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
         let mut working = std::pin::pin!(self.work(context, work));
         tokio::select! {
@@ -172,12 +172,12 @@ impl Runner {
         }
         self.witness.saw(context, ExecEvent::End);
         if context.attempt() <= work.failures {
-            anyhow::bail!("attempt {} of {} that fail", context.attempt(), work.failures);
+            anyhow::bail!("attempt {} fails; {} failures are planned", context.attempt(), work.failures);
         }
         Ok(Bytes::new())
     }
 
-    /// Writes to the store at the begin, on the way and at the end.
+    /// Writes to the fenced store at the start, periodically and at the end.
     async fn write_for(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
         let end = Instant::now() + Duration::from_millis(work.ms);
         let write = FencedWrite {
@@ -189,7 +189,7 @@ impl Runner {
             let accepted = self.store.write(&write).await?;
             if !accepted && self.kind == Kind::Effect {
                 self.witness.saw(context, ExecEvent::End);
-                return Err(JobError::fail("a later execution has written"));
+                return Err(JobError::fail("a newer execution has written to the store"));
             }
             if Instant::now() >= end {
                 break;

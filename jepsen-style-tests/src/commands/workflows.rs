@@ -245,7 +245,7 @@ fn options(binary: &Path, seed: u64, nemeses: &[Nemesis]) -> anyhow::Result<Opti
     })
 }
 
-/// Waits for the clients, and tells them to give up if their workflows do not end in time.
+/// Waits for the clients, and makes them give up if their workflows do not end in time.
 async fn drain(clients: JoinSet<Vec<Case>>, phase: &watch::Sender<Phase>) -> Vec<Case> {
     let mut finished = std::pin::pin!(clients.join_all());
     if let Ok(cases) = timeout(DRAIN_TIMEOUT, &mut finished).await {

@@ -16,16 +16,22 @@ impl FromStr for PlannedFault {
     fn from_str(text: &str) -> anyhow::Result<PlannedFault> {
         let (family, rest) = text.split_once(':').unwrap_or((text, ""));
         let family = <Nemesis as clap::ValueEnum>::from_str(family, false);
-        let family = family.map_err(|_| anyhow::anyhow!("{text}: no such family of faults"))?;
-        anyhow::ensure!(family.lane().is_some(), "{text}: a setting has no time");
+        let family = family.map_err(|_| anyhow::anyhow!("{text}: unknown nemesis"))?;
+        anyhow::ensure!(
+            family.lane().is_some(),
+            "{text}: this nemesis applies to the whole test run; use --nemesis"
+        );
         let aim = FaultTarget::Leader;
         let mut plan =
             PlannedFault { family, at: Duration::ZERO, hold: Duration::ZERO, aim, variant: 0, measure: 0 };
         for pair in rest.split(',').filter(|pair| !pair.is_empty()) {
-            let (name, value) = pair.split_once('=').with_context(|| format!("{text}: {pair} has no ="))?;
+            let (name, value) = pair
+                .split_once('=')
+                .with_context(|| format!("{text}: expected KEY=VALUE instead of {pair}"))?;
             let wrong = || {
                 format!(
-                    "{text}: {pair}: a number is wanted, of milliseconds for at and hold; aim takes leader, all, 0, 1 or 2"
+                    "{text}: invalid value in {pair}; at and hold take milliseconds, variant and \
+                     measure take a number, and aim takes leader, all, 0, 1 or 2"
                 )
             };
             match name {
@@ -42,7 +48,7 @@ impl FromStr for PlannedFault {
                         }
                     }
                 }
-                _ => anyhow::bail!("{text}: nothing is called {name}"),
+                _ => anyhow::bail!("{text}: unknown key {name}; use at, hold, aim, variant or measure"),
             }
         }
         Ok(plan)

@@ -12,12 +12,12 @@ use fastrand::Rng;
 
 use crate::nemesis::Nemesis;
 
-/// Between the end of one fault and the begin of the next in a lane, on average.
+/// The mean gap between consecutive faults on a track.
 const GAP_MEAN_S: f64 = 2.0;
 /// The longest gap.
 const GAP_MAX_S: f64 = 15.0;
-/// Where JobTrackers are killed at all, so many in ten of the faults that follow the first of each family: the leader's
-/// death is what everything else must stand.
+/// If kills are enabled, this many in ten faults are kills once each nemesis has had its turn. Every other
+/// feature must tolerate the loss of the leader.
 const KILLS: u8 = 5;
 const FIRST: Duration = Duration::from_millis(500);
 
@@ -25,7 +25,7 @@ const FIRST: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FaultTarget {
     Leader,
-    /// One of them, by the number.
+    /// The JobTracker with this index.
     One(usize),
     All,
 }
@@ -37,9 +37,9 @@ pub(crate) struct PlannedFault {
     pub(crate) at: Duration,
     pub(crate) hold: Duration,
     pub(crate) aim: FaultTarget,
-    /// Chooses among the family's variants.
+    /// Selects a variant of the fault.
     pub(crate) variant: usize,
-    /// How much, where there is a measure: 0 to 99.
+    /// The intensity from 0 to 99, for faults that have one.
     pub(crate) measure: u32,
 }
 
@@ -57,7 +57,7 @@ impl FaultTrack {
         [FaultTrack::JobTrackers, FaultTrack::TaskTrackers, FaultTrack::Network, FaultTrack::Clients];
 }
 
-/// The faults of one run, in the order of their times.
+/// Returns the faults of one test run, in time order.
 pub(crate) fn schedule(seed: u64, families: &[Nemesis], time: Duration) -> Vec<PlannedFault> {
     let mut plans = Vec::new();
     for (number, lane) in FaultTrack::ALL.into_iter().enumerate() {
@@ -75,7 +75,7 @@ pub(crate) fn schedule(seed: u64, families: &[Nemesis], time: Duration) -> Vec<P
 fn one_lane(rng: &mut Rng, families: &[Nemesis], time: Duration) -> Vec<PlannedFault> {
     let mut plans = Vec::new();
     let mut at = FIRST + gap(rng);
-    // Each family once, then any: a short run has had them all.
+    // Use each nemesis once before choosing at random, so that even a short test run has them all.
     let mut order: Vec<Nemesis> = families.to_vec();
     rng.shuffle(&mut order);
     while at < time {

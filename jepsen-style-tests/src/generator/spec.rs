@@ -13,23 +13,23 @@ pub(crate) const GROUP: &str = "work";
 /// The behavior that a job's payload requests from the test TaskTracker.
 #[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) struct JobBehavior {
-    /// How long it takes.
+    /// The duration of an attempt.
     pub(crate) ms: u64,
     /// How many attempts fail before one succeeds.
     #[serde(default)]
     pub(crate) failures: u32,
 }
 
-/// What kinds of jobs there are; the kind is the runner's name.
+/// The kinds of test job. Each has a runner of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
-    /// Sleeps and succeeds; stops when it is told to.
+    /// Sleeps and succeeds, unless it is interrupted.
     Sleep,
     /// Fails a given number of times.
     Fail,
-    /// Writes to the fenced store at its begin, on its way and at its end.
+    /// Writes to the fenced store at the start, periodically and at the end.
     Effect,
-    /// As `Effect`, and does not stop when it is told to.
+    /// Like `Effect`, but ignores interrupts.
     Stubborn,
     /// Kills its TaskTracker.
     Poison,
@@ -56,12 +56,12 @@ pub(crate) fn job(task_id: String, kind: Kind, work: JobBehavior) -> pb::Job {
         node_group: GROUP.into(),
         kind: kind.name().into(),
         content_type: "application/json".into(),
-        payload: serde_json::to_vec(&work).expect("two numbers can be written").into(),
+        payload: serde_json::to_vec(&work).expect("a behavior is valid JSON").into(),
         ..pb::Job::default()
     }
 }
 
-/// So many milliseconds from now, on the wall clock, in whole milliseconds.
+/// Returns the wall clock time `ms` from now, rounded down to milliseconds.
 pub(crate) fn in_ms(ms: u64) -> prost_types::Timestamp {
     let at_ms = wall_ns() / 1_000_000 + i64::try_from(ms).unwrap_or(0);
     let nanos = i32::try_from(at_ms % 1000).expect("less than 1000") * 1_000_000;

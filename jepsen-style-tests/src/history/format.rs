@@ -15,29 +15,29 @@
 
 use serde::{Deserialize, Serialize};
 
-/// One line of `history.jsonl`: an operation begins, or ends.
+/// One line of `history.jsonl`: the invocation or completion of an operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Event {
     /// Monotonic time, nanoseconds.
     pub(crate) t: u64,
-    /// The logical process: one operation at a time; retired after an `info`.
+    /// The logical process. It performs one operation at a time, and is retired after an `info` event.
     pub(crate) p: u64,
     #[serde(rename = "type")]
     pub(crate) kind: EventKind,
     /// The operation: submit, submit_batch, cancel, terminate, retry, get, list.
     pub(crate) f: String,
-    /// Names the request; every try of one request, to whichever node, is one operation with one name.
+    /// The request id. All attempts of a request, on any node, form one operation.
     pub(crate) req: String,
-    /// The job's key as the harness knows it, its task id; of a batch, none.
+    /// The job's task id. `None` for a batch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) job: Option<String>,
-    /// The node that was asked.
+    /// The node that was called.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) node: Option<String>,
-    /// What was asked for (invoke), answered (ok), or told of a failure (fail, info): `reason` and `retry_after_ms`.
+    /// The arguments (invoke), the result (ok), or the error's `reason` and `retry_after_ms` (fail, info).
     #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub(crate) v: serde_json::Value,
-    /// The log index at which it was applied.
+    /// The log index at which the operation was applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) pos: Option<u64>,
     /// The log index that a linearizable read reflects.
@@ -52,26 +52,26 @@ pub(crate) struct Event {
 pub(crate) enum EventKind {
     Invoke,
     Ok,
-    /// Surely not applied.
+    /// The operation was definitely not applied.
     Fail,
-    /// Nobody knows; it stays open for ever.
+    /// The outcome is unknown, so the operation stays open forever.
     Info,
 }
 
-/// One line of `exec.jsonl`: what a TaskTracker process saw of an execution.
+/// One line of `exec.jsonl`: an event of an execution, as its TaskTracker observed it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Exec {
     pub(crate) t: u64,
     /// The TaskTracker's identity.
     pub(crate) tracker: String,
-    /// Its process, since an identity may have several one after another.
+    /// The process id, which distinguishes processes with the same identity.
     pub(crate) pid: u32,
     /// Task id.
     pub(crate) job: String,
     pub(crate) run: String,
-    /// The planned instant, RFC 3339.
+    /// The scheduled time in RFC 3339 format.
     pub(crate) due: String,
-    /// The planned instant on the wall clock, nanoseconds since the epoch.
+    /// The scheduled time in nanoseconds since the epoch.
     pub(crate) due_ns: i64,
     /// The wall clock when this happened, nanoseconds since the epoch.
     pub(crate) wall_ns: i64,
@@ -86,11 +86,11 @@ pub(crate) struct Exec {
 pub(crate) enum ExecEvent {
     Begin,
     End,
-    /// The runner was told to stop (cancel, terminate, timeout, self-fencing).
+    /// The runner was interrupted by a cancel, a terminate, a timeout or self-fencing.
     Interrupted,
 }
 
-/// One line of `effects.jsonl`: a write with its fencing token to a store outside, which outlives every fault.
+/// One line of `effects.jsonl`: a write with a fencing token to the external store, which no fault affects.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Effect {
     pub(crate) t: u64,
@@ -111,23 +111,23 @@ pub(crate) struct ReceivedFeedback {
     pub(crate) run: String,
     /// Task id.
     pub(crate) job: String,
-    /// As the protocol names it, such as `RUN_STATE_SUCCEEDED`.
+    /// The protocol's name for the state, such as `RUN_STATE_SUCCEEDED`.
     pub(crate) state: String,
     pub(crate) attempt: u32,
     /// Whether the handler succeeded.
     pub(crate) ok: bool,
 }
 
-/// One line of `saves.jsonl`: a JobClient with a FailStore begins to submit a job, or is answered.
+/// One line of `saves.jsonl`: the start or the result of a submission by a JobClient with a FailStore.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Save {
     pub(crate) t: u64,
-    /// The client: one FailStore, and one process after another.
+    /// The client's name. All its successive processes use the same FailStore.
     pub(crate) client: String,
-    /// The task id; each names one submission.
+    /// The task id, which is unique to the submission.
     pub(crate) task: String,
     pub(crate) ev: SaveEvent,
-    /// What was submitted (invoke), in the shape of the log export.
+    /// The submitted job in the format of the log export. Only invoke events have it.
     #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub(crate) spec: serde_json::Value,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -138,11 +138,11 @@ pub(crate) struct Save {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SaveEvent {
     Invoke,
-    /// The cluster has it.
+    /// The cluster accepted the job.
     Committed,
-    /// The FailStore has it.
+    /// The job was saved in the FailStore.
     Saved,
-    /// Neither, or nobody knows.
+    /// The submission failed, or its outcome is unknown.
     Failed,
 }
 
@@ -150,12 +150,12 @@ pub(crate) enum SaveEvent {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Fault {
     pub(crate) t: u64,
-    /// The same for the start and the end of one fault.
+    /// The id that the start and stop events of a fault share.
     pub(crate) id: u64,
     pub(crate) f: FaultEdge,
-    /// The family: kill, pause, partition, ...
+    /// The kind of fault, such as `kill`, `pause` or `partition`.
     pub(crate) what: String,
-    /// What exactly: `leader isolated`, `+30 s`, ...
+    /// The variant of the fault, such as `the leader: +30 s`.
     #[serde(default)]
     pub(crate) detail: String,
     pub(crate) targets: Vec<String>,
@@ -173,7 +173,7 @@ pub(crate) enum FaultEdge {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum FaultOutcome {
     Installed,
-    /// This machine does not allow it.
+    /// This host does not support the fault.
     Skipped,
     Indeterminate,
 }
@@ -183,21 +183,21 @@ pub(crate) enum FaultOutcome {
 pub(crate) struct AppliedEntry {
     pub(crate) index: u64,
     pub(crate) term: u64,
-    /// The machine's `at` of the entry, RFC 3339.
+    /// The cluster time of the entry in RFC 3339 format.
     pub(crate) at: String,
-    /// The chained digest after it, hexadecimal; none where the node read the entry from its log and had applied it
-    /// before anybody asked.
+    /// The chained digest after the entry, in hexadecimal. `None` if the node applied the entry before the
+    /// export was opened.
     #[serde(default)]
     pub(crate) digest: Option<String>,
-    /// In their order. An entry of consensus itself (blank, membership) has none.
+    /// The commands in order. Raft's own blank and membership entries have none.
     pub(crate) commands: Vec<AppliedCommand>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct AppliedCommand {
-    /// `{"submit": {...}}`: docs/operations/log-export.md has the shapes.
+    /// The command, such as `{"submit": {...}}`. See docs/operations/log-export.md for the format.
     pub(crate) command: serde_json::Value,
-    /// None as for the digest.
+    /// `None` if the node applied the entry before the export was opened.
     #[serde(default)]
     pub(crate) reply: Option<serde_json::Value>,
 }
@@ -208,51 +208,52 @@ pub(crate) struct RunInfo {
     pub(crate) workload: String,
     pub(crate) nemeses: Vec<String>,
     pub(crate) seed: u64,
-    /// Seconds under faults.
+    /// The duration of fault injection, in seconds.
     pub(crate) time_s: u64,
     /// The product's version and commit.
     pub(crate) version: String,
-    /// What `raftsman config hash` says of the settings that the nodes ran with.
+    /// The output of `raftsman config hash` for the nodes' settings.
     pub(crate) config_hash: String,
-    /// The same of the shipped default, without the settings of the run.
+    /// The output of `raftsman config hash` for the default settings.
     #[serde(default)]
     pub(crate) default_config_hash: String,
-    /// What the run set otherwise than the shipped default, beside addresses and directories.
+    /// The settings that differ from the defaults, apart from addresses and directories.
     #[serde(default)]
     pub(crate) settings: Vec<String>,
-    /// How long the machine kept a thread waiting that asked for nothing, where that was longer than usual.
+    /// The total duration of host stalls, as an idle thread measured them.
     #[serde(default)]
     pub(crate) stalled_ms: u64,
-    /// Of the JobTrackers' disks.
+    /// The filesystem of the JobTrackers' disks.
     #[serde(default)]
     pub(crate) filesystem: String,
     /// Wall clock at the start, RFC 3339, and the monotonic clock at the same moment.
     pub(crate) started_at: String,
     pub(crate) started_ns: u64,
-    /// When faults began, when all was healed, and when everything was drained; monotonic nanoseconds.
+    /// The monotonic times at which fault injection started, all faults were healed, and all jobs were
+    /// drained.
     pub(crate) faults_from_ns: u64,
     pub(crate) healed_ns: u64,
     pub(crate) drained_ns: u64,
-    /// Jobs that had not come to their end long after all was healed, and their states.
+    /// The ids and states of the jobs that were still active long after healing.
     #[serde(default)]
     pub(crate) undrained: Vec<String>,
     /// The names of the JobTrackers.
     pub(crate) nodes: Vec<String>,
-    /// Those of JobTrackers that were members for a while.
+    /// The names of the JobTrackers that were temporary members.
     #[serde(default)]
     pub(crate) guests: Vec<String>,
-    /// None but in the workload `overload`.
+    /// `None` unless the workload is `overload`.
     #[serde(default)]
     pub(crate) flood: Option<Flood>,
-    /// The command that runs it again.
+    /// The command that repeats the test run.
     pub(crate) rerun: String,
 }
 
-/// Node groups that asked for more than can be served, and what the JobTrackers used before that and after it.
+/// The node groups that overloaded the cluster, and the JobTrackers' resource usage before and after.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Flood {
     pub(crate) groups: Vec<String>,
-    /// From when to when; monotonic nanoseconds.
+    /// The start and end of the flood, in monotonic nanoseconds.
     pub(crate) from_ns: u64,
     pub(crate) to_ns: u64,
     pub(crate) before: Vec<Usage>,
@@ -260,22 +261,22 @@ pub(crate) struct Flood {
 }
 
 impl Flood {
-    /// Whether a node group is one of those that flood.
+    /// Returns whether a node group takes part in the flood.
     pub(crate) fn is_of(&self, group: &str) -> bool {
         self.groups.iter().any(|one| one == group)
     }
 }
 
-/// What one JobTracker used at one moment.
+/// A sample of one JobTracker's resource usage.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Usage {
     pub(crate) node: String,
-    /// Without the pages of files.
+    /// The resident memory, excluding file-backed pages.
     pub(crate) memory_bytes: u64,
     /// Files and connections.
     pub(crate) open_files: u64,
-    /// How long a submit through it took, microseconds: the median of some.
+    /// The median latency of several submits through this node, in microseconds.
     pub(crate) submit_us: u64,
-    /// How many changes clients had been answered by then, through any JobTracker.
+    /// The number of writes that the whole cluster had acknowledged by then.
     pub(crate) changes: u64,
 }

@@ -33,7 +33,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 /// The log exports of all JobTrackers.
 #[derive(Debug)]
 pub(crate) struct LogExports {
-    /// Those of the guests come last.
+    /// The exports of the temporary members are last.
     tails: Vec<Arc<LogExport>>,
     guests: usize,
     tasks: Vec<JoinHandle<()>>,
@@ -61,10 +61,10 @@ struct DigestLine<'a> {
 }
 
 impl LogExports {
-    /// Follows each JobTracker through all its restarts.
+    /// Follows each JobTracker across its restarts.
     ///
     /// # Errors
-    /// If a file cannot be made.
+    /// If a file cannot be created.
     pub(crate) fn follow(cluster: &Cluster, kept: &Path) -> anyhow::Result<LogExports> {
         let mut tails = LogExports { tails: Vec::new(), guests: cluster.guests.len(), tasks: Vec::new() };
         for node in cluster.nodes.iter().chain(&cluster.guests) {
@@ -78,7 +78,8 @@ impl LogExports {
         Ok(tails)
     }
 
-    /// Waits until every tail has what its JobTracker has applied, up to this index; guests have left.
+    /// Waits until every export has reached `index`. Temporary members are exempt, because they have left the
+    /// cluster.
     pub(crate) async fn reach(&self, index: u64, patience: Duration) {
         let began = Instant::now();
         for tail in &self.tails[..self.tails.len() - self.guests] {
@@ -102,7 +103,7 @@ impl LogExports {
 }
 
 impl LogExport {
-    /// Tails end by themselves only where there is no export at all.
+    /// An export task ends only if the binary does not support log exports.
     fn has_ended(&self, tasks: &[JoinHandle<()>]) -> bool {
         tasks.iter().all(JoinHandle::is_finished)
     }
@@ -142,8 +143,8 @@ fn applied(record: pb::ExportLogResponse) -> anyhow::Result<AppliedEntry> {
     for command in &record.commands {
         let reply = (!command.reply_json.is_empty()).then(|| serde_json::from_str(&command.reply_json));
         commands.push(AppliedCommand {
-            command: serde_json::from_str(&command.command_json).context("a command is no JSON")?,
-            reply: reply.transpose().context("a reply is no JSON")?,
+            command: serde_json::from_str(&command.command_json).context("a command is not valid JSON")?,
+            reply: reply.transpose().context("a reply is not valid JSON")?,
         });
     }
     Ok(AppliedEntry {
@@ -155,11 +156,12 @@ fn applied(record: pb::ExportLogResponse) -> anyhow::Result<AppliedEntry> {
     })
 }
 
-/// Asks all JobTrackers for the digest of their tables until they stand at the same index; writes the answers down and
-/// returns the index. `None` if they offer none.
+/// Queries the digests of all JobTrackers until they are at the same index. Records the digests and returns
+/// that index, or `None` if the binary does not support digests.
 ///
 /// # Errors
-/// If the digests differ: the JobTrackers do not have the same state. If they never stand at the same index.
+/// If the digests differ, which means that the states have diverged, or if the nodes do not reach the same
+/// index in time.
 pub(crate) async fn digests(
     cluster: &Cluster,
     record: &Recorder,
@@ -187,12 +189,12 @@ pub(crate) async fn digests(
             }
             let same = answers.iter().all(|(_, answer)| answer.digest == answers[0].1.digest);
             anyhow::ensure!(same, "{when}: the digests at {greatest} differ: {answers:?}");
-            println!("  {when}: digest {} at {greatest} on all", answers[0].1.digest);
+            println!("  {when}: all nodes have digest {} at {greatest}", answers[0].1.digest);
             return Ok(Some(greatest));
         }
         anyhow::ensure!(
             began.elapsed() < patience,
-            "{when}: the JobTrackers do not come to rest: {answers:?}"
+            "{when}: the JobTrackers did not reach the same index: {answers:?}"
         );
         at_least_index = greatest;
         sleep(BETWEEN_TRIES).await;
@@ -203,5 +205,5 @@ async fn digest(channel: Channel, at_least_index: u64) -> Result<pb::DigestRespo
     let mut cluster = ClusterServiceClient::new(channel);
     let asked = cluster.digest(pb::DigestRequest { at_least_index });
     let answered = timeout(DIGEST_PATIENCE, asked).await;
-    Ok(answered.map_err(|_| tonic::Status::deadline_exceeded("no digest in time"))??.into_inner())
+    Ok(answered.map_err(|_| tonic::Status::deadline_exceeded("the digest request timed out"))??.into_inner())
 }

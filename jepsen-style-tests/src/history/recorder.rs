@@ -21,28 +21,28 @@ pub(crate) struct Recorder {
 
 impl Recorder {
     /// # Errors
-    /// If the file cannot be made.
+    /// If the file cannot be created.
     pub(crate) fn create(path: &Path) -> anyhow::Result<Recorder> {
         let file = File::create(path).with_context(|| path.display().to_string())?;
         Ok(Recorder { file: Mutex::new(BufWriter::new(file)) })
     }
 
-    /// Appends what `line` makes of the time, and returns the time.
+    /// Calls `line` with the current time, appends its result, and returns that time.
     ///
     /// # Panics
-    /// If the disk of the harness is full: a history with holes proves nothing.
+    /// If the disk of the harness is full, because an incomplete history proves nothing.
     pub(crate) fn append<T: Serialize>(&self, line: impl FnOnce(u64) -> T) -> u64 {
-        let mut file = self.file.lock().expect("nobody panics while writing a line");
+        let mut file = self.file.lock().expect("no thread panics while it writes a line");
         let t = monotonic_ns();
-        serde_json::to_writer(&mut *file, &line(t)).expect("a line can be written");
-        file.write_all(b"\n").expect("a line can be written");
+        serde_json::to_writer(&mut *file, &line(t)).expect("the record can be written");
+        file.write_all(b"\n").expect("the record can be written");
         t
     }
 
     /// # Errors
     /// If the disk of the harness is full.
     pub(crate) fn flush(&self) -> anyhow::Result<()> {
-        Ok(self.file.lock().expect("nobody panics while writing a line").flush()?)
+        Ok(self.file.lock().expect("no thread panics while it writes a line").flush()?)
     }
 }
 
@@ -58,7 +58,7 @@ pub(crate) struct FaultRecorder {
 pub(crate) struct ActiveFault<'a> {
     record: &'a FaultRecorder,
     id: u64,
-    /// Before anything was done: the window of a fault must cover it.
+    /// The time before the injection started, so that the fault's window covers the injection.
     opened_ns: u64,
     what: String,
     detail: String,
@@ -67,12 +67,12 @@ pub(crate) struct ActiveFault<'a> {
 
 impl FaultRecorder {
     /// # Errors
-    /// If the file cannot be made.
+    /// If the file cannot be created.
     pub(crate) fn create(path: &Path) -> anyhow::Result<FaultRecorder> {
         Ok(FaultRecorder { record: Recorder::create(path)?, next: AtomicU64::new(1) })
     }
 
-    /// A fault is about to begin.
+    /// Creates the record of a fault that is about to be injected.
     pub(crate) fn open(&self, what: &str, detail: String, targets: Vec<String>) -> ActiveFault<'_> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         ActiveFault { record: self, id, opened_ns: monotonic_ns(), what: what.into(), detail, targets }
@@ -86,17 +86,17 @@ impl FaultRecorder {
 }
 
 impl ActiveFault<'_> {
-    /// It was begun, or tried.
+    /// Records that the fault was injected, or that this was attempted.
     pub(crate) fn start(&self, outcome: FaultOutcome) {
         self.edge(FaultEdge::Start, Some(self.opened_ns), &self.detail, outcome);
     }
 
-    /// It is over: everything is as before.
+    /// Records that the fault was healed.
     pub(crate) fn stop(&self, outcome: FaultOutcome, detail: &str) {
         self.edge(FaultEdge::Stop, None, detail, outcome);
     }
 
-    /// It has no duration.
+    /// Records an event that has no duration.
     pub(crate) fn happened(&self) {
         self.start(FaultOutcome::Installed);
         self.stop(FaultOutcome::Installed, "");

@@ -73,7 +73,7 @@ pub(crate) fn deleted(answer: &pb::DeleteResponse) -> Value {
     }
 }
 
-/// What became of an act, with the job or the run that it is about.
+/// Encodes the outcome of an action, with the id of the affected job or run.
 fn about(what: &str, outcome: &str, prefix: &str) -> Value {
     match lower(outcome, prefix).as_str() {
         "not_found" => json!("not_found"),
@@ -85,12 +85,12 @@ fn finished(job_id: &str, finished_as: pb::JobState) -> Value {
     json!({ "already_finished": { "job": job_id, "fate": state(finished_as) } })
 }
 
-/// `waiting`, `ready`, ..., as in the protocol.
+/// Returns the protocol's name for a state, such as `waiting` or `ready`.
 pub(crate) fn state(state: pb::JobState) -> String {
     lower(state.as_str_name(), "JOB_STATE_")
 }
 
-/// `real_time`, ...; empty where it is no filter.
+/// Returns the name of a job type, such as `real_time`, or an empty string if it is unspecified.
 pub(crate) fn job_type(job_type: pb::JobType) -> String {
     match job_type {
         pb::JobType::Unspecified => String::new(),
@@ -125,7 +125,7 @@ pub(crate) fn job(job: &pb::StoredJob) -> Value {
     })
 }
 
-/// A row of the ledger.
+/// Encodes a row of a run history.
 pub(crate) fn run(run: &pb::Run) -> Value {
     let attempts: Vec<Value> = run.attempts.iter().map(attempt).collect();
     let reason = run.skip_reason();

@@ -13,29 +13,30 @@ use crate::history::format::{Fault, FaultEdge, FaultOutcome};
 
 const FILE: &str = "summary.json";
 
-/// The figures of one run.
+/// The statistics of one test run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Summary {
-    /// Operations that were answered, reads included.
+    /// The number of acknowledged operations, including reads.
     pub(crate) answered: u64,
-    /// Of those, how many were to change something: the acknowledged ones in the narrow sense.
+    /// The number of acknowledged operations that were writes.
     #[serde(default)]
     pub(crate) changes: u64,
-    /// Requests whose client died while it waited, and that a successor sent again.
+    /// The number of requests that were resent because their client was killed while they were in flight.
     #[serde(default)]
     pub(crate) inherited: u64,
-    /// Of the shipped default configuration.
+    /// The hash of the default configuration.
     #[serde(default)]
     pub(crate) config_hash: String,
-    /// Surely not done.
+    /// The number of operations that were definitely not applied.
     pub(crate) refused: u64,
-    /// Nobody knows.
+    /// The number of operations with an unknown outcome.
     pub(crate) unknown: u64,
-    /// Faults that were begun, by kind and by whom they hit.
+    /// The number of injected faults, by kind and target.
     pub(crate) faults: BTreeMap<String, u64>,
-    /// Faults that were not begun, or not undone, as they should.
+    /// The number of faults that could not be injected or healed as planned.
     pub(crate) indeterminate: u64,
-    /// What the harness saw without any checker: jobs that do not end, digests that differ, processes that end.
+    /// The problems that the harness found without the checker: unfinished jobs, different digests and
+    /// unexpected exits.
     pub(crate) wrong: Vec<String>,
 }
 
@@ -47,7 +48,7 @@ impl Summary {
                 self.indeterminate += 1;
             }
             if fault.what == "unexpected_end" {
-                self.wrong.push(format!("{} ended by itself: {}", fault.targets.join(" "), fault.detail));
+                self.wrong.push(format!("{} exited unexpectedly: {}", fault.targets.join(" "), fault.detail));
             } else if fault.what != KILLED
                 && fault.f == FaultEdge::Start
                 && fault.outcome == FaultOutcome::Installed
@@ -64,7 +65,7 @@ impl Summary {
     }
 
     /// # Errors
-    /// If the run did not come to its end.
+    /// If the test run did not complete.
     pub(crate) fn read(dir: &Path) -> anyhow::Result<Summary> {
         let path = dir.join(FILE);
         let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
@@ -86,12 +87,12 @@ impl Summary {
         }
     }
 
-    /// Losses of power, whoever was hit.
+    /// Returns the number of power losses, regardless of their targets.
     pub(crate) fn power_cuts(&self) -> u64 {
         self.of(&["power", "power of all", "power of the leader"])
     }
 
-    /// How often the leader got a SIGKILL, alone or with all.
+    /// Returns how often the leader was killed, alone or together with the other nodes.
     pub(crate) fn leader_kills(&self) -> u64 {
         self.of(&["kill of the leader", "kill of all"])
     }
@@ -106,7 +107,8 @@ impl Summary {
     }
 }
 
-/// `kill of the leader`, `power of all`, `partition`: the counts that the goals name.
+/// Returns the category in which a fault is counted, such as `kill of the leader`, `power of all` or
+/// `partition`.
 fn kind(fault: &Fault) -> String {
     let aimed = ["kill", "pause", "power"].contains(&fault.what.as_str());
     match fault.detail.as_str() {

@@ -12,13 +12,13 @@ use tokio::time::sleep;
 use crate::host::system_command::run;
 
 const SIZE: &str = "400M";
-/// What a full disk still has: less than any append needs.
+/// The free space that a full disk retains. It is less than any append needs.
 const LEFT_BYTES: u64 = 64 << 10;
 const UNMOUNT_TRIES: u32 = 50;
 const UNMOUNT_PAUSE: Duration = Duration::from_millis(100);
 const THROTTLES: &str = "/sys/fs/cgroup/blkio";
 
-/// What an image is formatted with.
+/// The filesystem of a disk image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Filesystem {
     Ext4,
@@ -26,7 +26,7 @@ pub(crate) enum Filesystem {
 }
 
 impl Filesystem {
-    /// Every third run has xfs, where the kernel has it.
+    /// Chooses xfs for every third seed, if the kernel supports it.
     pub(crate) fn of_run(seed: u64) -> Filesystem {
         if seed % 3 != 2 {
             return Filesystem::Ext4;
@@ -35,7 +35,7 @@ impl Filesystem {
         if known.split_whitespace().any(|name| name == Filesystem::Xfs.name()) {
             return Filesystem::Xfs;
         }
-        println!("  skipped: xfs, which this kernel has not (/proc/filesystems); ext4 instead");
+        println!("  skipped: xfs is not in /proc/filesystems; using ext4 instead");
         Filesystem::Ext4
     }
 
@@ -55,7 +55,7 @@ impl Filesystem {
     }
 }
 
-/// An image and where it is mounted.
+/// A disk image and its mount point.
 #[derive(Debug)]
 pub(crate) struct Disk {
     filesystem: Filesystem,
@@ -64,10 +64,10 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// A fresh, empty, mounted disk; the image is sparse.
+    /// Creates, formats and mounts a sparse image.
     ///
     /// # Errors
-    /// If the machine does not allow it.
+    /// If the host does not support this.
     pub(crate) async fn make(dir: &Path, name: &str, filesystem: Filesystem) -> anyhow::Result<Disk> {
         let disk = Disk { filesystem, image: dir.join(format!("{name}.img")), mount: dir.join(name) };
         fs::create_dir_all(&disk.mount)?;
@@ -82,15 +82,15 @@ impl Disk {
     }
 
     /// # Errors
-    /// If it is mounted already or damaged.
+    /// If the image is already mounted or is damaged.
     pub(crate) async fn mount_it(&self) -> anyhow::Result<()> {
         run(&["mount", "-o", "loop", text(&self.image), text(&self.mount)]).await.map(drop)
     }
 
-    /// Waits for the kernel to let go of processes that were killed.
+    /// Unmounts the disk, waiting for killed processes to release it.
     ///
     /// # Errors
-    /// If somebody still uses it.
+    /// If the disk is still in use.
     pub(crate) async fn unmount(&self) -> anyhow::Result<()> {
         let mut tries = 0;
         loop {
@@ -103,28 +103,28 @@ impl Disk {
         }
     }
 
-    /// A fresh filesystem instead of what was there; nobody may use it meanwhile.
+    /// Erases the disk by formatting it again.
     ///
     /// # Errors
-    /// If somebody does.
+    /// If the disk is in use.
     pub(crate) async fn empty(&self) -> anyhow::Result<()> {
         self.unmount().await?;
         self.filesystem.format(&self.image).await?;
         self.mount_it().await
     }
 
-    /// From now on nothing reaches the image: what was not flushed is lost, and every call fails with EIO.
+    /// Shuts the filesystem down. Unflushed data is lost, and every later operation fails with EIO.
     ///
     /// # Errors
-    /// If the machine does not allow it.
+    /// If the host does not support this.
     pub(crate) async fn cut(&self) -> anyhow::Result<()> {
         run(&["xfs_io", "-x", "-c", "shutdown", text(&self.mount)]).await.map(drop)
     }
 
-    /// Takes all the room that is left.
+    /// Fills the free space with a ballast file.
     ///
     /// # Errors
-    /// If the file cannot be made.
+    /// If the file cannot be created.
     pub(crate) async fn fill(&self) -> anyhow::Result<()> {
         let stat = rustix::fs::statvfs(&self.mount)?;
         let free = (stat.f_bavail * stat.f_frsize).saturating_sub(LEFT_BYTES);
@@ -148,41 +148,44 @@ impl Disk {
         self.mount.join("ballast")
     }
 
-    /// Limits how many bytes a second a process writes to it; the group's name must be the run's.
+    /// Limits a process's write throughput on this disk. The cgroup's name must have the sandbox's prefix.
     ///
     /// # Errors
-    /// If the machine does not allow it.
+    /// If the host does not support this.
     pub(crate) fn slow(&self, group: &str, pid: u32, bytes_per_s: u64) -> anyhow::Result<()> {
         let group = Path::new(THROTTLES).join(group);
         fs::create_dir_all(&group).with_context(|| group.display().to_string())?;
         let device = fs::metadata(&self.mount)?.dev();
         let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
         let limit = format!("{major}:{minor} {bytes_per_s}");
-        fs::write(group.join("blkio.throttle.write_bps_device"), limit).context("the limit is refused")?;
-        fs::write(group.join("cgroup.procs"), pid.to_string()).context("the process cannot be moved")
+        fs::write(group.join("blkio.throttle.write_bps_device"), limit)
+            .context("cannot set the cgroup's limit")?;
+        fs::write(group.join("cgroup.procs"), pid.to_string())
+            .context("cannot move the process into the cgroup")
     }
 
-    /// Lets a process write as fast as it can again.
+    /// Removes the throughput limit.
     ///
     /// # Errors
-    /// If the limit cannot be lifted.
+    /// If the cgroup cannot be changed.
     pub(crate) fn fast(&self, group: &str) -> anyhow::Result<()> {
         let group = Path::new(THROTTLES).join(group);
         let device = fs::metadata(&self.mount)?.dev();
         let limit = format!("{}:{} 0", rustix::fs::major(device), rustix::fs::minor(device));
-        fs::write(group.join("blkio.throttle.write_bps_device"), limit).context("the limit stays")?;
+        fs::write(group.join("blkio.throttle.write_bps_device"), limit)
+            .context("cannot remove the cgroup's limit")?;
         for pid in fs::read_to_string(group.join("cgroup.procs"))?.lines() {
-            // It may have ended.
+            // The process may have exited.
             let _ = fs::write(Path::new(THROTTLES).join("cgroup.procs"), pid);
         }
-        // The kernel may hold it a moment longer; the run's guard tries again.
+        // The cgroup may still be busy. The sandbox removes it later in that case.
         let _ = fs::remove_dir(&group);
         Ok(())
     }
 }
 
 /// # Panics
-/// Never: paths here are made of ASCII.
+/// If the path is not UTF-8. The harness generates only ASCII paths.
 pub(crate) fn text(path: &Path) -> &str {
     path.to_str().expect("the run's paths are ASCII")
 }

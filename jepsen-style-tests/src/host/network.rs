@@ -16,7 +16,7 @@ use crate::host::system_command::{feed, run};
 
 const ROUTER: &str = "router";
 
-/// One end of the network.
+/// A simulated host with its own network namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Host {
     pub(crate) name: String,
@@ -31,7 +31,8 @@ pub(crate) type Direction = (String, String);
 #[derive(Debug)]
 pub(crate) struct Network {
     hosts: BTreeMap<String, Host>,
-    /// How many faults hold each way closed, and at which loss in percent each lossy way is.
+    /// The number of faults that block each direction, and the packet loss of each lossy direction in
+    /// percent.
     rules: Mutex<FilterRules>,
 }
 
@@ -43,11 +44,11 @@ struct FilterRules {
 }
 
 impl Network {
-    /// Builds the hosts, and moves the calling thread into the router's namespace: it reaches everybody, and no rule
-    /// of a partition concerns it. Processes that it starts are there too unless they are told otherwise.
+    /// Creates the hosts and moves the calling thread into the router's namespace. From there it reaches
+    /// every host, regardless of partitions. Its child processes inherit that namespace by default.
     ///
     /// # Errors
-    /// If the machine does not allow it.
+    /// If the host does not support network namespaces.
     pub(crate) async fn build(place: &Sandbox, names: &[&str]) -> anyhow::Result<Arc<Network>> {
         let router = place.namespace(ROUTER);
         let mut script = format!("netns add {router}\n");
@@ -83,10 +84,10 @@ impl Network {
     /// # Panics
     /// If there is no such host.
     pub(crate) fn host(&self, name: &str) -> &Host {
-        self.hosts.get(name).expect("hosts are named by the cluster that built them")
+        self.hosts.get(name).expect("the cluster created a host with this name")
     }
 
-    /// Drops all packets on these ways, those of open connections too.
+    /// Drops all packets in these directions, including those of open connections.
     ///
     /// # Errors
     /// If the rules cannot be changed.
@@ -96,7 +97,7 @@ impl Network {
         self.write(&rules).await
     }
 
-    /// Opens them again, where no other fault holds them closed.
+    /// Unblocks these directions, unless another fault still blocks them.
     ///
     /// # Errors
     /// If the rules cannot be changed.
@@ -111,7 +112,7 @@ impl Network {
         self.write(&rules).await
     }
 
-    /// Loses so many percent of the packets on these ways; 0 ends it.
+    /// Drops `percent` of the packets in these directions. 0 ends the packet loss.
     ///
     /// # Errors
     /// If the rules cannot be changed.
@@ -124,7 +125,7 @@ impl Network {
         self.write(&rules).await
     }
 
-    /// Opens everything.
+    /// Removes all partitions and packet loss.
     ///
     /// # Errors
     /// If the rules cannot be changed.
@@ -134,7 +135,7 @@ impl Network {
         self.write(&rules).await
     }
 
-    /// All rules at once, in one transaction.
+    /// Replaces all rules in one transaction.
     async fn write(&self, rules: &FilterRules) -> anyhow::Result<()> {
         let mut script = "table ip jst {}\ndelete table ip jst\ntable ip jst {\n chain forward {\n  \
              type filter hook forward priority 0; policy accept;\n"
@@ -150,24 +151,24 @@ impl Network {
     }
 }
 
-/// Moves the calling thread, and what it starts from now on, into a namespace.
+/// Moves the calling thread into a namespace, which its new threads and processes inherit.
 ///
 /// # Errors
-/// If there is none of this name or the machine does not allow it.
+/// If the namespace does not exist or cannot be entered.
 pub(crate) fn enter(namespace: &str) -> anyhow::Result<()> {
     let path = format!("/run/netns/{namespace}");
     let file = File::open(&path).with_context(|| path.clone())?;
     move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network)).with_context(|| path)
 }
 
-/// All ways between two sets of hosts, in both directions.
+/// Returns both directions between each host of one set and each host of the other.
 pub(crate) fn both_ways(some: &[String], others: &[String]) -> Vec<Direction> {
     let there = one_way(some, others);
     let back = one_way(others, some);
     there.into_iter().chain(back).collect()
 }
 
-/// All ways from some hosts to others.
+/// Returns the directions from each host of one set to each host of the other.
 pub(crate) fn one_way(from: &[String], to: &[String]) -> Vec<Direction> {
     from.iter().flat_map(|from| to.iter().map(|to| (from.clone(), to.clone()))).collect()
 }

@@ -15,9 +15,8 @@ use crate::host::system_command::run;
 use crate::host::timestamps::monotonic_ns;
 
 const QUEUE: u16 = 0;
-/// How long the loop rests when there is nothing to do. It cannot wait for the next packet instead: the queue has neither
-/// a receive with a timeout nor a descriptor to poll, and a receive that blocks would hold back the packets that are due
-/// and hear nothing of the end.
+/// How long the loop sleeps when it is idle. It must poll, because the queue has neither a receive timeout
+/// nor a file descriptor to wait on. A blocking receive would hold back due packets and miss the stop signal.
 const REST: Duration = Duration::from_micros(300);
 
 /// Each packet waits `base_ms` and up to `jitter_ms` more, so packets overtake one another.
@@ -36,10 +35,10 @@ pub(crate) struct ActiveDelay {
 }
 
 impl Delay {
-    /// Delays all packets from and to these hosts. To be called in the router's namespace.
+    /// Delays all packets from and to these hosts. Call this in the router's namespace.
     ///
     /// # Errors
-    /// If the machine does not allow it.
+    /// If the host does not support this.
     pub(crate) async fn start(self, hosts: &[String]) -> anyhow::Result<ActiveDelay> {
         let mut queue = Queue::open().context("cannot open the packet queue")?;
         queue.bind(QUEUE).context("cannot bind the packet queue")?;
@@ -59,7 +58,7 @@ impl Delay {
         Ok(delaying)
     }
 
-    #[expect(clippy::disallowed_methods, reason = "a thread of its own that polls a socket may sleep")]
+    #[expect(clippy::disallowed_methods, reason = "a dedicated thread that polls a socket may sleep")]
     fn serve(self, mut queue: Queue, stop: &AtomicBool) {
         let mut rng = Rng::with_seed(self.seed);
         let mut held: BinaryHeap<Reverse<DelayedPacket>> = BinaryHeap::new();
@@ -79,7 +78,7 @@ impl Delay {
             while held.peek().is_some_and(|first| first.0.until_ns <= monotonic_ns()) {
                 if let Some(Reverse(DelayedPacket { mut message, .. })) = held.pop() {
                     message.set_verdict(Verdict::Accept);
-                    // A packet whose host is gone is lost, as packets are.
+                    // If the destination no longer exists, the packet is simply lost.
                     let _ = queue.verdict(message);
                 }
                 busy = true;
@@ -92,10 +91,10 @@ impl Delay {
 }
 
 impl ActiveDelay {
-    /// Lets go what is held, then ends.
+    /// Stops delaying new packets. The queued packets are still delivered.
     ///
     /// # Errors
-    /// If the rules stay.
+    /// If the rules cannot be removed.
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
         for rule in std::mem::take(&mut self.rules) {
             change("-D", &rule).await?;

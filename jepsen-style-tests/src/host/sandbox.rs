@@ -12,7 +12,7 @@ use crate::host::cpu_limit::CpuLimit;
 use crate::host::system_command::run_now;
 
 const PREFIX: &str = "jst-";
-/// How often an unmount is tried while the kernel still lets go of a process that was killed.
+/// The number of attempts to unmount a disk that a killed process has not released yet.
 const UNMOUNT_TRIES: u32 = 50;
 
 /// The host resources of one test run. Dropping it removes them.
@@ -23,10 +23,10 @@ pub(crate) struct Sandbox {
 }
 
 impl Sandbox {
-    /// A name that no other live process has.
+    /// Creates a sandbox that is named after this process's id, and is therefore unique.
     ///
     /// # Errors
-    /// If the directory cannot be made.
+    /// If the directory cannot be created.
     pub(crate) fn take() -> anyhow::Result<Sandbox> {
         let pid = std::process::id();
         let place =
@@ -37,7 +37,7 @@ impl Sandbox {
         Ok(place)
     }
 
-    /// Images, mounts and sockets.
+    /// Returns the directory for images, mounts and sockets.
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
@@ -73,7 +73,7 @@ impl Drop for Sandbox {
     }
 }
 
-/// Takes away what runs left that no longer live; returns their names.
+/// Removes the sandboxes whose processes have exited, and returns their ids.
 ///
 /// # Errors
 /// If the temporary directory cannot be read.
@@ -86,7 +86,7 @@ pub(crate) fn clean() -> anyhow::Result<Vec<String>> {
         else {
             continue;
         };
-        // What has no owner's number is somebody else's.
+        // A directory without a pid file is not a sandbox.
         let Ok(owner) = fs::read_to_string(dir.join("pid")) else { continue };
         let owner = owner.parse().ok();
         let lives = owner.and_then(Pid::from_raw).is_some_and(|pid| test_kill_process(pid).is_ok());
@@ -109,7 +109,7 @@ fn kill_all_in(namespace: &str) {
         if u32::try_from(pid) != Ok(std::process::id())
             && let Some(pid) = Pid::from_raw(pid)
         {
-            // It may have ended by itself.
+            // The process may have exited.
             let _ = kill_process(pid, Signal::KILL);
         }
     }
@@ -133,7 +133,7 @@ fn unmount(mount: &str) {
     complain(last.map(drop));
 }
 
-/// Cleaning up goes on whatever happens, and says what did not work.
+/// Prints an error instead of returning it, so that cleanup continues.
 fn complain(result: anyhow::Result<()>) {
     if let Err(error) = result {
         eprintln!("while cleaning up: {error:#}");

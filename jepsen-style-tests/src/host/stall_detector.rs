@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const REST: Duration = Duration::from_millis(10);
-/// Coming later than this is a stall.
+/// A wake-up that is later than this counts as a stall.
 const LATE: Duration = Duration::from_millis(250);
 
 /// The canary threads. They run until this value is dropped.
@@ -21,7 +21,7 @@ pub(crate) struct StallDetector {
 
 impl StallDetector {
     /// # Errors
-    /// If the machine has no threads left.
+    /// If a thread cannot be started.
     pub(crate) fn sing() -> anyhow::Result<StallDetector> {
         let over = Arc::new(AtomicBool::new(false));
         let mut stalled_ms = Vec::new();
@@ -35,7 +35,7 @@ impl StallDetector {
         Ok(StallDetector { over, stalled_ms })
     }
 
-    /// How long the one that was kept waiting most was late beyond what is usual, all in all.
+    /// Returns the total stall time of the thread that stalled the most.
     pub(crate) fn stalled_ms(&self) -> u64 {
         self.stalled_ms.iter().map(|stalled| stalled.load(Ordering::Relaxed)).max().unwrap_or(0)
     }

@@ -6,35 +6,37 @@ use std::process::{Output, Stdio};
 use anyhow::Context as _;
 use tokio::io::AsyncWriteExt as _;
 
-/// Runs a program and returns what it printed.
+/// Runs a program and returns its stdout.
 ///
 /// # Errors
-/// If it cannot be started or ends with another code than 0.
+/// If the program cannot be started, times out or exits with a nonzero code.
 pub(crate) async fn run(words: &[&str]) -> anyhow::Result<String> {
     let [program, args @ ..] = words else { anyhow::bail!("no command was given") };
     let output = tokio::process::Command::new(program).args(args).stdin(Stdio::null()).output().await;
     judge(words, output)
 }
 
-/// The same with something on its stdin.
+/// Like [`run`], but also writes to the program's stdin.
 ///
 /// # Errors
-/// As [`run`].
+/// See [`run`].
 pub(crate) async fn feed(words: &[&str], stdin: &str) -> anyhow::Result<String> {
     let [program, args @ ..] = words else { anyhow::bail!("no command was given") };
     let mut command = tokio::process::Command::new(program);
     command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().with_context(|| format!("cannot start {program}"))?;
-    let mut pipe = child.stdin.take().context("a piped stdin is there")?;
-    pipe.write_all(stdin.as_bytes()).await.with_context(|| format!("{program} does not read"))?;
+    let mut pipe = child.stdin.take().context("stdin is not a pipe")?;
+    pipe.write_all(stdin.as_bytes())
+        .await
+        .with_context(|| format!("cannot write to the stdin of {program}"))?;
     drop(pipe);
     judge(words, child.wait_with_output().await).with_context(|| stdin.trim().to_owned())
 }
 
-/// Runs a program without a runtime: for guards that clean up while everything else is unwinding.
+/// Runs a program without a runtime, for cleanup in destructors.
 ///
 /// # Errors
-/// As [`run`].
+/// See [`run`].
 pub(crate) fn run_now(words: &[&str]) -> anyhow::Result<String> {
     let [program, args @ ..] = words else { anyhow::bail!("no command was given") };
     judge(words, std::process::Command::new(program).args(args).stdin(Stdio::null()).output())

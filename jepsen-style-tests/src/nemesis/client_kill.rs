@@ -20,6 +20,6 @@ pub(super) async fn kill(strike: &Injection) {
         }
         Ok(())
     };
-    let detail = "its clients, in the middle of their calls";
+    let detail = "the host's clients, during their calls";
     strike.between(detail.into(), vec![CLIENTS[number].into()], die(true), die(false)).await;
 }

@@ -3,7 +3,7 @@
 use super::Injection;
 use crate::host::clock_skew::offset;
 
-/// How far, in seconds.
+/// The possible offsets, in seconds.
 const JUMPS: [i64; 6] = [1, -1, 30, -30, 3600, -3600];
 
 pub(super) async fn run(strike: &Injection) {

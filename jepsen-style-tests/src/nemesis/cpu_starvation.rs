@@ -5,14 +5,14 @@ use anyhow::Context as _;
 use super::Injection;
 use crate::host::cpu_limit::CpuLimit;
 
-/// Of one core, in percent.
+/// The CPU limit, in percent of one core.
 const SHARE: u32 = 10;
 
 pub(super) async fn run(strike: &Injection) {
     let (node, word) = strike.target().await;
     let cpu = CpuLimit::of(&node.throttle);
     let begin = async {
-        let pid = node.pid().await.context("it is not running")?;
+        let pid = node.pid().await.context("the JobTracker is not running")?;
         cpu.limit(pid, SHARE)
     };
     let end = async { cpu.free() };

@@ -6,17 +6,17 @@ use anyhow::Context as _;
 
 use super::Injection;
 
-/// A JobTracker whose disk fails must have ended by itself after this.
+/// A JobTracker whose disk fails must exit within this time.
 const END_PATIENCE: Duration = Duration::from_secs(15);
 
 pub(super) async fn full(strike: &Injection) {
     let (node, word) = strike.target().await;
     let end = async {
         node.disk.free()?;
-        // It may have ended rather than acknowledge what it could not store.
+        // The node may have exited to avoid acknowledging data that it could not store.
         node.start().await
     };
-    // It is allowed to end: it must not acknowledge.
+    // The node may exit, as long as it acknowledges no unstored write.
     node.expect_end().await;
     strike.between(word.into(), vec![node.name.clone()], node.disk.fill(), end).await;
 }
@@ -31,7 +31,7 @@ pub(super) async fn dead(strike: &Injection) {
         let ended = node.ended_within(END_PATIENCE).await;
         node.remount().await?;
         node.start().await?;
-        anyhow::ensure!(ended, "{} lived on with a dead disk for {END_PATIENCE:?}", node.name);
+        anyhow::ensure!(ended, "{} kept running with a failed disk for {END_PATIENCE:?}", node.name);
         Ok(())
     };
     strike.between(word.into(), vec![node.name.clone()], begin, end).await;
@@ -41,7 +41,7 @@ pub(super) async fn slow(strike: &Injection) {
     let (node, word) = strike.target().await;
     let bytes_per_s = u64::from(50 + strike.plan.measure * 4) * 1024;
     let begin = async {
-        let pid = node.pid().await.context("it is not running")?;
+        let pid = node.pid().await.context("the JobTracker is not running")?;
         node.disk.slow(&node.throttle, pid, bytes_per_s)
     };
     let end = async { node.disk.fast(&node.throttle) };

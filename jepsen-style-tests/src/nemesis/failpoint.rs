@@ -13,39 +13,40 @@ use crate::generator::schedule::FaultTarget;
 use crate::history::format::{Fault, FaultEdge, FaultOutcome};
 use crate::host::network::both_ways;
 
-/// In `nemesis.jsonl`: the family's name.
+/// The fault kind in `nemesis.jsonl`.
 pub(crate) const WHAT: &str = "failpoint";
-/// In `nemesis.jsonl`, of a process that panicked where it was to.
+/// The outcome in `nemesis.jsonl` of a process that panicked at its failpoint.
 const PANICKED: &str = "panicked";
 const NOT_REACHED: &str = "not reached";
-/// How long a place is waited for.
+/// How long to wait for a process to reach its failpoint.
 const PATIENCE: Duration = Duration::from_secs(10);
 const AGREE_PATIENCE: Duration = Duration::from_secs(10);
 const READMIT_PATIENCE: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(10);
-/// Entries that only a cut-off leader has gather meanwhile; another is elected before it is over.
+/// How long a leader is partitioned. In this time it appends uncommitted entries, and another leader is
+/// elected.
 const CUT: Duration = Duration::from_secs(4);
-/// Without a leader everybody votes, and asks for votes.
+/// How long a killed leader stays down, so that the other nodes request and grant votes.
 const LEADERLESS: Duration = Duration::from_millis(1500);
-/// Places that are passed all the time panic at a later pass.
+/// A frequently reached failpoint panics at a random pass up to this one.
 const PASSES_MAX: u32 = 30;
 
 /// The activity that makes a JobTracker reach a failpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FailpointTrigger {
-    /// What clients and TaskTrackers do anyhow.
+    /// The normal traffic of clients and TaskTrackers.
     Traffic,
-    /// It leads.
+    /// The node becomes the leader.
     Lead,
-    /// It leads, and then another does.
+    /// The node becomes the leader and then transfers the leadership.
     StepDown,
-    /// It leads, and a TaskTracker leaves.
+    /// The node becomes the leader, and a TaskTracker disconnects.
     LoseATracker,
-    /// Another that leads dies.
+    /// Another node is the leader and is killed.
     Elect,
-    /// It leads while it is cut off, so that what it appends is overruled.
+    /// The node is a partitioned leader, so its new entries are later truncated.
     BeOverruled,
-    /// It comes back without a disk, so that it gets a snapshot.
+    /// The node rejoins with an empty disk, so it receives a snapshot.
     Install,
 }
 
@@ -64,7 +65,7 @@ impl FailpointTrigger {
         }
     }
 
-    /// Whether it is passed more than once in a process's life.
+    /// Returns whether a process reaches the failpoint repeatedly.
     fn often(self, name: &str) -> bool {
         let rare = ["recover", "plan", "welcome", "terminate", "snapshot::", "purge", "flush", "layer"];
         let rare = rare.iter().any(|word| name.contains(word));
@@ -72,7 +73,8 @@ impl FailpointTrigger {
     }
 }
 
-/// Whether it is passed only where a log was shortened: one that is whole is sent as it is, and no snapshot with it.
+/// Returns whether the failpoint needs a compacted log. A leader with a complete log sends entries instead of
+/// a snapshot.
 pub(crate) fn wants_a_long_log(name: &str) -> bool {
     FailpointTrigger::to(name) == FailpointTrigger::Install
 }
@@ -84,7 +86,7 @@ pub(crate) struct FailpointAttempt {
     pub(crate) panicked: bool,
 }
 
-/// What `nemesis.jsonl` tells of them.
+/// Extracts the failpoint attempts from the recorded faults.
 pub(crate) fn struck(faults: &[Fault]) -> Vec<FailpointAttempt> {
     let ours = faults.iter().filter(|fault| fault.what == WHAT);
     let ends = ours.filter(|fault| fault.f == FaultEdge::Stop && fault.outcome == FaultOutcome::Installed);
@@ -97,7 +99,8 @@ pub(crate) fn struck(faults: &[Fault]) -> Vec<FailpointAttempt> {
 
 pub(super) async fn run(strike: &Injection) {
     let cluster = &strike.cluster;
-    // A wiped or a slow one may be on its way back still; a place that is not reached then says so.
+    // A wiped or slow node may still be rejoining. If that prevents the panic, the failpoint is reported as
+    // not reached.
     let _ = cluster.admin.agree(AGREE_PATIENCE).await;
     let name = cluster.failpoints[strike.variant(cluster.failpoints.len())].clone();
     let pass = strike.plan.measure % PASSES_MAX;
@@ -172,7 +175,7 @@ async fn in_a_node(strike: &Injection, name: &str, pass: u32) {
     }
 }
 
-/// Until it has ended by itself, or patience has.
+/// Drives the node towards its failpoint until it exits or the timeout expires.
 async fn provoke(
     strike: &Injection,
     node: &JobTracker,
@@ -189,7 +192,7 @@ async fn provoke(
             | FailpointTrigger::BeOverruled
     );
     if way == FailpointTrigger::Install {
-        // It may well be that it dies of that.
+        // This fails if the node panics while it joins, which is the goal.
         let _ = cluster.admin.admit(node, PATIENCE).await;
     }
     while Instant::now() < until && node.lives().await {
@@ -207,7 +210,7 @@ async fn provoke(
     Ok(())
 }
 
-/// It leads now.
+/// Performs the part of the trigger that needs the node to be the leader.
 async fn one_way_more(strike: &Injection, node: &JobTracker, way: FailpointTrigger) -> anyhow::Result<()> {
     let cluster = &strike.cluster;
     let others: Vec<String> = names(&cluster.nodes).into_iter().filter(|name| *name != node.name).collect();
@@ -225,7 +228,7 @@ async fn one_way_more(strike: &Injection, node: &JobTracker, way: FailpointTrigg
             close(strike, &ways).await?;
             wait_for_its_end(node, CUT).await;
             open(strike, &ways).await?;
-            // Connections come back when they try again.
+            // The peers need some time to reconnect.
             wait_for_its_end(node, PATIENCE).await;
         }
         FailpointTrigger::Traffic
@@ -239,7 +242,7 @@ async fn one_way_more(strike: &Injection, node: &JobTracker, way: FailpointTrigg
 async fn kill_another_leader(cluster: &Cluster, node: &JobTracker) -> anyhow::Result<()> {
     let leader = cluster.leader().await;
     if leader.name == node.name {
-        // It got the leadership at its first vote: somebody else must have it.
+        // The node under test is the leader, so the leadership must first move to another node.
         if let Some(other) = cluster.nodes.iter().find(|other| other.name != node.name) {
             cluster.admin.transfer(&other.name).await;
         }
@@ -273,7 +276,7 @@ mod tests {
             edge(FaultEdge::Start, "log::after_sync at pass 3 in a follower", FaultOutcome::Installed),
             edge(FaultEdge::Stop, &outcome("log::after_sync", true), FaultOutcome::Installed),
             edge(FaultEdge::Stop, &outcome("vote::after_save", false), FaultOutcome::Installed),
-            edge(FaultEdge::Stop, "it hangs", FaultOutcome::Indeterminate),
+            edge(FaultEdge::Stop, "timed out", FaultOutcome::Indeterminate),
         ];
         let of = |name: &str, panicked| FailpointAttempt { name: name.into(), panicked };
         assert_eq!(struck(&faults), [of("log::after_sync", true), of("vote::after_save", false)]);

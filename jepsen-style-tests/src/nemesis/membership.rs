@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Injection, names};
 use crate::cluster::jobtracker::JobTracker;
 
-/// For one change; a new one has to catch up before it votes.
+/// The timeout of one change. A new node must catch up before it becomes a voter.
 const CHANGE_PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(strike: &Injection) {
@@ -18,12 +18,12 @@ pub(super) async fn run(strike: &Injection) {
         join(strike, &cluster.guests).await?;
         strike.hold().await;
         leave(strike, &leaving).await?;
-        println!("  five JobTrackers, and three again: {} and the new ones", stays.name);
+        println!("  grew to five JobTrackers and shrank to three: {} and the new ones", stays.name);
         Ok(())
     };
     let back = async {
         for node in &leaving {
-            // Where something went wrong it may have stayed, and a voter must not forget.
+            // If the removal failed, the node is still a voter and must keep its data.
             if !cluster.admin.has(node, CHANGE_PATIENCE).await? {
                 node.kill().await?;
                 node.disk.empty().await?;

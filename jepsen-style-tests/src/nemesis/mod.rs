@@ -114,19 +114,19 @@ impl Nemesis {
         Nemesis::Failpoint,
     ];
 
-    /// Those that the shipped product can be hurt by, and that need no other binary.
+    /// Returns the nemeses that need only the shipped binary.
     pub(crate) fn of_the_shipped() -> Vec<Nemesis> {
         let needs_another = [Nemesis::Failpoint, Nemesis::Upgrade];
         Nemesis::ALL.iter().copied().filter(|family| !needs_another.contains(family)).collect()
     }
 
-    /// As it is told on the command line and in `nemesis.jsonl`.
+    /// Returns the name that the command line and `nemesis.jsonl` use.
     pub(crate) fn name(self) -> String {
         clap::ValueEnum::to_possible_value(&self)
             .map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    /// What it excludes; `None` if it is a setting.
+    /// Returns the track on which the faults are scheduled, or `None` if the nemesis only changes settings.
     pub(crate) fn lane(self) -> Option<FaultTrack> {
         match self {
             Nemesis::Kill | Nemesis::Pause | Nemesis::Power | Nemesis::Partition | Nemesis::DiskFull => {
@@ -149,7 +149,7 @@ impl Nemesis {
         }
     }
 
-    /// The shortest and the longest time between its start and its stop.
+    /// Returns the minimum and maximum duration of a fault.
     pub(crate) fn hold_ms(self) -> (u64, u64) {
         match self {
             Nemesis::Kill => (0, 4_000),
@@ -175,12 +175,12 @@ impl Nemesis {
         }
     }
 
-    /// Whether it may take all JobTrackers at once.
+    /// Returns whether a fault may affect all JobTrackers at once.
     pub(crate) fn may_hit_all(self) -> bool {
         matches!(self, Nemesis::Kill | Nemesis::Pause | Nemesis::Power)
     }
 
-    /// What the JobTrackers must be told for the whole run.
+    /// Returns the settings that the JobTrackers need for the whole test run.
     pub(crate) fn settings(self) -> &'static [&'static str] {
         match self {
             Nemesis::Snapshot | Nemesis::Failpoint => &["raft.snapshot_entries=300", "raft.keep_entries=50"],
@@ -196,7 +196,7 @@ struct Injection {
     over: watch::Receiver<bool>,
 }
 
-/// Plays the plans; when `time` is over, ends what is still held.
+/// Injects the planned faults. After `time`, it heals those that are still active.
 pub(crate) async fn play(cluster: &Arc<Cluster>, plans: &[PlannedFault], time: Duration) {
     let began = Instant::now();
     let (tell_over, over) = watch::channel(false);
@@ -219,7 +219,7 @@ pub(crate) async fn play(cluster: &Arc<Cluster>, plans: &[PlannedFault], time: D
         });
     }
     sleep(time).await;
-    // Every lane waits for it or has ended.
+    // Sending fails only if all tracks have already finished.
     let _ = tell_over.send(true);
     lanes.join_all().await;
 }
@@ -255,37 +255,37 @@ impl Injection {
         }
     }
 
-    /// The JobTrackers that the plan means, and the word for that.
+    /// Returns the JobTrackers that the fault targets, and a label for them.
     async fn targets(&self) -> (Vec<Arc<JobTracker>>, &'static str) {
         match self.plan.aim {
             FaultTarget::Leader => match self.cluster.known_leader().await {
                 Some(leader) => (vec![leader], "the leader"),
-                None => (vec![Arc::clone(&self.cluster.nodes[0])], "one, as none leads"),
+                None => (vec![Arc::clone(&self.cluster.nodes[0])], "one, because there is no leader"),
             },
             FaultTarget::One(number) => (vec![Arc::clone(&self.cluster.nodes[number])], "one"),
             FaultTarget::All => (self.cluster.nodes.clone(), "all"),
         }
     }
 
-    /// The one JobTracker that the plan means.
+    /// Returns the first JobTracker that the fault targets, and a label for it.
     async fn target(&self) -> (Arc<JobTracker>, &'static str) {
         let (targets, word) = self.targets().await;
         (Arc::clone(&targets[0]), word)
     }
 
-    /// One of the variants.
+    /// Selects one of `count` variants.
     fn variant(&self, count: usize) -> usize {
         self.plan.variant % count
     }
 
-    /// Until the fault has lasted as planned, or the time of faults is over.
+    /// Waits until the fault has lasted as planned, or fault injection ends.
     async fn hold(&self) {
         let mut over = self.over.clone();
-        // Both ends mean the same.
+        // The fault ends in either case.
         let _ = timeout(self.plan.hold, over.wait_for(|over| *over)).await;
     }
 
-    /// Something that lasts as long as [`Injection::hold`] and undoes itself; writes down from when to when.
+    /// Runs and records a fault that lasts as long as [`Injection::hold`] and heals itself.
     async fn while_doing(
         &self,
         detail: String,
@@ -299,7 +299,7 @@ impl Injection {
         open.stop(outcome(&name, &done), &told(&done));
     }
 
-    /// Begins, holds, undoes, and writes all that down.
+    /// Injects, holds, heals and records a fault.
     async fn between(
         &self,
         detail: String,
@@ -331,7 +331,7 @@ fn told(done: &anyhow::Result<()>) -> String {
     done.as_ref().err().map_or_else(String::new, |error| format!("{error:#}"))
 }
 
-/// The names of some JobTrackers.
+/// Returns the names of these JobTrackers.
 fn names(nodes: &[Arc<JobTracker>]) -> Vec<String> {
     nodes.iter().map(|node| node.name.clone()).collect()
 }

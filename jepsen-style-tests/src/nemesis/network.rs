@@ -5,7 +5,7 @@ use crate::cluster::topology::{CLIENTS, TRACKERS};
 use crate::host::network::{Direction, both_ways};
 use crate::host::packet_delay::Delay;
 
-/// The ways to and from one JobTracker, or all of them.
+/// Returns the directions to and from one JobTracker or all of them, and the names of those nodes.
 fn ways(strike: &Injection) -> (Vec<Direction>, Vec<String>) {
     let nodes = names(&strike.cluster.nodes);
     let some = match strike.variant(4) {

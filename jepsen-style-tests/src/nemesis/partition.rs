@@ -18,7 +18,7 @@ pub(super) async fn run(strike: &Injection) {
         names(&strike.cluster.nodes).into_iter().filter(|name| *name != node.name).collect();
     let [half, rest] = [owned(&[TRACKERS[0], CLIENTS[0]]), owned(&[TRACKERS[1], TRACKERS[2], CLIENTS[1]])];
     let (variant, ways) = match strike.variant(7) {
-        0 => ("cut from the other JobTrackers", both_ways(&alone, &others)),
+        0 => ("isolated from the other JobTrackers", both_ways(&alone, &others)),
         1 => ("alone", {
             let everybody = [others, half, rest].concat();
             both_ways(&alone, &everybody)
@@ -27,19 +27,22 @@ pub(super) async fn run(strike: &Injection) {
             let [ours, theirs] = [[alone.clone(), half].concat(), [others, rest].concat()];
             both_ways(&ours, &theirs)
         }),
-        3 => ("hears nobody", one_way(&others, &alone)),
-        4 => ("is not heard", one_way(&alone, &others)),
-        5 => ("with a TaskTracker that sees nobody else, both cut from the other JobTrackers", {
+        3 => ("inbound packets dropped", one_way(&others, &alone)),
+        4 => ("outbound packets dropped", one_way(&alone, &others)),
+        5 => ("isolated from the other JobTrackers together with one TaskTracker", {
             let tracker = owned(&[TRACKERS[strike.plan.measure as usize % TRACKERS.len()]]);
             both_ways(&[alone.clone(), tracker].concat(), &others)
         }),
-        _ => ("bridge: cut from one, both see the third", both_ways(&alone, &others[..1])),
+        _ => (
+            "bridge: isolated from one peer, while both reach the third node",
+            both_ways(&alone, &others[..1]),
+        ),
     };
     let detail = format!("{word}: {variant}");
     strike.between(detail, alone, close(strike, &ways), open(strike, &ways)).await;
 }
 
-/// Cut off and reached again, until the fault is over.
+/// Repeatedly disconnects and reconnects a JobTracker until the fault ends.
 pub(super) async fn flap(strike: &Injection) {
     let (node, word) = strike.target().await;
     let alone = vec![node.name.clone()];

@@ -17,10 +17,12 @@ fn one(strike: &Injection) -> &Arc<Tracker> {
     &trackers[strike.variant(trackers.len())]
 }
 
-/// How long it is cut off before it is killed: some of what it executes ends, and it does not stop by itself yet.
+/// How long a TaskTracker is partitioned before a kill: long enough for some executions to finish, but too
+/// short for self-fencing.
 const CUT_BEFORE: Duration = Duration::from_secs(4);
 
-/// One in three is cut off first, so that it dies with results that it owes.
+/// Kills a TaskTracker. One kill in three follows a partition, so that the process dies with unacknowledged
+/// results.
 pub(super) async fn kill(strike: &Injection) {
     let tracker = one(strike);
     if strike.plan.measure.is_multiple_of(3) {
@@ -36,7 +38,7 @@ pub(super) async fn kill(strike: &Injection) {
             cut.stop(outcome("tracker-cut", &opened), &told(&opened));
             opened
         };
-        strike.between("cut off before".into(), vec![tracker.name.clone()], kill, tracker.start()).await;
+        strike.between("after a partition".into(), vec![tracker.name.clone()], kill, tracker.start()).await;
         return;
     }
     strike.between(String::new(), vec![tracker.name.clone()], tracker.kill(), tracker.start()).await;
@@ -62,14 +64,14 @@ pub(super) async fn cut(strike: &Injection) {
     let (detail, ways) = match strike.plan.measure % 4 {
         0 => ("from all JobTrackers", both_ways(&tracker, &all)),
         1 => ("from the leader", both_ways(&tracker, &[strike.cluster.leader().await.name.clone()])),
-        2 => ("hears nobody", one_way(&all, &tracker)),
-        _ => ("is not heard", one_way(&tracker, &all)),
+        2 => ("inbound packets dropped", one_way(&all, &tracker)),
+        _ => ("outbound packets dropped", one_way(&tracker, &all)),
     };
     strike.between(detail.into(), tracker, close(strike, &ways), open(strike, &ways)).await;
 }
 
 pub(super) async fn twin(strike: &Injection) {
     let twin = &strike.cluster.twin;
-    let detail = "the identity of w1, once more";
+    let detail = "a second process with the identity w1";
     strike.between(detail.into(), vec![TWIN.into()], twin.start(), twin.stop()).await;
 }

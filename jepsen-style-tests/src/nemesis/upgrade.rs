@@ -11,22 +11,24 @@ use tokio::time::sleep;
 use super::{Injection, names};
 
 const AGREE_PATIENCE: Duration = Duration::from_secs(20);
-/// So long a cluster of both releases works in between, each time that one node more has changed.
+/// How long the mixed-version cluster runs after each node's restart.
 const MIXED: Duration = Duration::from_millis(700);
 
 pub(super) async fn run(strike: &Injection) {
     let cluster = &strike.cluster;
     let begin = async {
-        let releases = cluster.releases.as_ref().context("there is no other release")?;
+        let releases = cluster.releases.as_ref().context("no older release was given")?;
         for release in [&releases.new, &releases.old, &releases.new] {
             roll(strike, release).await?;
         }
-        cluster.admin.finish_upgrade().await.context("the upgrade cannot be finished")?;
-        println!("  upgraded, back, upgraded again, and finished");
+        cluster.admin.finish_upgrade().await.context("cannot finish the upgrade")?;
+        println!("  upgraded, rolled back, upgraded again, and finished");
         roll(strike, &releases.new).await
     };
     strike
-        .between("there, back and there again".into(), names(&cluster.nodes), begin, async { Ok(()) })
+        .between("upgrade, rollback and second upgrade".into(), names(&cluster.nodes), begin, async {
+            Ok(())
+        })
         .await;
 }
 

@@ -17,7 +17,7 @@ pub(super) fn draw(case: &Analysis<'_>, axis: &Axis) -> String {
     }
     let of = runs.len();
     let mut runs: Vec<(RunRef, Vec<&Execution>)> = runs.into_iter().collect();
-    // Those that tell most first, then all in their order.
+    // Select the runs with the most attempts, and show them in id order.
     runs.sort_by_key(|(run, attempts)| (std::cmp::Reverse(attempts.len()), *run));
     runs.truncate(ROWS_MAX);
     runs.sort_by_key(|(run, _)| *run);
@@ -34,7 +34,7 @@ pub(super) fn draw(case: &Analysis<'_>, axis: &Axis) -> String {
         attempts.iter().for_each(|attempt| bar(case, axis, &mut plot, y, attempt));
         y += ROW;
     }
-    format!("<p>{} of {of} runs, those with most attempts.</p>{}", runs.len(), plot.done())
+    format!("<p>The {} of {of} runs with the most attempts.</p>{}", runs.len(), plot.done())
 }
 
 fn bar(case: &Analysis<'_>, axis: &Axis, plot: &mut Plot, y: f64, attempt: &Execution) {
@@ -54,7 +54,7 @@ fn bar(case: &Analysis<'_>, axis: &Axis, plot: &mut Plot, y: f64, attempt: &Exec
     };
     let tracker = case.trace.trackers.get(&attempt.session).map_or("?", |session| session.identity.as_str());
     let word = format!(
-        "{} attempt {} on {tracker}, dispatched at index {}, begun at {}; {ended}",
+        "{} attempt {} on {tracker}, dispatched at index {}, started at {}; {ended}",
         attempt.id,
         attempt.attempt,
         attempt.dispatched,

@@ -10,14 +10,14 @@ mod traffic;
 
 use crate::checker::{Analysis, RuleFinding, Verdict};
 
-/// The whole page.
+/// Renders the whole page.
 pub(crate) fn render(case: &Analysis<'_>, verdict: Verdict, judged: &[RuleFinding]) -> String {
     let axis = svg::Axis::of(case);
     let plots = [
-        ("Operations a second", traffic::rate(case, &axis)),
+        ("Operations per second", traffic::rate(case, &axis)),
         ("Latency of operations, logarithmic", traffic::latency(case, &axis)),
         ("Terms and faults by target", timeline::draw(case, &axis)),
-        ("Instants of recurring jobs", occurrences::draw(case, &axis)),
+        ("Occurrences of recurring jobs", occurrences::draw(case, &axis)),
         ("Executions", executions::draw(case, &axis)),
     ];
     page::page(case, verdict, judged, &plots)

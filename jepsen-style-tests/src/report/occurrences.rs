@@ -8,7 +8,7 @@ use crate::history::format::ExecEvent;
 
 const ROW: f64 = 14.0;
 const ROWS_MAX: usize = 40;
-/// Later than this is drawn as late.
+/// A run that starts later than this is drawn as late.
 const LATE_S: f64 = 1.0;
 
 pub(super) fn draw(case: &Analysis<'_>, axis: &Axis) -> String {
@@ -47,7 +47,7 @@ pub(super) fn draw(case: &Analysis<'_>, axis: &Axis) -> String {
                 y + 3.0,
                 (axis.x_of(t) - x).max(1.6),
                 ROW - 6.0,
-                &format!("{run} due at {due:.3} s, begun {:.0} ms later", late * 1000.0),
+                &format!("{run} due at {due:.3} s, started {:.0} ms later", late * 1000.0),
             );
         }
         y += ROW;

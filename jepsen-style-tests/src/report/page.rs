@@ -31,10 +31,10 @@ pub(super) fn page(
         escape(&info.workload)
     );
     let facts = [
-        ("run again", format!("<code>{}</code>", escape(&info.rerun))),
+        ("command", format!("<code>{}</code>", escape(&info.rerun))),
         ("seed", info.seed.to_string()),
         ("faults", escape(&info.nemeses.join(", "))),
-        ("under faults", format!("{} s, begun {}", info.time_s, escape(&info.started_at))),
+        ("fault injection", format!("{} s, started {}", info.time_s, escape(&info.started_at))),
         ("version", escape(&info.version)),
         (
             "configuration",
@@ -49,7 +49,7 @@ pub(super) fn page(
         (
             "operations",
             format!(
-                "{} by {} nodes' logs of {} entries",
+                "{}, checked against the logs of {} nodes with {} entries",
                 case.operations.len(),
                 info.nodes.len(),
                 case.log.entries.len()
@@ -111,7 +111,7 @@ fn faults(html: &mut String, case: &Analysis<'_>) {
     for fault in &case.faults {
         let outcome = match fault.outcome {
             FaultOutcome::Installed => "",
-            FaultOutcome::Skipped => "skipped: this machine does not allow it",
+            FaultOutcome::Skipped => "skipped: not supported on this host",
             FaultOutcome::Indeterminate => "indeterminate",
         };
         let _ = write!(
@@ -136,10 +136,11 @@ fn class(verdict: Verdict) -> &'static str {
     }
 }
 
-const LEGEND: &str = "<p class=\"legend\"><b class=\"k-ok\"></b>answered, succeeded, on time <b class=\"k-late\"></b>late, or \
-    ended otherwise <b class=\"k-bad\"></b>taken back <b class=\"k-unknown\"></b>unknown, given back \
-    <b class=\"k-band\"></b>a fault is in place <b class=\"k-read\"></b>reads <b class=\"k-write\"></b>writes; lines: median and \
-    99 of 100. Hover for more.</p>";
+const LEGEND: &str = "<p class=\"legend\"><b class=\"k-ok\"></b>acknowledged, succeeded or on time <b \
+    class=\"k-late\"></b>late or unsuccessful <b class=\"k-bad\"></b>reclaimed <b \
+    class=\"k-unknown\"></b>unknown or returned <b class=\"k-band\"></b>active fault <b \
+    class=\"k-read\"></b>reads <b class=\"k-write\"></b>writes; lines: median and p99. \
+    Hover for details.</p>";
 
 const STYLE: &str = "
 :root{color-scheme:light dark;--ink:#1c2733;--faint:#8793a1;--rule:#d9dfe6;--paper:#fff;--ok:#2f9e62;--late:#e08a1e;

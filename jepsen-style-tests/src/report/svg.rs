@@ -6,15 +6,15 @@ use std::fmt::Write as _;
 use crate::checker::Analysis;
 use crate::history::format::FaultOutcome;
 
-/// The width of every plot, and what stands left of its time axis.
+/// The width of every plot, and its horizontal margins.
 pub(super) const WIDTH: f64 = 1160.0;
 pub(super) const LEFT: f64 = 120.0;
 const RIGHT: f64 = 10.0;
-/// Below the time axis, and above the plot.
+/// The margins below the time axis and above the plot.
 const FOOT: f64 = 22.0;
 const HEAD: f64 = 8.0;
 
-/// The time of a run from its start, in seconds, on the page.
+/// Maps the times of a test run to x coordinates.
 #[derive(Debug)]
 pub(super) struct Axis {
     start_ns: u64,
@@ -45,7 +45,7 @@ impl Axis {
         self.x(self.second(t))
     }
 
-    /// Round steps of at most twelve a plot.
+    /// Returns the times of the tick marks, which divide the axis into at most twelve round intervals.
     fn steps(&self) -> Vec<f64> {
         let step =
             [1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0, 7200.0, 21_600.0];
@@ -59,7 +59,7 @@ fn seconds_between(from: u64, to: u64) -> f64 {
     (i128::from(to) - i128::from(from)) as f64 / 1e9
 }
 
-/// Shapes so far.
+/// A plot under construction.
 #[derive(Debug)]
 pub(super) struct Plot {
     body: String,
@@ -67,7 +67,7 @@ pub(super) struct Plot {
 }
 
 impl Plot {
-    /// An empty plot with its time axis and the faults of the run behind it.
+    /// Creates an empty plot with a time axis, and with the faults as background bands.
     pub(super) fn new(case: &Analysis<'_>, axis: &Axis, height: f64) -> Plot {
         let mut plot = Plot { body: String::new(), height };
         for fault in case.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped) {
@@ -120,7 +120,7 @@ impl Plot {
         );
     }
 
-    /// What stands left of a row or of a height.
+    /// Draws a label in the left margin.
     pub(super) fn label(&mut self, y: f64, text: &str) {
         self.text("tick", LEFT - 6.0, y, "end", text);
     }

@@ -34,7 +34,7 @@ pub(super) fn draw(case: &Analysis<'_>, axis: &Axis) -> String {
     plot.done()
 }
 
-/// From the first entry of each term to the first of the next.
+/// Draws each term from its first entry to the first entry of the next term.
 fn terms(case: &Analysis<'_>, axis: &Axis, plot: &mut Plot) {
     let Some(start) = case.evidence.started_wall_ns() else { return };
     let second = |ms: i64| {

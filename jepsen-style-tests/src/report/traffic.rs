@@ -5,9 +5,10 @@ use crate::checker::{Analysis, Operation, Outcome};
 
 const BUCKETS: usize = 160;
 const HEIGHT: f64 = 170.0;
-/// Dots beyond this are left out evenly; the lines are of all.
+/// With more operations than this, the dots are sampled evenly. The percentile lines always use all
+/// operations.
 const DOTS_MAX: usize = 4000;
-/// The latencies between which the logarithmic axis runs, milliseconds.
+/// The range of the logarithmic latency axis, in milliseconds.
 const MS: (f64, f64) = (0.1, 100_000.0);
 
 pub(super) fn rate(case: &Analysis<'_>, axis: &Axis) -> String {
@@ -29,13 +30,16 @@ pub(super) fn rate(case: &Analysis<'_>, axis: &Axis) -> String {
         let (from, to) = (axis.x(start(axis, i)), axis.x(start(axis, i + 1)));
         let mut y = HEIGHT;
         for (count, (class, word)) in
-            kinds.iter().zip([("ok", "answered"), ("fail", "surely not done"), ("unknown", "unknown")])
+            kinds.iter().zip([("ok", "answered"), ("fail", "not applied"), ("unknown", "unknown")])
         {
             let height = f64::from(*count) * scale;
             y -= height;
             if *count > 0 {
-                let word =
-                    format!("{:.0} a second {word} at {:.1} s", f64::from(*count) / seconds, start(axis, i));
+                let word = format!(
+                    "{:.0} per second {word} at {:.1} s",
+                    f64::from(*count) / seconds,
+                    start(axis, i)
+                );
                 plot.rect(class, from, y, (to - from - 0.4).max(0.4), height, &word);
             }
         }

@@ -98,7 +98,7 @@ fn shards(count: u32) -> Option<FanOut> {
     (count > 1).then_some(FanOut::Shards(count.cast_signed()))
 }
 
-/// Allows so many retries that only a planned failure can end a child without success.
+/// Allows enough retries that only a planned failure can end a child without success.
 fn retry_policy() -> pb::RetryPolicy {
     pb::RetryPolicy { retries_max: 100, backoff: Some(pb::retry_policy::Backoff::Fixed(span_ms(50))) }
 }

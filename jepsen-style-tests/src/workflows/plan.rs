@@ -34,7 +34,7 @@ pub(crate) enum WorkflowWorkload {
     Calendar,
 }
 
-/// One workflow and what the client does with it.
+/// One workflow and the client's actions on it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Plan {

@@ -1,4 +1,4 @@
-//! The runner that executes all steps of the workflow workloads and records what it observes. The file is
+//! The runner that executes all steps of the workflow workloads and records its observations. The file is
 //! unbuffered, so its lines survive a kill of the process.
 
 use std::fs::{File, OpenOptions};

@@ -13,13 +13,13 @@ use crate::clients::job_actions::ActionKind;
 use crate::clients::logical_client::{CallOutcome, Client, JobHandle};
 use crate::generator::spec::GROUP;
 
-/// A batch has at most so many jobs.
+/// The maximum number of jobs in a batch.
 const BATCH_MAX: usize = 12;
-/// How many pages of one list are read at most.
+/// The maximum number of pages that are read from one list.
 const PAGES_MAX: usize = 8;
-/// How far from the due time a cancel is aimed, to both sides.
+/// A racing cancel is sent at most this long before or after the due time.
 const RACE_MS: i64 = 50;
-/// What a list can be filtered by.
+/// The states that lists filter by.
 const STATES: [pb::JobState; 8] = [
     pb::JobState::Waiting,
     pb::JobState::Ready,
@@ -30,10 +30,10 @@ const STATES: [pb::JobState; 8] = [
     pb::JobState::Dead,
     pb::JobState::Cancelled,
 ];
-/// And by which types.
+/// The job types that lists filter by.
 const TYPES: [pb::JobType; 4] =
     [pb::JobType::RealTime, pb::JobType::TriggerTime, pb::JobType::Cron, pb::JobType::Repeat];
-/// Operations aim at one of the jobs that were submitted last.
+/// Operations target one of this many most recently submitted jobs.
 const RECENT: usize = 60;
 
 /// The jobs that the cluster has acknowledged to any client of the test run.
@@ -52,12 +52,12 @@ pub(crate) struct AcknowledgedJob {
 
 impl AcknowledgedJobs {
     fn add(&self, jobs: impl IntoIterator<Item = AcknowledgedJob>) {
-        self.jobs.lock().expect("nobody panics while it is held").extend(jobs);
+        self.jobs.lock().expect("no thread panics while it holds the lock").extend(jobs);
     }
 
-    /// One of the last.
+    /// Returns a random recently submitted job.
     fn recent(&self, rng: &mut fastrand::Rng) -> Option<AcknowledgedJob> {
-        let jobs = self.jobs.lock().expect("nobody panics while it is held");
+        let jobs = self.jobs.lock().expect("no thread panics while it holds the lock");
         let from = jobs.len().saturating_sub(RECENT);
         (!jobs.is_empty()).then(|| jobs[rng.usize(from..jobs.len())].clone())
     }
@@ -77,7 +77,7 @@ pub(crate) struct WorkloadDriver {
 }
 
 impl WorkloadDriver {
-    /// Plays until `stop` says so; the operation under way is finished.
+    /// Performs operations until `stop` becomes true. The operation in flight is completed first.
     pub(crate) async fn play(mut self, mut stop: watch::Receiver<bool>) {
         loop {
             let gap = -(1.0 - self.client.rng.f64()).ln() * self.mix.gap.as_secs_f64();
@@ -89,7 +89,7 @@ impl WorkloadDriver {
         }
     }
 
-    /// Submits so many jobs, as they come.
+    /// Submits the jobs that must exist before fault injection starts.
     pub(crate) async fn plant(&mut self, jobs: u32) {
         for _ in 0..jobs {
             self.submit().await;
@@ -122,7 +122,7 @@ impl WorkloadDriver {
 
     fn draw(&mut self) -> pb::Job {
         let mut job = jobs::draw(self.workload, &mut self.client.rng, self.known.fresh_name());
-        // Sometimes a task id that is taken.
+        // Sometimes reuse a task id, to cause a conflict.
         if self.client.rng.u8(..100) < 6
             && let Some(taken) = self.known.recent(&mut self.client.rng)
         {
@@ -163,7 +163,7 @@ impl WorkloadDriver {
         }
     }
 
-    /// Aims a cancel at the moment at which the job is due.
+    /// Submits a job and cancels it near its due time.
     async fn race(&mut self) {
         let due_in_ms = self.client.rng.u64(300..1_200);
         let due = tokio::time::Instant::now() + Duration::from_millis(due_in_ms);
@@ -184,7 +184,7 @@ impl WorkloadDriver {
             let nobody = JobHandle { node_group: GROUP.into(), task_id: "nobody".into(), job_id: None };
             self.client.cancel(nobody).await;
         } else if self.workload == Workload::Marathon {
-            // What executes, above all: to cancel it is to tell its TaskTracker.
+            // Cancel a running job, because that requires an interrupt to its TaskTracker.
             if let Some((task_id, job_id)) = self.job_in(pb::JobState::Executing).await {
                 self.client
                     .cancel(JobHandle { node_group: GROUP.into(), task_id, job_id: Some(job_id) })
@@ -196,21 +196,21 @@ impl WorkloadDriver {
         }
     }
 
-    /// Looks a job up; there is something to do if it executes.
+    /// Terminates a running job, if there is one.
     async fn terminate(&mut self) {
         if let Some((task_id, run)) = self.run_in(pb::JobState::Executing).await {
             self.client.terminate(&task_id, &run).await;
         }
     }
 
-    /// Looks for a dead run, and retries it by hand.
+    /// Manually retries a dead run, if there is one.
     async fn retry(&mut self) {
         if let Some((task_id, run)) = self.run_in(pb::JobState::Dead).await {
             self.client.retry(&task_id, &run).await;
         }
     }
 
-    /// Mostly suspends, and what they need: a resume of what rests, a trigger meanwhile, rarely a delete.
+    /// Performs a random job action: usually a suspend or a resume, sometimes a trigger, and rarely a delete.
     async fn act(&mut self) {
         let act = match self.client.rng.u8(..20) {
             0..=7 => ActionKind::Suspend,
@@ -230,19 +230,19 @@ impl WorkloadDriver {
         }
     }
 
-    /// The task id and the run of some job in a state.
+    /// Returns the task id and run id of a random job in this state.
     async fn run_in(&mut self, state: pb::JobState) -> Option<(String, String)> {
         let job = self.some_in(state).await?;
         Some((job.spec?.task_id, job.run?.run_id))
     }
 
-    /// The task id and the id of some job in a state.
+    /// Returns the task id and job id of a random job in this state.
     async fn job_in(&mut self, state: pb::JobState) -> Option<(String, String)> {
         let job = self.some_in(state).await?;
         Some((job.spec?.task_id, job.job_id))
     }
 
-    /// Some job in a state, by a list.
+    /// Lists the jobs in this state, and returns a random one.
     async fn some_in(&mut self, state: pb::JobState) -> Option<pb::StoredJob> {
         let request = pb::ListJobsRequest {
             node_group: GROUP.into(),
@@ -267,7 +267,7 @@ impl WorkloadDriver {
         self.client.list(request).await;
     }
 
-    /// One list to its end, in small pages, while jobs come and change.
+    /// Reads a list in small pages while jobs are being submitted and changed.
     async fn pages(&mut self) {
         let size = self.client.rng.i32(1..=40);
         let mut request = self.filters(size);
@@ -282,7 +282,7 @@ impl WorkloadDriver {
         }
     }
 
-    /// Filters of all kinds, together.
+    /// Returns a list request with a random combination of filters.
     fn filters(&mut self, page_size: i32) -> pb::ListJobsRequest {
         let rng = &mut self.client.rng;
         let mut request = pb::ListJobsRequest { page_size, ..pb::ListJobsRequest::default() };

@@ -8,10 +8,10 @@ use super::Workload;
 use crate::clients::feedback_listener::EARS;
 use crate::generator::spec::{JobBehavior, Kind, in_ms, job, span_ms};
 
-/// Instants that ripen later than this are the misfire policy's: short, so that a failover makes some.
+/// The misfire threshold. It is short, so that a failover causes some misfires.
 const MISFIRE_AFTER_MS: u64 = 3_000;
 
-/// The next job of a client.
+/// Generates a client's next job.
 pub(super) fn draw(workload: Workload, rng: &mut Rng, task_id: String) -> pb::Job {
     match workload {
         Workload::Submit
@@ -24,7 +24,7 @@ pub(super) fn draw(workload: Workload, rng: &mut Rng, task_id: String) -> pb::Jo
             let wants = rng.u8(..10) < 8;
             pb::Job { need_feedback: wants, submit_node_group: EARS.into(), ..one }
         }
-        // Of every type, so that every filter divides them.
+        // Use every job type, so that each filter excludes some jobs.
         Workload::Lists => match rng.u8(..12) {
             0 => cron(rng, task_id),
             1 => repeat(rng, task_id),
@@ -48,7 +48,7 @@ pub(super) fn draw(workload: Workload, rng: &mut Rng, task_id: String) -> pb::Jo
     }
 }
 
-/// A job that is due soon, so that a cancel can be aimed at that moment.
+/// Generates a job that is due soon, so that a cancel can race with its dispatch.
 pub(super) fn soon(rng: &mut Rng, task_id: String, due_in_ms: u64) -> pb::Job {
     let mut soon = job(task_id, Kind::Sleep, JobBehavior { ms: rng.u64(20..400), failures: 0 });
     soon.schedule = Some(Schedule::TriggerTime(in_ms(due_in_ms)));
@@ -80,14 +80,14 @@ fn execution(rng: &mut Rng, task_id: String) -> pb::Job {
     }
 }
 
-/// Some outlast the patience of the cluster with a TaskTracker, and what follows from a fault: about thirty at a time, for
-/// which the TaskTrackers have runners even while one of them is away.
+/// Generates a job that sometimes outlasts the session timeout and the recovery from a fault. About thirty
+/// such jobs run at once, so they fit even while one TaskTracker is down.
 fn marathon(rng: &mut Rng, task_id: String) -> pb::Job {
     let ms = if rng.u8(..6) == 0 { rng.u64(30_000..45_000) } else { rng.u64(100..2_000) };
     job(task_id, Kind::Sleep, JobBehavior { ms, failures: 0 })
 }
 
-/// Fails once or more; some use up their retries.
+/// Generates a job that fails at least once, and may exhaust its retries.
 fn failing(rng: &mut Rng, task_id: String) -> pb::Job {
     let mut one = job(task_id, Kind::Fail, JobBehavior { ms: rng.u64(0..100), failures: rng.u32(1..=3) });
     let backoff = pb::retry_policy::Backoff::Fixed(span_ms(rng.u64(100..800)));
@@ -106,7 +106,7 @@ fn cron(rng: &mut Rng, task_id: String) -> pb::Job {
     recurring(rng, one)
 }
 
-/// There is no such day: it is refused.
+/// Generates a cron job for February 30, which the cluster must reject.
 pub(super) fn hopeless(rng: &mut Rng, task_id: String) -> pb::Job {
     let mut one = cron(rng, task_id);
     if let Some(Schedule::Cron(cron)) = &mut one.schedule {
@@ -124,7 +124,7 @@ fn repeat(rng: &mut Rng, task_id: String) -> pb::Job {
     recurring(rng, one)
 }
 
-/// Each misfire policy, with and without overlap.
+/// Chooses a random misfire policy, and whether runs may overlap.
 fn recurring(rng: &mut Rng, mut one: pb::Job) -> pb::Job {
     use pb::misfire_policy::Policy;
     let policy = match rng.u8(..3) {

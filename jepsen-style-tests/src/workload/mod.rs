@@ -47,12 +47,12 @@ pub(crate) enum Workload {
     Overload,
 }
 
-/// The relative frequency of each class of operation, and the pace of operations.
+/// The relative frequency of each class of operation, and the interval between operations.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OperationMix {
     pub(crate) submit: u32,
     pub(crate) batch: u32,
-    /// A submit for soon, and a cancel around the due time.
+    /// A submit of a job that is due soon, followed by a cancel near its due time.
     pub(crate) race: u32,
     pub(crate) cancel: u32,
     pub(crate) terminate: u32,
@@ -63,7 +63,7 @@ pub(crate) struct OperationMix {
     pub(crate) list: u32,
     /// Several pages of one list, one after another.
     pub(crate) pages: u32,
-    /// Between two operations of one client, on average.
+    /// The mean interval between two operations of one client.
     pub(crate) gap: Duration,
 }
 
@@ -84,7 +84,8 @@ impl Workload {
         Workload::Overload,
     ];
 
-    /// Those that take turns in a soak: a marathon's executions outlast its runs, and an overload wants no other faults.
+    /// The workloads of a soak test. `marathon` is omitted because its executions outlast a test run, and
+    /// `overload` because it allows no other faults.
     pub(crate) const SOAKED: [Workload; 11] = [
         Workload::Submit,
         Workload::Cron,
@@ -104,7 +105,8 @@ impl Workload {
             .map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    /// How many jobs are there before the faults begin; those of a workload that would have nothing else.
+    /// Returns the number of jobs to submit before fault injection, for workloads that would otherwise start
+    /// with too few.
     pub(crate) fn planted(self) -> u32 {
         match self {
             Workload::Cron => 12,
@@ -121,7 +123,8 @@ impl Workload {
         }
     }
 
-    /// So many changes a second as the TaskTrackers can follow, and reads beside them up to the rate of all workloads.
+    /// Returns the mix of operations. Writes are limited to the TaskTrackers' capacity, and reads make up the
+    /// rest of the load.
     pub(crate) fn mix(self) -> OperationMix {
         let ms = Duration::from_millis;
         let reads = |get, list, gap| OperationMix {
@@ -148,16 +151,16 @@ impl Workload {
             Workload::Suspend => {
                 OperationMix { submit: 5, race: 1, cancel: 1, retry: 1, act: 12, ..reads(10, 2, ms(60)) }
             }
-            // Little else: its jobs come from the submitters.
+            // The load is light, because most jobs come from the submitter processes.
             Workload::FailStore => OperationMix { submit: 2, cancel: 1, ..reads(8, 1, ms(300)) },
-            // The quiet group, whose one TaskTracker has slots to spare.
+            // This is the load of the quiet group, whose single TaskTracker has spare slots.
             Workload::Overload => OperationMix { submit: 6, cancel: 1, ..reads(4, 1, ms(500)) },
             Workload::Cron => OperationMix { submit: 2, cancel: 2, ..reads(85, 10, ms(70)) },
             Workload::Executions => {
                 OperationMix { submit: 5, race: 1, cancel: 1, terminate: 1, retry: 1, ..reads(85, 6, ms(70)) }
             }
             Workload::Repeat => OperationMix { submit: 5, cancel: 3, ..reads(85, 8, ms(70)) },
-            // Little else, so that the long executions and what becomes of them are what the run is about.
+            // The load is light, so that the long executions dominate the test run.
             Workload::Marathon => OperationMix { submit: 5, cancel: 1, ..reads(10, 3, ms(1000)) },
             Workload::Mixed => {
                 let changes =
@@ -167,7 +170,7 @@ impl Workload {
         }
     }
 
-    /// The faults that it is nothing without.
+    /// Returns the nemeses without which the workload would test nothing of interest.
     pub(crate) fn must_have(self) -> &'static [Nemesis] {
         match self {
             Workload::Submit
@@ -186,7 +189,7 @@ impl Workload {
         }
     }
 
-    /// Whether some node groups ask for more than can be served.
+    /// Returns whether some node groups submit more jobs than their TaskTrackers can run.
     pub(crate) fn floods(self) -> bool {
         self == Workload::Overload
     }
@@ -196,13 +199,13 @@ impl Workload {
         if self.floods() { [GROUP, flood::GROUPS[0], flood::GROUPS[1]] } else { [GROUP; TRACKERS.len()] }
     }
 
-    /// Whether JobClients with a FailStore submit beside everybody else.
+    /// Returns whether JobClients with a FailStore submit jobs in addition to the normal clients.
     pub(crate) fn saves(self) -> bool {
         self == Workload::FailStore
     }
 
-    /// The faults that no draw may leave out: twice all JobTrackers are away, and the second time each JobClient dies with
-    /// what it has saved.
+    /// Returns the faults that are added to every random schedule. The FailStore workload has two outages of
+    /// all JobTrackers. During the second, each JobClient is killed while it has saved jobs.
     pub(crate) fn comes_anyway(self, time: Duration) -> Vec<PlannedFault> {
         if !self.saves() {
             return Vec::new();
@@ -223,7 +226,7 @@ impl Workload {
         ]
     }
 
-    /// The faults that come with it unless others are asked for.
+    /// Returns the default nemeses.
     pub(crate) fn nemeses(self) -> &'static [Nemesis] {
         match self {
             Workload::Submit => &[Nemesis::Kill, Nemesis::Pause, Nemesis::Power, Nemesis::Partition],

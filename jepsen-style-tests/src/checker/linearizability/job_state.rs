@@ -6,7 +6,7 @@ use crate::checker::operation::{Operation, OperationResult};
 use crate::checker::reply::{CancelResult, FinalState, SubmitResult};
 use crate::checker::values::Id;
 
-/// An operation with its answer; none of one whose answer never came.
+/// An operation and its result, which is `None` if no response arrived.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Op {
     Submit { periodic: bool, replaces: bool, answer: Option<SubmitResult> },
@@ -25,10 +25,10 @@ pub(super) enum ObservedState {
 }
 
 impl Op {
-    /// None of what is not looked at here.
+    /// Returns `None` for operations that this rule does not check.
     pub(super) fn of(operation: &Operation, i: usize) -> Option<Op> {
         match (operation.f.as_str(), &operation.answer) {
-            // Nothing happened.
+            // A rejected operation has no effect.
             (_, OperationResult::Refused(_)) => None,
             ("submit" | "submit_batch", answer) => {
                 let answer = match answer {
@@ -65,43 +65,43 @@ impl Op {
 pub(super) enum JobLifecycle {
     #[default]
     Absent,
-    /// The id is none where the submit's answer never came and nobody saw it yet.
+    /// The id is `None` if the submit got no response and no client has seen the job yet.
     Live { id: Option<Id>, phase: Phase },
-    /// The fate is none until somebody saw it.
+    /// The final state is `None` until a client has seen it.
     Ended { id: Option<Id>, fate: Option<FinalState> },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
-    /// Nothing of it was ever executed.
+    /// The job has never been executed.
     Fresh,
     Executing,
-    /// Was executed and waits to be again.
+    /// The job was executed and is waiting for another attempt.
     Between,
-    /// Executes, and was cancelled.
+    /// The job is running and has been cancelled.
     Stopping,
-    /// Periodic, or replaced: runs come and go.
+    /// The job is recurring or was replaced, so runs may start and finish at any time.
     Cycling,
-    /// Periodic or replaced, cancelled, and something still executes.
+    /// The job is recurring or was replaced, has been cancelled, and still has an active execution.
     CyclingStopping,
 }
 
 impl JobLifecycle {
-    /// What the cluster may do by itself.
+    /// Returns the states that the cluster can reach without a client operation.
     pub(super) fn steps(self) -> Vec<JobLifecycle> {
         let JobLifecycle::Live { id, phase } = self else { return Vec::new() };
         let live = |phase| JobLifecycle::Live { id, phase };
         let ended = |fate| JobLifecycle::Ended { id, fate };
         match phase {
             Phase::Fresh => vec![live(Phase::Executing), ended(Some(FinalState::Skipped))],
-            // A push that was not taken counts as never made.
+            // A dispatch that the TaskTracker returned does not count as an attempt.
             Phase::Executing => vec![live(Phase::Between), live(Phase::Fresh), ended(None)],
             Phase::Between => vec![live(Phase::Executing), ended(None)],
             Phase::Stopping | Phase::Cycling | Phase::CyclingStopping => vec![ended(None)],
         }
     }
 
-    /// The states in which the operation may leave it, if it takes effect here with its answer.
+    /// Returns the possible states after the operation takes effect in this state with its recorded result.
     pub(super) fn after(self, op: &Op) -> Vec<JobLifecycle> {
         match op {
             Op::Submit { periodic, replaces, answer } => {
@@ -118,7 +118,7 @@ impl JobLifecycle {
         replaces: bool,
         answer: Option<&SubmitResult>,
     ) -> Vec<JobLifecycle> {
-        // At the door: it did nothing.
+        // A rejected submit has no effect.
         if let Some(SubmitResult::Refused(_)) = answer {
             return vec![self];
         }
@@ -147,7 +147,7 @@ impl JobLifecycle {
 
     fn after_cancel(self, answer: Option<&CancelResult>) -> Vec<JobLifecycle> {
         let Some(answer) = answer else {
-            // Whatever it was told.
+            // The result is unknown, so every result is possible.
             let JobLifecycle::Live { id, phase } = self else { return vec![self] };
             let cancelled = JobLifecycle::Ended { id, fate: Some(FinalState::Cancelled) };
             return match phase {
@@ -200,7 +200,8 @@ impl JobLifecycle {
         }
     }
 
-    /// Whether the answer is about an earlier job of the same name, which has ended: nothing is said of this one.
+    /// Returns whether the id belongs to an earlier, finished job with the same key. Such a result does not
+    /// constrain this job.
     fn is_of_an_earlier(self, told: Id) -> bool {
         match self {
             JobLifecycle::Live { id: Some(id), .. } | JobLifecycle::Ended { id: Some(id), .. } => told < id,
@@ -210,7 +211,7 @@ impl JobLifecycle {
         }
     }
 
-    /// The id, if this job may be that one.
+    /// Returns the id if it can belong to this job.
     fn is(self, told: Id) -> Option<Id> {
         match self {
             JobLifecycle::Absent => None,

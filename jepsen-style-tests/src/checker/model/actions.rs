@@ -6,7 +6,7 @@ use crate::checker::command::{JobActionCommand, JobRef};
 use crate::checker::reply::{ActionResult, FinalState, Reply};
 use crate::checker::values::{Id, RunRef};
 
-/// How many of the last runs a retry of the last dead one looks at.
+/// The number of most recent runs that are searched for the last dead run.
 const LAST_RUNS_SEEN: u64 = 256;
 
 /// The result of an action or the reason for its rejection. The outer error means that the model cannot
@@ -37,12 +37,12 @@ impl Model {
             _ => None,
         };
         let answer = does(self, id, told)?;
-        // Its line in the job log.
+        // The action's line in the job log may consume an id.
         self.ids.unsure = true;
         Ok(answer.map_or_else(Reply::refused, Reply::Acted))
     }
 
-    /// Why it can neither be suspended nor resumed.
+    /// Returns the result for a job that cannot be suspended or resumed because it is finished or cancelled.
     fn is_beyond(&self, id: Id, told: Option<FinalState>) -> Option<ActionResult> {
         let job = &self.jobs[&id];
         if !job.lives {
@@ -58,7 +58,7 @@ impl Model {
         if let Some(answer) = self.is_beyond(id, told) {
             return Ok(Ok(answer));
         }
-        let job = self.jobs.get_mut(&id).expect("it was found");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         if std::mem::replace(&mut job.suspended, true) {
             return Ok(Ok(ActionResult::AlreadySuspended(id)));
         }
@@ -69,7 +69,7 @@ impl Model {
         }
         for number in self.jobs[&id].live_numbers() {
             let at = RunRef { job: id, number };
-            let run = self.run(at).expect("just listed");
+            let run = self.run(at).expect("the run was just listed");
             run.despite = false;
             match run.state {
                 State::Waiting { .. } | State::Ready => self.hold(at),
@@ -80,9 +80,10 @@ impl Model {
         Ok(Ok(if lives { ActionResult::Suspended(id) } else { ActionResult::Ended(id) }))
     }
 
-    /// It would be dispatched if its job were not suspended: a one-shot job's run is held, that of an instant ends.
+    /// Stops a run of a suspended job from being dispatched. A one-shot run is held, and a recurring run is
+    /// finished.
     pub(super) fn hold(&mut self, at: RunRef) {
-        let run = self.run(at).expect("only called for a run that is there");
+        let run = self.run(at).expect("the run exists");
         if run.periodic {
             let fate = if run.executions == 0 { FinalState::Skipped } else { FinalState::Failed };
             return self.finish(at, fate);
@@ -101,13 +102,13 @@ impl Model {
             return Ok(Ok(answer));
         }
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("it was found");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         if !std::mem::replace(&mut job.suspended, false) {
             return Ok(Ok(ActionResult::NotSuspended(id)));
         }
         for number in self.jobs[&id].live_numbers() {
             let at = RunRef { job: id, number };
-            match self.run(at).expect("just listed").state {
+            match self.run(at).expect("the run was just listed").state {
                 State::Suspended { until: None } => self.make_ready(at),
                 State::Suspended { until: Some(until) } if until > now => self.make_wait(at, until),
                 State::Suspended { until: Some(_) } => self.ripen(at),
@@ -120,10 +121,11 @@ impl Model {
         Ok(Ok(if lives { ActionResult::Resumed(id) } else { ActionResult::Ended(id) }))
     }
 
-    /// What of a grid fell due meanwhile is skipped; a cron's next plan says it.
+    /// Skips the occurrences of a repeat job that became due during the suspension. For a cron job, the next
+    /// plan does so.
     fn go_on(&mut self, id: Id) -> Result<(), Unsupported> {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("it was found");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         match &job.rhythm {
             Recurrence::Planned { ended: false, .. } => job.resumed = Some(now),
             Recurrence::Grid { .. } => {
@@ -146,7 +148,7 @@ impl Model {
             return Ok(self.by_hand(id).map(ActionResult::Triggered));
         };
         let at = RunRef { job: id, number };
-        let run = self.run(at).expect("just listed");
+        let run = self.run(at).expect("the run was just listed");
         match run.state {
             State::Ready => return Ok(Ok(ActionResult::AlreadyReady(at))),
             State::Executing(_) => return Ok(Ok(ActionResult::AlreadyRunning(at))),
@@ -154,7 +156,7 @@ impl Model {
             State::Waiting { .. } | State::Ended(_) => {}
         }
         self.unqueue(at);
-        let run = self.run(at).expect("just listed");
+        let run = self.run(at).expect("the run was just listed");
         (run.due, run.asked) = (run.due.min(now), true);
         self.make_ready(at);
         Ok(Ok(ActionResult::Triggered(at)))
@@ -163,14 +165,14 @@ impl Model {
     pub(super) fn delete(&mut self, id: Id, _: Option<FinalState>) -> ModeledAction {
         for number in self.jobs[&id].live_numbers() {
             let at = RunRef { job: id, number };
-            if let State::Executing(_) = self.run(at).expect("just listed").state {
+            if let State::Executing(_) = self.run(at).expect("the run was just listed").state {
                 return Ok(Ok(ActionResult::StillExecuting(at)));
             }
         }
         for number in self.jobs[&id].live_numbers() {
             self.unqueue(RunRef { job: id, number });
         }
-        let job = self.jobs.remove(&id).expect("it was found");
+        let job = self.jobs.remove(&id).expect("the job exists");
         self.deleted.insert(id, job.settled);
         self.periodic.remove(&id);
         self.keys.retain(|_, holder| *holder != id);

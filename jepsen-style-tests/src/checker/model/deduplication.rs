@@ -31,7 +31,7 @@ impl Requests {
         self.clients.insert(client, Client::default());
     }
 
-    /// None of what is to be performed.
+    /// Returns the reply to a duplicate or invalid request, or `None` if the command must be applied.
     pub(super) fn first_answer(&self, command: &Command) -> Option<Reply> {
         let answered = match command.request()? {
             Request::Id { id } => self.ids.get(id)?,

@@ -6,13 +6,14 @@ use crate::checker::reply::{CancelResult, CompleteResult, FinalState, Reply};
 use crate::checker::values::{Id, RunRef};
 
 impl Model {
-    /// The execution's result counts if it is the run's current one; the same result again is acknowledged again.
+    /// Applies a result if it comes from the run's current execution. A duplicate result is acknowledged
+    /// again.
     pub(super) fn complete(&mut self, result: &Completion) -> Result<CompleteResult, Unsupported> {
         let Completion { execution, action, retry_after } = result;
         let Some((at, _)) = self.executing.get(execution).copied() else {
             let known = self.known.get(execution).copied().and_then(|at| self.run(at));
             let again = known.map(|run| run.said.contains(&(*execution, *action)));
-            // A stale completion of a run that is known is noted under an id.
+            // A stale completion of a known run is logged, which consumes an id.
             self.ids.unsure |= again == Some(false);
             let again = again.unwrap_or(false);
             return Ok(if again { CompleteResult::Accepted } else { CompleteResult::Stale });
@@ -21,9 +22,9 @@ impl Model {
         let next_instant = self.next_instant_before_retry(at.job);
         let suspended = self.jobs[&at.job].suspended;
         self.executing.remove(execution);
-        let run = self.run(at).expect("what executes is a run");
+        let run = self.run(at).expect("every execution has a run");
         run.said.push((*execution, *action));
-        // The runner's own verdict stands.
+        // A failure that the runner reports stays a failure, even in a manual retry.
         run.is_retry &= !matches!(action, Action::Failed);
         let fate = match (action, run.stop, run.superseded) {
             (Action::Success, _, _) => FinalState::Succeeded,
@@ -49,7 +50,7 @@ impl Model {
                         return Ok(CompleteResult::Accepted);
                     }
                     if next_instant.is_none_or(|next| next >= until) {
-                        // With no delay at all it still waits, for the next tick.
+                        // Even with a delay of zero, the run waits for the next tick.
                         self.make_wait(at, until);
                         return Ok(CompleteResult::Accepted);
                     }
@@ -61,11 +62,12 @@ impl Model {
         Ok(CompleteResult::Accepted)
     }
 
-    /// Taken back from its TaskTracker: ready again, unless that happened too often or there is to be no further attempt.
+    /// Reclaims an execution from its TaskTracker. The run becomes ready again, unless it was reclaimed too
+    /// often or may have no further attempt.
     pub(super) fn reclaim(&mut self, execution: Id, timed_out: bool) {
         let limit = self.reclaims_max();
         let Some((at, _)) = self.executing.remove(&execution) else { return };
-        let run = self.run(at).expect("what executes is a run");
+        let run = self.run(at).expect("every execution has a run");
         run.reclaims += 1;
         let too_often = run.reclaims > limit;
         match (run.stop, run.superseded) {
@@ -76,10 +78,11 @@ impl Model {
         }
     }
 
-    /// A push that was not taken: ready again, and no attempt was made.
+    /// Handles an execution that the TaskTracker returned. It counts as an attempt only if user code had
+    /// started.
     pub(super) fn give_back(&mut self, execution: Id, began: bool) {
         let Some((at, _)) = self.executing.remove(&execution) else { return };
-        let run = self.run(at).expect("what executes is a run");
+        let run = self.run(at).expect("every execution has a run");
         run.executions -= u64::from(!began);
         match (run.stop, run.superseded) {
             (Stop::Cancel, _) => self.finish(at, FinalState::Cancelled),
@@ -88,10 +91,10 @@ impl Model {
         }
     }
 
-    /// It executes no more, and would be dispatched again.
+    /// Requeues a run whose execution has ended, or holds it if its job is suspended.
     fn ready_or_held(&mut self, at: RunRef) {
         let suspended = self.jobs[&at.job].suspended;
-        let run = self.run(at).expect("what executed is a run");
+        let run = self.run(at).expect("every execution has a run");
         if !suspended || run.despite {
             return self.make_ready(at);
         }
@@ -110,7 +113,7 @@ impl Model {
     pub(super) fn cancel(&mut self, job: &JobRef, recorded: Option<&Reply>) -> CancelResult {
         let Some(id) = self.find(job) else { return CancelResult::NotFound };
         self.settle_before_the_end(id);
-        let job = self.jobs.get_mut(&id).expect("it is there");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         if !job.lives {
             let told = match recorded {
                 Some(Reply::Cancelled(CancelResult::AlreadyFinished { fate, .. })) => Some(*fate),
@@ -125,7 +128,7 @@ impl Model {
         let mut touched = false;
         for number in self.jobs[&id].live_numbers() {
             let at = RunRef { job: id, number };
-            let run = self.run(at).expect("just listed");
+            let run = self.run(at).expect("the run was just listed");
             touched |= run.executions > 0;
             match run.state {
                 State::Executing(_) => run.stop = Stop::Cancel,
@@ -155,19 +158,19 @@ impl Model {
 
     pub(super) fn set_ended(&mut self, at: RunRef, fate: FinalState) {
         self.unqueue(at);
-        let run = self.run(at).expect("only called for a run that is there");
+        let run = self.run(at).expect("the run exists");
         let is_cut_short = fate == FinalState::Failed && run.is_retry && run.stop == Stop::No;
         let fate = if is_cut_short { FinalState::Dead } else { fate };
         run.state = State::Ended(fate);
         self.ids.unsure |= self.is_level_8 && matches!(fate, FinalState::Failed | FinalState::Dead);
-        let job = self.jobs.get_mut(&at.job).expect("it has the run");
+        let job = self.jobs.get_mut(&at.job).expect("every run has a job");
         job.live -= 1;
         job.last_ended = Some(fate);
     }
 
-    /// Takes a run out of the queue in which it is.
+    /// Removes a run from its current queue.
     pub(super) fn unqueue(&mut self, at: RunRef) {
-        let run = self.run(at).expect("only called for a run that is there");
+        let run = self.run(at).expect("the run exists");
         let (state, priority, due) = (run.state, run.spec.priority, run.due);
         let group = run.spec.node_group.clone();
         let _was_queued = match state {
@@ -178,13 +181,13 @@ impl Model {
     }
 
     pub(super) fn end_job_if_over(&mut self, id: Id) {
-        let job = self.jobs.get_mut(&id).expect("only called for a job that is there");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         if job.live > 0 {
             return;
         }
         if std::mem::take(&mut job.restart) {
             job.periodic = false;
-            self.start_schedule(id).expect("a one-shot job was checked when it came");
+            self.start_schedule(id).expect("the one-shot job was validated when it was submitted");
         } else if job.rhythm.is_over() {
             (job.lives, job.periodic, job.suspended, job.skipping) = (false, false, false, None);
             self.periodic.remove(&id);
@@ -200,6 +203,6 @@ fn delay(backoff: &Backoff, retry: u64) -> Result<i64, Unsupported> {
             let doublings = u32::try_from(retry.saturating_sub(1)).unwrap_or(u32::MAX).min(32);
             Ok(initial.0.saturating_mul(1 << doublings).min(max.0))
         }
-        Backoff::Exponential { .. } => Err("a retry delay with a part of chance".into()),
+        Backoff::Exponential { .. } => Err("a retry delay with jitter".into()),
     }
 }

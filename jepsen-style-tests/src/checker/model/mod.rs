@@ -29,19 +29,19 @@ pub(crate) type Unsupported = String;
 
 #[derive(Debug, Default)]
 pub(crate) struct Model {
-    /// The greatest time of any entry, milliseconds.
+    /// The latest time of any entry, in milliseconds.
     pub(crate) now: i64,
     pub(crate) jobs: BTreeMap<Id, Job>,
-    /// What became of the instants of jobs that were deleted since.
+    /// The outcomes of the occurrences of deleted jobs.
     deleted: BTreeMap<Id, Vec<SettledRange>>,
-    /// The live job that has a key, else the last one that had it.
+    /// Returns the active job with this key, or the last job that had it.
     keys: BTreeMap<(String, String), Id>,
     trackers: BTreeMap<(String, String), Tracker>,
-    /// By node group, priority, due time and id.
+    /// The ready runs, ordered by node group, priority, due time and id.
     ready: BTreeSet<(String, i64, i64, RunRef)>,
     waiting: BTreeSet<(i64, i64, RunRef)>,
     executing: BTreeMap<Id, (RunRef, Id)>,
-    /// Of which run every execution ever was.
+    /// The run of every past and current execution.
     known: BTreeMap<Id, RunRef>,
     periodic: BTreeSet<Id>,
     requests: Requests,
@@ -56,7 +56,7 @@ pub(crate) struct Model {
 /// The time until which a queued retry waits: it becomes ready when the earlier runs of its job have ended.
 const QUEUED: i64 = i64::MAX;
 
-/// The product's default for how often a run is taken back before it is dead.
+/// The product's default for how often a run may be reclaimed before it is dead.
 const RECLAIMS_MAX: u64 = 5;
 
 #[derive(Debug)]
@@ -67,16 +67,18 @@ pub(crate) struct Job {
     pub(crate) runs: BTreeMap<u64, Run>,
     live: usize,
     rhythm: Recurrence,
-    /// Whether it counts as periodic: it has instants, runs of them, or a one-shot revision waits for such runs.
+    /// True if the job has future occurrences or runs of past ones, or if a one-shot revision is waiting for
+    /// such runs.
     periodic: bool,
     pub(crate) suspended: bool,
-    /// When a cron was resumed, until its next plan.
+    /// The time at which a cron job was resumed. The next plan clears it.
     resumed: Option<i64>,
     /// A new revision of a one-shot job begins when the last execution of the old one has ended.
     restart: bool,
     cancelled: bool,
     last_ended: Option<FinalState>,
-    /// Why the latest rows were skipped, if they were skipped as instants: neighbours share a row.
+    /// The latest row and its reason, if it holds skipped occurrences. Consecutive skips for one reason share
+    /// a row.
     skipping: Option<(u64, SkipReason)>,
     settled: Vec<SettledRange>,
 }
@@ -86,7 +88,7 @@ pub(crate) struct Job {
 pub(crate) struct SettledRange {
     first: i64,
     last: i64,
-    /// None of one that became a run.
+    /// `None` if the occurrence became a run.
     skipped: Option<SkipReason>,
 }
 
@@ -110,10 +112,10 @@ impl SettledRange {
     pub(crate) fn word(&self) -> &'static str {
         match self.skipped {
             None => "became a run that was never dispatched",
-            Some(SkipReason::PreviousLive) => "skipped, previous still live",
+            Some(SkipReason::PreviousLive) => "skipped, previous run still active",
             Some(SkipReason::Misfired) => "skipped, missed",
             Some(SkipReason::Deadline) => "skipped, past the start deadline",
-            Some(SkipReason::TooManyLive) => "skipped, too many live",
+            Some(SkipReason::TooManyLive) => "skipped, too many active runs",
             Some(SkipReason::Suspended) => "skipped, suspended",
         }
     }
@@ -139,21 +141,21 @@ pub(crate) struct Run {
     reclaims: u64,
     stop: Stop,
     superseded: bool,
-    /// Whether its job's periodic side counts it.
+    /// Whether the run counts towards its job's recurring runs.
     periodic: bool,
-    /// Somebody asked for it by hand: it has no start deadline.
+    /// The run was requested manually, so it has no start deadline.
     asked: bool,
-    /// The same while its job was suspended: that does not hold it.
+    /// The run was requested manually during a suspension, so the suspension does not hold it.
     despite: bool,
     /// A manual retry from feature level 7 on. It is dead, not failed, when its attempts are cut short.
     is_retry: bool,
-    /// What executions of it said.
+    /// The results that the run's executions reported.
     said: Vec<(Id, super::command::Action)>,
 }
 
 impl Run {
-    /// Whether JobClients are to hear how it ended: it asked for it, it has ended, and it was not skipped or cancelled
-    /// before anything of it was executed.
+    /// Returns whether JobClients must receive feedback for this run: the job requested it, and the run has
+    /// finished without being skipped or cancelled before its first execution.
     pub(crate) fn is_told(&self) -> bool {
         let ran = match self.state {
             State::Ended(FinalState::Succeeded | FinalState::Failed | FinalState::Dead) => true,
@@ -174,7 +176,7 @@ pub(crate) enum State {
         until: i64,
     },
     Ready,
-    /// Held, as its job is suspended; until when it had to wait.
+    /// The run is held because its job is suspended. `until` is the time that it was waiting for.
     Suspended {
         until: Option<i64>,
     },
@@ -203,10 +205,10 @@ struct Tracker {
 struct IdAllocator {
     index: u64,
     next: u64,
-    /// The ids that the recorded reply made, in their order.
+    /// The ids that the recorded reply allocated, in order.
     hints: Vec<Id>,
-    /// Something that is not seen here may have taken ids: a note of a stale completion or of what somebody did to a
-    /// job, lines of user code.
+    /// True if something that the model omits may have consumed ids, such as job log lines for stale
+    /// completions, manual actions or user code.
     unsure: bool,
     guessed: bool,
 }
@@ -223,14 +225,14 @@ impl IdAllocator {
 }
 
 impl Model {
-    /// A new entry begins.
+    /// Starts a new log entry.
     pub(crate) fn enter(&mut self, index: u64, at: i64) {
         self.now = self.now.max(at);
         self.ids = IdAllocator { index, ..IdAllocator::default() };
     }
 
     /// # Errors
-    /// What of it the model does not know.
+    /// If the model does not support the command. The error names the unsupported part.
     pub(crate) fn apply(
         &mut self,
         command: &Command,
@@ -244,7 +246,7 @@ impl Model {
         }
         let reply = self.perform(command, recorded)?;
         if recorded.is_none() && self.ids.guessed {
-            return Err("the ids that an unrecorded reply made".into());
+            return Err("ids that were allocated by an unrecorded reply".into());
         }
         self.requests.remember(command, &reply);
         Ok(reply)
@@ -279,7 +281,7 @@ impl Model {
                 let answer = match (run, last_dead_of) {
                     (Some(run), _) => self.retry(*run, recorded),
                     (None, Some(job)) => self.retry_last_dead(job, recorded),
-                    (None, None) => return Err("a retry of nothing".into()),
+                    (None, None) => return Err("a retry without a target".into()),
                 };
                 self.ids.unsure = true;
                 answer
@@ -321,12 +323,12 @@ impl Model {
                 self.ids.unsure = true;
                 Reply::Done {}
             }
-            // What JobClients hear changes nothing for the jobs; `feedback` judges it.
+            // Feedback delivery does not change jobs. Rule B5 checks it.
             Command::FeedbackHeard { .. } | Command::FeedbackFailed { .. } => Reply::Done {},
             Command::FeedbackRetry(_) | Command::FeedbackDrop(_) => {
                 recorded.cloned().unwrap_or(Reply::FeedbackMoved(0))
             }
-            // Alarms change nothing of a job; those that begin take ids.
+            // Alarms do not change jobs, but each new alarm consumes an id.
             Command::SetAlarms(_) | Command::SetJobAlarms(_) => {
                 self.ids.unsure = true;
                 Reply::Done {}
@@ -345,7 +347,7 @@ impl Model {
             | Command::DeleteGate(_)
             | Command::SetCalendar(_) => recorded.cloned().unwrap_or(Reply::Switched(true)),
             Command::Once { act, .. } => self.perform(act, recorded)?,
-            // Nothing of a test is old enough to be forgotten under the default limits.
+            // With the default limits, nothing in a test run is old enough to expire.
             Command::Expire {} | Command::Stats {} => Reply::Done {},
             Command::SetLimits(limits) => {
                 if let Some(refused @ Reply::Refused(_)) = recorded {
@@ -365,7 +367,7 @@ impl Model {
         self.jobs.get_mut(&run.job)?.runs.get_mut(&run.number)
     }
 
-    /// What became of the instants of a periodic job.
+    /// Returns the outcomes of a recurring job's occurrences.
     pub(crate) fn settled(&self, id: Id) -> &[SettledRange] {
         let deleted = self.deleted.get(&id).map(Vec::as_slice);
         self.jobs.get(&id).map(|job| job.settled.as_slice()).or(deleted).unwrap_or_default()
@@ -375,7 +377,7 @@ impl Model {
         self.executing.iter().map(|(execution, (run, _))| (*execution, *run))
     }
 
-    /// The state that a read shows, in the words of the protocol; none where several runs live side by side.
+    /// Returns the protocol's name for the state that a read must show, or `None` if several runs are active.
     pub(crate) fn shown_state(&self, id: Id) -> Option<&'static str> {
         let job = self.jobs.get(&id)?;
         if job.suspended {
@@ -394,7 +396,7 @@ impl Model {
         }
     }
 
-    /// The live job that has a key, else the last one that had it.
+    /// Returns the active job with this key, or the last job that had it.
     pub(crate) fn by_key(&self, node_group: &str, task_id: &str) -> Option<Id> {
         self.keys.get(&(node_group.to_owned(), task_id.to_owned())).copied()
     }
@@ -411,7 +413,8 @@ fn fate_word(fate: FinalState) -> &'static str {
 }
 
 impl Job {
-    /// The fates by one of which an ended job may be judged: of its last run, and of the one that ended last.
+    /// Returns the final states that a finished job may show: that of its newest run, and that of the run
+    /// that finished last.
     fn judged_by(&self) -> Vec<FinalState> {
         let last = self.runs.values().next_back().map(|run| run.state);
         let last = match last {
@@ -426,7 +429,7 @@ impl Job {
         fates
     }
 
-    /// How the ended job ended: as it was told, where that is allowed.
+    /// Returns the recorded final state if it is allowed, and otherwise the first allowed one.
     fn ended_as(&self, told: Option<FinalState>) -> FinalState {
         let fates = self.judged_by();
         let told = told.filter(|fate| fates.contains(fate));

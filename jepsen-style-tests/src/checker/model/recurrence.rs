@@ -6,9 +6,9 @@ use crate::checker::command::{JobPlan, Misfire, Plans};
 use crate::checker::reply::Reply;
 use crate::checker::values::{Id, RunRef};
 
-/// What one entry may make due; beyond that the order of the rest is not written anywhere.
+/// The maximum number of runs that one entry can make due. Beyond it, their order is unspecified.
 const DUE_MAX: usize = 4096;
-/// Live runs of one job.
+/// The maximum number of active runs per job.
 pub(super) const LIVE_MAX: usize = 1024;
 
 /// Whether the leader may still extend a job's planned occurrences.
@@ -21,7 +21,7 @@ enum PlanStatus {
 /// The source of a job's occurrences, if it recurs.
 #[derive(Debug)]
 pub(super) enum Recurrence {
-    /// One-shot, or stopped for good.
+    /// The job is one-shot, or its schedule has been stopped permanently.
     None,
     Grid {
         next: i64,
@@ -52,7 +52,7 @@ impl Recurrence {
         }
     }
 
-    /// The instants that are due, in order.
+    /// Returns the occurrences that are due, in order.
     fn due(&self, now: i64) -> Vec<i64> {
         match self {
             Recurrence::None => Vec::new(),
@@ -65,13 +65,13 @@ impl Recurrence {
         }
     }
 
-    /// The same, unless there are more than an entry takes.
+    /// Like `due`, but fails if the occurrences do not fit into one entry.
     pub(super) fn all_due(&self, now: i64) -> Result<Vec<i64>, Unsupported> {
         let due = self.due(now);
-        if due.len() > DUE_MAX { Err("more instants than an entry takes".into()) } else { Ok(due) }
+        if due.len() > DUE_MAX { Err("more occurrences than fit into one entry".into()) } else { Ok(due) }
     }
 
-    /// So many instants are settled.
+    /// Advances past the next `count` occurrences.
     pub(super) fn settle(&mut self, count: usize) {
         match self {
             Recurrence::None => {}
@@ -90,7 +90,7 @@ impl Recurrence {
 }
 
 impl Model {
-    /// Time passed: what is due becomes ready or is skipped.
+    /// Handles a tick: each due run or occurrence becomes ready or is skipped.
     pub(super) fn tick(&mut self) -> Result<(), Unsupported> {
         let now = self.now;
         let due: Vec<_> = self.waiting.iter().copied().take_while(|(until, ..)| *until <= now).collect();
@@ -102,13 +102,17 @@ impl Model {
         for id in self.periodic.clone() {
             ripened += self.settle(id, PlanStatus::MayCome);
         }
-        if ripened > DUE_MAX { Err(format!("{ripened} instants due in one entry")) } else { Ok(()) }
+        if ripened > DUE_MAX {
+            Err(format!("{ripened} occurrences that are due in one entry"))
+        } else {
+            Ok(())
+        }
     }
 
-    /// A run that waited is due: it is ready, or came too late to start.
+    /// Makes a due run ready, or skips it if it is too late to start.
     pub(super) fn ripen(&mut self, at: RunRef) {
         let now = self.now;
-        let run = self.run(at).expect("what waits is a run");
+        let run = self.run(at).expect("the waiting run exists");
         let late = now - run.due > run.spec.misfire_after_ms.0 && run.spec.misfire == Misfire::Skip;
         let skipped = run.executions == 0 && (late || run.past_deadline(run.due, now));
         if skipped {
@@ -118,7 +122,7 @@ impl Model {
         }
     }
 
-    /// What ends a job's rhythm lets everything that is due have its fate first.
+    /// Settles all due occurrences. Every command that stops a job's schedule does this first.
     pub(super) fn settle_before_the_end(&mut self, id: Id) {
         if self.periodic.contains(&id) {
             self.settle(id, PlanStatus::ComesNoMore);
@@ -127,14 +131,15 @@ impl Model {
 
     fn settle(&mut self, id: Id, plan: PlanStatus) -> usize {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("a periodic job is a job");
+        let job = self.jobs.get_mut(&id).expect("the recurring job exists");
         let due = if job.suspended { Vec::new() } else { job.rhythm.due(now) };
         if due.is_empty() {
             return 0;
         }
         let missed = due.iter().filter(|at| now - **at > job.spec.misfire_after_ms.0).count();
         let kept = kept_of_missed(job.spec.misfire).min(missed);
-        // The look-ahead ends before the first instant that is not missed: the calendar must say which the last are.
+        // If all planned occurrences were missed, only the next plan can show which missed occurrences are
+        // the latest.
         let stalled = match &job.rhythm {
             Recurrence::Planned { ahead, ended: false, .. } => {
                 plan == PlanStatus::MayCome && missed == ahead.len() && kept > 0
@@ -144,19 +149,23 @@ impl Model {
         let decided = if stalled { missed - kept } else { due.len() };
         for (i, at) in due.iter().take(decided).enumerate() {
             if i < missed - kept {
-                self.jobs.get_mut(&id).expect("a periodic job is a job").skip(*at, *at, SkipReason::Misfired);
+                self.jobs.get_mut(&id).expect("the recurring job exists").skip(
+                    *at,
+                    *at,
+                    SkipReason::Misfired,
+                );
             } else {
                 self.instant(id, *at);
             }
         }
-        self.jobs.get_mut(&id).expect("a periodic job is a job").rhythm.settle(decided);
+        self.jobs.get_mut(&id).expect("the recurring job exists").rhythm.settle(decided);
         self.end_job_if_over(id);
         due.len()
     }
 
-    /// One instant that is not missed becomes a run, unless its job cannot have one now.
+    /// Creates a run for an occurrence, or skips the occurrence if the job cannot have another run now.
     fn instant(&mut self, id: Id, due: i64) {
-        let job = self.jobs.get_mut(&id).expect("a periodic job is a job");
+        let job = self.jobs.get_mut(&id).expect("the recurring job exists");
         let too_late = Run::new(due, job.spec.clone(), super::State::Ready).past_deadline(due, self.now);
         let why = match (too_late, job.spec.rely_on_prev_cycle, job.live) {
             (true, _, _) => Some(SkipReason::Deadline),
@@ -174,7 +183,7 @@ impl Model {
         }
     }
 
-    /// The next instant of a job whose retries give way to it.
+    /// Returns the job's next occurrence, if that occurrence takes precedence over retries.
     pub(super) fn next_instant_before_retry(&self, id: Id) -> Option<i64> {
         let job = &self.jobs[&id];
         if job.spec.rely_on_prev_cycle && !job.suspended { job.rhythm.next() } else { None }
@@ -192,14 +201,14 @@ impl Model {
             }
         }
         let outdated = Reply::refused("plan_outdated");
-        // Whether a command of several plans is refused for one of them is not written anywhere.
+        // It is unspecified whether one outdated plan makes a command with several plans return a rejection.
         let all = refused == plans.jobs().len();
         let some = refused > 0 && recorded == Some(&outdated);
         if refused > 0 && (all || some) { outdated } else { Reply::Done {} }
     }
 }
 
-/// How many of the missed instants run, late.
+/// Returns how many missed occurrences the policy runs late.
 pub(super) fn kept_of_missed(policy: Misfire) -> usize {
     match policy {
         Misfire::RunOnceLate => 1,
@@ -209,7 +218,7 @@ pub(super) fn kept_of_missed(policy: Misfire) -> usize {
 }
 
 impl Job {
-    /// Whether a plan continues exactly where this job is.
+    /// Returns whether the plan continues exactly where the job's previous plan ended.
     fn takes(&self, plan: &JobPlan, now: i64) -> bool {
         let Recurrence::Planned { settled, ahead, ended: false } = &self.rhythm else { return false };
         let last = ahead.last().copied().unwrap_or(*settled);
@@ -244,7 +253,7 @@ impl Job {
             }
         }
         if let Some(range) = plan.skipped {
-            // Older than what the plan goes over, so missed as well.
+            // Occurrences that are older than the skipped range were missed too.
             let first = self.rhythm.next().unwrap_or(range.first.0);
             self.skip(first, range.last.0, SkipReason::Misfired);
         }

@@ -27,9 +27,9 @@ impl Model {
                     return Ok(unchanged);
                 }
                 self.settle_before_the_end(id);
-                // The last of its instants may have ended it.
+                // Settling the last occurrence may have finished the job.
                 if self.jobs[&id].lives {
-                    // Its line in the job log.
+                    // The action's line in the job log may consume an id.
                     self.ids.unsure |= self.is_level_7;
                     return self.replace(id, spec);
                 }
@@ -65,16 +65,16 @@ impl Model {
         self.is_level_7 && spec.is_periodic() && same == *old
     }
 
-    /// A one-shot job gets its run, a periodic one its rhythm.
+    /// Creates the run of a one-shot job, or the recurrence of a recurring job.
     pub(super) fn start_schedule(&mut self, id: Id) -> Result<(), Unsupported> {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("only called for a job that is there");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         match job.spec.job_type {
             JobType::RealTime => {
                 self.new_run(id, now);
             }
             JobType::TriggerTime => {
-                let due = job.spec.due.ok_or("a trigger-time job without due")?.0.max(now);
+                let due = job.spec.due.ok_or("a trigger-time job without a due time")?.0.max(now);
                 self.new_run(id, due);
             }
             JobType::Cron => {
@@ -83,8 +83,8 @@ impl Model {
                 self.periodic.insert(id);
             }
             JobType::Repeat => {
-                let every = job.spec.interval_ms.ok_or("a repeat job without interval")?.0;
-                // As a trigger time that is past: now.
+                let every = job.spec.interval_ms.ok_or("a repeat job without an interval")?.0;
+                // A first time in the past means now, as it does for a trigger time.
                 let next = job.spec.first.map_or(now, |first| first.0.max(now));
                 job.rhythm = Recurrence::Grid { next, every, left: job.spec.repeats() };
                 job.periodic = true;
@@ -96,7 +96,7 @@ impl Model {
 
     pub(super) fn new_run(&mut self, id: Id, due: i64) -> RunRef {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("only called for a job that is there");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         let number = job.next_number();
         let spec = Rc::clone(&job.spec);
         let run = RunRef { job: id, number };
@@ -113,39 +113,40 @@ impl Model {
         run
     }
 
-    /// A run that somebody asked for, beside the instants of a periodic job.
+    /// Creates a manual run, which is independent of the job's schedule.
     pub(super) fn new_run_by_hand(&mut self, id: Id) -> RunRef {
-        let job = self.jobs.get_mut(&id).expect("only called for a job that is there");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         job.lives = true;
         let suspended = std::mem::take(&mut job.suspended);
         let at = self.new_run(id, self.now);
-        self.jobs.get_mut(&id).expect("it is there").suspended = suspended;
-        let run = self.run(at).expect("made just now");
+        self.jobs.get_mut(&id).expect("the job exists").suspended = suspended;
+        let run = self.run(at).expect("the run was just created");
         (run.asked, run.despite) = (true, suspended);
         at
     }
 
     pub(super) fn make_held(&mut self, at: RunRef, until: Option<i64>) {
-        self.run(at).expect("only called for a run that is there").state = State::Suspended { until };
+        self.run(at).expect("the run exists").state = State::Suspended { until };
     }
 
     pub(super) fn make_ready(&mut self, at: RunRef) {
-        let run = self.run(at).expect("only called for a run that is there");
+        let run = self.run(at).expect("the run exists");
         run.state = State::Ready;
         let key = (run.spec.node_group.clone(), run.spec.priority, run.due, at);
         self.ready.insert(key);
     }
 
     pub(super) fn make_wait(&mut self, at: RunRef, until: i64) {
-        let run = self.run(at).expect("only called for a run that is there");
+        let run = self.run(at).expect("the run exists");
         run.state = State::Waiting { until };
         let key = (until, run.spec.priority, at);
         self.waiting.insert(key);
     }
 
-    /// A live job takes a new specification: what did not start gives way, what executes goes on without another try.
+    /// Replaces the specification of an active job. Queued runs are finished. Active executions continue, but
+    /// are not retried.
     fn replace(&mut self, id: Id, spec: &Spec) -> Result<SubmitResult, Unsupported> {
-        let job = self.jobs.get_mut(&id).expect("the holder of a key is a job");
+        let job = self.jobs.get_mut(&id).expect("the job that holds the key exists");
         job.revision += 1;
         job.spec = Rc::new(spec.clone());
         job.rhythm = Recurrence::None;
@@ -157,7 +158,7 @@ impl Model {
         let live: Vec<u64> = self.jobs[&id].live_numbers();
         for number in live {
             let at = RunRef { job: id, number };
-            let run = self.run(at).expect("just listed");
+            let run = self.run(at).expect("the run was just listed");
             match run.state {
                 State::Executing(_) => (run.superseded, run.periodic) = (true, true),
                 State::Waiting { .. } | State::Ready | State::Suspended { .. } => {
@@ -167,7 +168,7 @@ impl Model {
                 State::Ended(_) => {}
             }
         }
-        let job = self.jobs.get_mut(&id).expect("the holder of a key is a job");
+        let job = self.jobs.get_mut(&id).expect("the job that holds the key exists");
         if job.live > 0 && !spec.is_periodic() {
             (job.restart, job.periodic) = (true, true);
         } else {
@@ -176,8 +177,8 @@ impl Model {
         Ok(SubmitResult::Replaced { job: id, revision })
     }
 
-    /// Runs an ended run again, as a new run of the same job. Whether a periodic job whose other runs live may be
-    /// retried is not written anywhere: there the product's answer counts.
+    /// Retries a finished run as a new run of the same job. It is unspecified whether a recurring job with
+    /// other active runs may be retried, so the model adopts the recorded reply in that case.
     pub(super) fn retry(&mut self, at: RunRef, recorded: Option<&Reply>) -> Reply {
         let Some(run) = self.run(at) else { return Reply::refused("unknown_run") };
         if !matches!(run.state, State::Ended(_)) {
@@ -191,7 +192,7 @@ impl Model {
         let is_queued = self.is_level_7 && job.live > 0 && job.spec.rely_on_prev_cycle;
         let retry = self.by_hand(at.job);
         if let Some(retry) = retry.ok().filter(|_| self.is_level_7) {
-            self.run(retry).expect("it was just made").is_retry = true;
+            self.run(retry).expect("the run was just created").is_retry = true;
         }
         if let Some(retry) = retry.ok().filter(|_| is_queued) {
             self.unqueue(retry);
@@ -200,7 +201,7 @@ impl Model {
         retry.map_or_else(Reply::refused, Reply::Retried)
     }
 
-    /// A run by hand, or why there can be none.
+    /// Creates a manual run, or returns the reason for rejecting it.
     pub(super) fn by_hand(&mut self, id: Id) -> Result<RunRef, &'static str> {
         let job = &self.jobs[&id];
         let key = (job.spec.node_group.clone(), job.spec.task_id.clone());
@@ -215,7 +216,8 @@ impl Model {
         Ok(self.new_run_by_hand(id))
     }
 
-    /// The same start keeps its session; a new one takes over what it holds, and the rest is taken back.
+    /// Registers a TaskTracker. A process that reconnects keeps its session. A new process takes over the
+    /// executions in `holds`, and the others are reclaimed.
     pub(super) fn online(&mut self, key: (String, String), mut tracker: Tracker, holds: &[Id]) -> Id {
         if let Some(known) = self.trackers.get_mut(&key)
             && known.online
@@ -256,7 +258,8 @@ impl Model {
         executing.filter(|(_, (_, of))| *of == session).map(|(execution, _)| *execution).collect()
     }
 
-    /// From the head of the group's queue, by priority, due time and id, as many as there are free slots.
+    /// Fills the free slots from the head of the group's queue, which is ordered by priority, due time and
+    /// id.
     pub(super) fn dispatch(&mut self, session: Id, want: u64, only: Option<&str>) -> Reply {
         let mut trackers = self.trackers.iter();
         let tracker = trackers.find(|(_, tracker)| tracker.online && tracker.session == session);
@@ -300,7 +303,7 @@ impl Model {
             self.executing.insert(execution, (at, session));
             self.known.insert(execution, at);
             let task_id = self.jobs[&at.job].spec.task_id.clone();
-            let run = self.run(at).expect("it was in the queue");
+            let run = self.run(at).expect("the queued run exists");
             run.state = State::Executing(execution);
             run.executions += 1;
             let (attempt, retries, reclaims) = (run.executions, run.retries, run.reclaims);
@@ -353,7 +356,7 @@ impl Job {
         live.map(|(number, _)| *number).collect()
     }
 
-    /// A row for instants that never ran; neighbours of the same reason share it.
+    /// Records skipped occurrences. Consecutive skips for one reason share a row.
     pub(super) fn skip(&mut self, due: i64, last: i64, why: SkipReason) {
         self.settled.push(SettledRange { first: due, last, skipped: Some(why) });
         let number = self.next_number();

@@ -17,19 +17,19 @@ use crate::history::format::{
     Flood, ReceivedFeedback, RunInfo, Save, SaveEvent, Usage,
 };
 
-/// The monotonic clock when the world begins.
+/// The monotonic time at which the fake cluster starts.
 const START_NS: u64 = 5_000_000_000;
 /// The wall clock at that moment, milliseconds since 1970.
 const EPOCH_MS: i64 = 1_800_000_000_000;
 pub(super) const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const TRACKERS: [&str; 2] = ["w1", "w2"];
-/// The TaskTracker of a node group that floods: one slot, and slow.
+/// The TaskTracker of the flooding node group. It is slow and has one slot.
 const LOUD: &str = "w3";
 
 /// A correct cluster that produces evidence from a seed.
 pub(super) struct FakeCluster {
     rng: u64,
-    /// Milliseconds since the world began.
+    /// Milliseconds since the start.
     ms: i64,
     index: u64,
     term: u64,
@@ -45,11 +45,11 @@ pub(super) struct FakeCluster {
     jobs: Vec<(String, Id)>,
     sessions: BTreeMap<&'static str, Id>,
     running: BTreeMap<Id, Running>,
-    /// The highest token that the outside store accepted of each run.
+    /// The highest token that the fenced store has accepted for each run.
     fences: BTreeMap<RunRef, u64>,
     crons: Vec<Cron>,
     paused: Option<&'static str>,
-    /// The machine's time at the last submit.
+    /// The cluster time of the last submit.
     submitted_at: i64,
 }
 
@@ -66,7 +66,7 @@ struct Cron {
     after: i64,
 }
 
-/// The evidence of a world that lived some seconds.
+/// Returns the evidence of a short test run on a correct cluster.
 pub(super) fn honest(seed: u64) -> Evidence {
     let world = FakeCluster {
         rng: seed,
@@ -93,14 +93,15 @@ pub(super) fn honest(seed: u64) -> Evidence {
     world.live()
 }
 
-/// Every second submit of one job was one through a FailStore, and every fourth was answered as saved.
+/// Treats every second single submit as a submission through a FailStore, and every fourth as saved locally.
 fn saves(history: &[Event]) -> Vec<Save> {
     let submitted = |event: &&Event| {
         event.kind == EventKind::Ok && event.f == "submit" && event.v["answer"].get("accepted").is_some()
     };
     let mut saves = Vec::new();
     for (n, answer) in history.iter().filter(submitted).enumerate().filter(|(n, _)| n % 2 == 0) {
-        let asked = history.iter().find(|event| event.req == answer.req).expect("an answer has a question");
+        let asked =
+            history.iter().find(|event| event.req == answer.req).expect("every completion has an invocation");
         let line = |t, ev| Save {
             t,
             client: "c1".into(),
@@ -132,12 +133,13 @@ impl FakeCluster {
         (0..40).for_each(|_| self.step());
         let healed = self.ms;
         self.submit(&json!({"job_type": "real_time"}));
-        // What was disturbed settles; then it is calm for long enough that lateness counts again.
+        // Let the cluster recover for long enough that late starts count as violations again.
         for _ in 0..70 {
             self.ms += 300;
             self.lead();
         }
-        // An instant falls due, and the cancel shares its entry with the tick that would have made it a run.
+        // An occurrence becomes due, and the cancel shares its entry with the tick that would have created
+        // its run.
         self.ms = (self.ms / 1000 + 1) * 1000 + 5;
         self.cancel(cron, "t1");
         (0..40).for_each(|_| self.step());
@@ -238,8 +240,8 @@ impl FakeCluster {
         let mut applied = Vec::new();
         for command in commands {
             let read: Command =
-                serde_json::from_value(command.clone()).expect("the world writes what can be read");
-            let reply = self.model.apply(&read, None).expect("the world stays within the model");
+                serde_json::from_value(command.clone()).expect("the fake cluster writes valid commands");
+            let reply = self.model.apply(&read, None).expect("the model supports the command");
             applied.push(AppliedCommand { command, reply: Some(reply_json(&reply)) });
             replies.push(reply);
         }
@@ -249,7 +251,7 @@ impl FakeCluster {
         replies
     }
 
-    /// An operation of a client from its call to its answer.
+    /// Performs a client operation, and records its invocation and completion.
     fn operate(
         &mut self,
         f: &str,
@@ -354,7 +356,7 @@ impl FakeCluster {
         self.operate("get", task, node, json!({"job_id": id.to_string()}), None);
     }
 
-    /// One page holds it all.
+    /// Reads a job's entire run history in one page.
     fn read_ledger(&mut self, task: &str, id: Id) {
         let asked = json!({"job_id": id.to_string(), "page_token": ""});
         let row = |settled: &SettledRange| {
@@ -365,7 +367,7 @@ impl FakeCluster {
         self.read("runs", Some(task), asked, json!({"runs": rows, "next_page_token": ""}));
     }
 
-    /// All jobs of one type on one page.
+    /// Lists all real-time jobs in one page.
     fn list_real_time(&mut self) {
         let asked = json!({"node_group": "g", "states": [], "job_type": "real_time", "page_token": ""});
         let of_group = self.model.jobs.iter().filter(|(_, job)| job.spec.node_group == "g");
@@ -416,7 +418,7 @@ impl FakeCluster {
             }
             4..6 => {
                 let (task, id) = self.any_job();
-                // The first two are periodic, and are to have their instants.
+                // The first two jobs are recurring, and must stay active to produce occurrences.
                 if !self.jobs[..2].iter().any(|(_, periodic)| *periodic == id) {
                     self.cancel(id, &task);
                 }
@@ -435,7 +437,7 @@ impl FakeCluster {
         self.jobs[usize::try_from(i).unwrap()].clone()
     }
 
-    /// What a leader does in between: plans, ticks, dispatches; and what TaskTrackers do.
+    /// Performs the background work: the leader plans, ticks and dispatches, and the TaskTrackers execute.
     fn lead(&mut self) {
         self.finish_what_is_over();
         let wall = self.wall();
@@ -538,7 +540,7 @@ impl FakeCluster {
         self.fault(1, FaultEdge::Stop, "kill", "n1");
     }
 
-    /// A TaskTracker is frozen with an execution, loses it, wakes up, and reports it in vain.
+    /// Pauses a TaskTracker until it loses its execution. It then resumes and reports a stale result.
     fn zombie(&mut self) {
         self.drain();
         self.submit(&json!({"job_type": "real_time"}));
@@ -566,7 +568,7 @@ impl FakeCluster {
         self.online(tracker, 1);
     }
 
-    /// Something executes for long, is cancelled, and its TaskTracker is told.
+    /// Cancels a long execution, so that its TaskTracker receives an interrupt.
     fn told_to_stop(&mut self) {
         self.drain();
         let id = self.submit(&json!({"job_type": "real_time"}));
@@ -579,7 +581,8 @@ impl FakeCluster {
         self.ms += 6000;
     }
 
-    /// A grid rests, is asked for by hand meanwhile, and goes on; a run is held beyond its time, and its job is deleted.
+    /// Suspends, triggers and resumes a repeat job. Then suspends a one-shot job beyond its due time, and
+    /// later deletes it.
     fn rested(&mut self) {
         let grid = json!({"job_type": "repeat", "interval_ms": 300, "rely_on_prev_cycle": false});
         let id = self.submit(&grid);
@@ -591,7 +594,7 @@ impl FakeCluster {
         self.act("trigger", id, &task);
         self.wait(300);
         self.act("resume", id, &task);
-        // The suspend was sent twice, and its second copy was stuck until now.
+        // The suspend was sent twice, and the duplicate was delayed until now.
         let job = json!({"id": id.to_string()});
         self.commit(vec![
             json!({"suspend": {"request": {"id": request}, "job": job, "expected_revision": 0}}),
@@ -620,7 +623,7 @@ impl FakeCluster {
         assert!(matches!(reply, Some(Reply::Acted(_))), "{reply:?}");
     }
 
-    /// A revision is executed and fails; the next one is cancelled while it waits for its time.
+    /// Replaces a job whose execution failed, and cancels the new revision before it is due.
     fn replaced_and_cancelled(&mut self) {
         let first = json!({"job_type": "real_time", "max_retries": 3, "backoff": {"fixed_ms": 60_000}});
         let id = self.submit(&first);
@@ -644,7 +647,7 @@ impl FakeCluster {
         self.cancel(id, &task);
     }
 
-    /// A node group asks for far more than its slot can do, and is told so; the other one goes on.
+    /// Overloads one node group, which gets rejections, while the other group continues normally.
     fn flooded(&mut self) -> Flood {
         self.online(LOUD, 1);
         let from_ns = self.t();
@@ -694,7 +697,8 @@ impl FakeCluster {
         self.history.push(event);
     }
 
-    /// What has ended by then is heard: some after a handler failed, one again since its answer was lost.
+    /// Delivers the feedback of all finished runs. Some is redelivered after a handler failure or a lost
+    /// acknowledgement.
     fn listen(&mut self) {
         let jobs = self.model.jobs.iter();
         let told = jobs.flat_map(|(job, it)| {
@@ -747,6 +751,6 @@ fn answer(reply: &Reply) -> Value {
         Reply::Submitted(_) => json!({"answer": reply_json(reply)["submitted"][0]}),
         Reply::Cancelled(_) => json!({"answer": reply_json(reply)["cancelled"]}),
         Reply::Acted(_) => json!({"answer": reply_json(reply)["acted"]}),
-        _ => panic!("{reply:?} is no answer to a client"),
+        _ => panic!("{reply:?} is not a reply to a client request"),
     }
 }

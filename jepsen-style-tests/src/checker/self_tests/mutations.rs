@@ -36,7 +36,7 @@ fn an_honest_world_is_valid_and_exercises_the_rules() {
 pub(super) struct Mutation {
     pub(super) says: &'static str,
     pub(super) noticed_by: &'static [&'static str],
-    /// Whether there was something to lie about.
+    /// Returns `None` if the evidence has nothing to mutate.
     pub(super) tell: fn(&mut Evidence) -> Option<()>,
 }
 
@@ -66,7 +66,7 @@ fn has_push(reply: &Value) -> bool {
     reply["dispatched"]["pushes"].as_array().is_some_and(|pushes| !pushes.is_empty())
 }
 
-/// The first execution that ended, and its beginning.
+/// Returns the position of the start event of the first execution that finished.
 fn begun(execs: &[Exec]) -> Option<usize> {
     let ended = execs.iter().find(|exec| exec.ev == ExecEvent::End)?.execution;
     execs.iter().position(|exec| exec.execution == ended && exec.ev == ExecEvent::Begin)
@@ -74,7 +74,7 @@ fn begun(execs: &[Exec]) -> Option<usize> {
 
 const LIES: &[Mutation] = &[
     Mutation {
-        says: "an end was heard by nobody",
+        says: "no client received the feedback of a run",
         noticed_by: &["B5"],
         tell: |evidence| {
             let run = evidence.heard.first()?.run.clone();
@@ -92,7 +92,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "feedback tells another fate than the ledger",
+        says: "feedback reports a different final state than the run history",
         noticed_by: &["B5"],
         tell: |evidence| {
             let heard = evidence.heard.iter_mut().find(|heard| heard.state == "RUN_STATE_SUCCEEDED")?;
@@ -101,7 +101,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "feedback came of a run that never was",
+        says: "feedback was delivered for a run that does not exist",
         noticed_by: &["B5"],
         tell: |evidence| {
             let mut heard = evidence.heard.first()?.clone();
@@ -111,7 +111,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "one node replied otherwise",
+        says: "one node produced a different reply",
         noticed_by: &["A1"],
         tell: |evidence| {
             let log = evidence.logs.get_mut("n2")?;
@@ -120,7 +120,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "one node has another digest",
+        says: "one node exported a different digest",
         noticed_by: &["A1"],
         tell: |evidence| {
             evidence.logs.get_mut("n3")?.last_mut()?.digest = Some("beef".into());
@@ -128,7 +128,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "one node, asked, has another digest",
+        says: "one node returned a different digest when it was queried",
         noticed_by: &["A1"],
         tell: |evidence| {
             let index = evidence.logs["n1"].last()?.index;
@@ -148,7 +148,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "all nodes called a good completion stale",
+        says: "all nodes treated a valid completion as stale",
         noticed_by: &["A2", "B3"],
         tell: |evidence| {
             on_all(evidence, |log| {
@@ -196,7 +196,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "what surely failed is in the log",
+        says: "an operation that definitely failed is in the log",
         noticed_by: &["A2"],
         tell: |evidence| {
             let event = ok(&mut evidence.history, |event| event.f == "submit")?;
@@ -205,7 +205,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a read saw the past",
+        says: "a linearizable read returned stale data",
         noticed_by: &["A2"],
         tell: |evidence| {
             ok(&mut evidence.history, |event| event.f == "get" && event.rdx > Some(20))?.rdx = Some(1);
@@ -213,7 +213,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a cancel was answered otherwise to its client",
+        says: "a client received a different cancel result than the log has",
         noticed_by: &["A2", "A3"],
         tell: |evidence| {
             let event = ok(&mut evidence.history, |event| answered(event, "already_finished"))?;
@@ -222,7 +222,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "what executed was cancelled, in the log too",
+        says: "the log has CANCELLED for a running job",
         noticed_by: &["A2", "C3"],
         tell: |evidence| {
             on_all(evidence, |log| {
@@ -234,7 +234,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a known job was not found, in the log too",
+        says: "the log has NOT_FOUND for an existing job",
         noticed_by: &["A2", "C3"],
         tell: |evidence| {
             on_all(evidence, |log| {
@@ -261,7 +261,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a cancelled job was begun",
+        says: "a cancelled job started",
         noticed_by: &["C2", "L2"],
         tell: |evidence| {
             let cancelled = ok(&mut evidence.history, |event| {
@@ -274,7 +274,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "nobody was told to stop",
+        says: "no execution was interrupted",
         noticed_by: &["C4"],
         tell: |evidence| {
             evidence.execs.retain(|exec| exec.ev != ExecEvent::Interrupted);
@@ -282,7 +282,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a request that came again was done again",
+        says: "a duplicate request was applied again",
         noticed_by: &["A2", "B2"],
         tell: |evidence| {
             let count = |request: &Value, log: &[AppliedEntry]| {
@@ -302,7 +302,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a success that nobody began",
+        says: "an execution succeeded without starting",
         noticed_by: &["B4"],
         tell: |evidence| {
             let i = begun(&evidence.execs)?;
@@ -326,7 +326,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "nothing had happened to a TaskTracker that lost its executions",
+        says: "a healthy TaskTracker lost its executions",
         noticed_by: &["L5"],
         tell: |evidence| {
             evidence.faults.clear();
@@ -334,7 +334,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "one execution was begun twice",
+        says: "one execution started twice",
         noticed_by: &["L2"],
         tell: |evidence| {
             let i = begun(&evidence.execs)?;
@@ -345,7 +345,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "an execution that nobody agreed on",
+        says: "an execution was never committed",
         noticed_by: &["L2"],
         tell: |evidence| {
             let i = begun(&evidence.execs)?;
@@ -368,7 +368,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a fencing token fell",
+        says: "a fencing token decreased",
         noticed_by: &["L1"],
         tell: |evidence| {
             on_all(evidence, |log| {
@@ -380,7 +380,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "the outside store took a zombie's effect",
+        says: "the fenced store accepted a zombie's write",
         noticed_by: &["L3"],
         tell: |evidence| {
             evidence.effects.iter_mut().find(|effect| !effect.accepted)?.accepted = true;
@@ -388,7 +388,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "the paused TaskTracker was never paused",
+        says: "two attempts overlapped without a pause",
         noticed_by: &["L4"],
         tell: |evidence| {
             evidence.faults.retain(|fault| fault.what != "pause");
@@ -396,7 +396,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "an instant of the calendar was left out",
+        says: "a plan omitted a cron occurrence",
         noticed_by: &["K1"],
         tell: |evidence| {
             on_all(evidence, |log| {
@@ -408,7 +408,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a run began before it was due",
+        says: "a run started before it was due",
         noticed_by: &["K2"],
         tell: |evidence| {
             let i = begun(&evidence.execs)?;
@@ -417,20 +417,20 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a run began late without a reason",
+        says: "a run started late without a reason",
         noticed_by: &["K3"],
         tell: |evidence| {
             let first_fault = evidence.faults.first()?.t;
             let late =
                 evidence.execs.iter_mut().filter(|exec| exec.ev == ExecEvent::Begin && exec.t < first_fault);
-            // The instants of the cron and of the repeat job are round hundreds of milliseconds.
+            // `t1` is the cron job.
             late.filter(|exec| exec.job == "t1").for_each(|exec| exec.t += 9_000_000_000);
             evidence.faults.clear();
             Some(())
         },
     },
     Mutation {
-        says: "a count of three was a count of two",
+        says: "a job with a repeat count of two ran three times",
         noticed_by: &["A2", "K5"],
         tell: |evidence| {
             on_all(evidence, |log| {
@@ -442,7 +442,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "what was missed was to be skipped",
+        says: "missed occurrences ran although the policy is to skip them",
         noticed_by: &["K4"],
         tell: |evidence| {
             on_all(evidence, |log| {
@@ -455,7 +455,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a node fell silent after the heal",
+        says: "a node served no requests after healing",
         noticed_by: &["V1"],
         tell: |evidence| {
             let healed = evidence.info.healed_ns;
@@ -464,7 +464,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a node lags behind for ever",
+        says: "a node never caught up",
         noticed_by: &["V1"],
         tell: |evidence| {
             let log = evidence.logs.get_mut("n2")?;
@@ -473,7 +473,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "next to nothing was asked",
+        says: "the test run had too few operations",
         noticed_by: &["X1"],
         tell: |evidence| {
             evidence.history.truncate(20);
@@ -481,7 +481,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "no fault came about",
+        says: "no fault was injected",
         noticed_by: &["X1"],
         tell: |evidence| {
             evidence.faults.clear();
@@ -498,7 +498,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a node panicked elsewhere than at its failpoint",
+        says: "a node panicked outside its failpoint",
         noticed_by: &["X2"],
         tell: |evidence| {
             let node = evidence.info.nodes.first()?.clone();
@@ -512,7 +512,7 @@ const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a line was lost",
+        says: "a line of the history was lost",
         noticed_by: &["A0"],
         tell: |evidence| {
             let i = evidence.history.iter().position(|event| event.kind == EventKind::Ok)?;
@@ -554,11 +554,11 @@ fn every_lie_is_noticed_by_its_rule() {
                 .filter(|id| told.iter().any(|one| one.0 == *id && one.1 < Verdict::Unknown))
                 .collect();
             if verdict == Verdict::Valid || !silent.is_empty() {
-                missed.push(format!("seed {seed}: {}: {verdict:?}, silent: {silent:?}", lie.says));
+                missed.push(format!("seed {seed}: {}: {verdict:?}, not detected by {silent:?}", lie.says));
             }
         }
         if !told_once {
-            missed.push(format!("{}: there was nothing to lie about", lie.says));
+            missed.push(format!("{}: there was nothing to mutate", lie.says));
         }
     }
     assert!(missed.is_empty(), "{missed:#?}");

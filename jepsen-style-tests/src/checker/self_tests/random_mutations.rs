@@ -11,13 +11,13 @@ use crate::checker::Verdict;
 use crate::checker::evidence::Evidence;
 use crate::history::format::{EventKind, ExecEvent};
 
-/// One seed to run again: `RANDOM_LIE=17 cargo test -p jepsen-style-tests random`.
+/// Selects a single seed: `MUTATION_SEED=17 cargo test -p jepsen-style-tests random`.
 const SEED: Option<&str> = option_env!("RANDOM_LIE");
 const SEEDS: u64 = 70;
 
 #[test]
 fn a_random_lie_makes_no_run_valid() {
-    let one = SEED.map(|seed| seed.parse().expect("RANDOM_LIE is a number"));
+    let one = SEED.map(|seed| seed.parse().expect("MUTATION_SEED is a number"));
     let seeds = one.map_or(0..SEEDS, |seed: u64| seed..seed + 1);
     let mut told: BTreeMap<&str, u32> = BTreeMap::new();
     let mut missed = Vec::new();
@@ -33,7 +33,10 @@ fn a_random_lie_makes_no_run_valid() {
     }
     println!("{told:?}");
     assert!(missed.is_empty(), "{missed:#?}");
-    assert!(SEED.is_some() || told.len() == LIES.len(), "not told at all: {told:?}");
+    assert!(
+        SEED.is_some() || told.len() == LIES.len(),
+        "some mutations were never applied; applied: {told:?}"
+    );
 }
 
 /// A seeded random number generator that chooses what to mutate.
@@ -55,13 +58,13 @@ impl MutationRng {
 type MutateFn = fn(&mut Evidence, &mut MutationRng) -> Option<String>;
 
 const LIES: [(&str, MutateFn); 7] = [
-    ("a reply turned over", turn_a_reply),
-    ("an answer turned over", turn_an_answer),
-    ("an answer dropped", drop_an_answer),
-    ("an entry dropped", drop_an_entry),
-    ("a beginning dropped", drop_a_beginning),
-    ("a beginning doubled", double_a_beginning),
-    ("a beginning before its time", move_a_beginning),
+    ("inverted reply", turn_a_reply),
+    ("inverted client result", turn_an_answer),
+    ("dropped client result", drop_an_answer),
+    ("dropped log entry", drop_an_entry),
+    ("dropped start", drop_a_beginning),
+    ("duplicated start", double_a_beginning),
+    ("early start", move_a_beginning),
 ];
 
 fn turned(reply: &Value) -> Option<Value> {
@@ -115,7 +118,7 @@ fn turn_an_answer(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<Str
 }
 
 fn drop_an_answer(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
-    // The last of a process may stay open.
+    // The last operation of a process may legitimately stay open.
     let last_of =
         |i: &usize| !evidence.history[i + 1..].iter().any(|later| later.p == evidence.history[*i].p);
     let all: Vec<usize> = ended(evidence, false).into_iter().filter(|i| !last_of(i)).collect();
@@ -131,7 +134,7 @@ fn drop_an_entry(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<Stri
     Some(format!("entry {entry}"))
 }
 
-/// Beginnings of executions that ended well.
+/// Returns the positions of the start events of successful executions.
 fn beginnings(evidence: &Evidence) -> Vec<usize> {
     let execs = &evidence.execs;
     let well: Vec<Value> = evidence.logs["n1"]
@@ -165,7 +168,7 @@ fn double_a_beginning(evidence: &mut Evidence, draw: &mut MutationRng) -> Option
 fn move_a_beginning(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
     let i = draw.one(&beginnings(evidence))?;
     let exec = &mut evidence.execs[i];
-    // Before it was due, whenever that was.
+    // Move the start to 20 ms before the due time.
     let since_start = exec.due_ns
         - i64::try_from(evidence.info.started_at.parse::<jiff::Timestamp>().ok()?.as_nanosecond()).ok()?;
     exec.t = evidence.info.started_ns.checked_add_signed(since_start - 20_000_000)?;

@@ -12,7 +12,7 @@ fn save(task: &str, t: u64, ev: SaveEvent) -> Save {
 
 pub(super) const LIES: &[Mutation] = &[
     Mutation {
-        says: "a JobClient was answered that its job is saved, and it never came",
+        says: "a job that was saved in a FailStore never reached the cluster",
         noticed_by: &["F2"],
         tell: |evidence| {
             let t = evidence.saves.last()?.t;
@@ -23,7 +23,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "what a JobClient submitted was done twice",
+        says: "a JobClient's submission was applied twice",
         noticed_by: &["F2"],
         tell: |evidence| {
             let task = evidence.saves.first()?.task.clone();
@@ -37,7 +37,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "what a JobClient submitted later came first",
+        says: "a JobClient's submissions were reordered",
         noticed_by: &["F2"],
         tell: |evidence| {
             let (first, last) = (evidence.saves.first()?.task.clone(), evidence.saves.last()?.task.clone());
@@ -64,7 +64,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "what was suspended and not resumed was dispatched",
+        says: "a suspended job was dispatched",
         noticed_by: &["A2", "C5"],
         tell: |evidence| {
             evidence.logs.values_mut().try_for_each(|log| {
@@ -77,7 +77,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "what was deleted was dispatched",
+        says: "a deleted job was dispatched",
         noticed_by: &["A2", "C5"],
         tell: |evidence| {
             evidence.logs.values_mut().try_for_each(|log| {
@@ -94,7 +94,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a job was answered as suspended, and it was so before",
+        says: "a client received ALREADY_SUSPENDED where the log has SUSPENDED",
         noticed_by: &["A2"],
         tell: |evidence| {
             let event = ok(&mut evidence.history, |event| answered(event, "suspended"))?;
@@ -103,7 +103,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a job did not come to its end until its JobTrackers lost their power",
+        says: "a job did not finish before the final power loss",
         noticed_by: &["B4"],
         tell: |evidence| {
             evidence.info.undrained.push("1.0 Executing".into());
@@ -111,7 +111,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "an instant that became due just before its job was cancelled has no row in the ledger",
+        says: "an occurrence that became due just before the cancel is missing from the run history",
         noticed_by: &["K1"],
         tell: |evidence| {
             let ledger = ok(&mut evidence.history, |event| event.f == "runs")?;
@@ -119,7 +119,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "an instant of a repeat has no row in the ledger",
+        says: "an occurrence of a repeat job is missing from the run history",
         noticed_by: &["K5"],
         tell: |evidence| {
             let ledger =
@@ -129,7 +129,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "what replaced a revision that had run was cancelled, and had begun",
+        says: "the cancelled revision of a replaced job started",
         noticed_by: &["C2", "L2"],
         tell: |evidence| {
             let replaced = ok(&mut evidence.history, |event| answered(event, "replaced"))?;
@@ -144,7 +144,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "the replaced revision was executed again after the cancel, by nobody's leave",
+        says: "the replaced revision was executed again without a dispatch",
         noticed_by: &["C2", "L2"],
         tell: |evidence| {
             let replaced = ok(&mut evidence.history, |event| answered(event, "replaced"))?;
@@ -158,7 +158,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a list by type left a job out",
+        says: "a list filtered by type omitted a job",
         noticed_by: &["Q1"],
         tell: |evidence| {
             let list = ok(&mut evidence.history, |event| event.f == "list")?;
@@ -166,7 +166,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a list by type shows a job of another one",
+        says: "a list filtered by type contains a job of another type",
         noticed_by: &["Q1"],
         tell: |evidence| {
             let cron = ok(&mut evidence.history, |event| event.job.as_deref() == Some("t1"))?;
@@ -177,7 +177,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a stale read went back behind the one before it",
+        says: "a stale read has a lower index than the previous one",
         noticed_by: &["Q1"],
         tell: |evidence| {
             let mut asked = evidence.history.iter().rev();
@@ -188,7 +188,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "who flooded the cluster was sent away, and not told when to come again",
+        says: "a flooding client was rejected without a retry delay",
         noticed_by: &["O1"],
         tell: |evidence| {
             let busy = evidence.history.iter_mut().find(|event| event.v["reason"] == "BUSY")?;
@@ -197,7 +197,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "who flooded the cluster was told of a fault of the cluster's own",
+        says: "a flooding client received an internal error",
         noticed_by: &["O1"],
         tell: |evidence| {
             let busy = evidence.history.iter_mut().find(|event| event.v["reason"] == "BUSY")?;
@@ -206,7 +206,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "most of the flood had no answer in time",
+        says: "most calls of the flood timed out",
         noticed_by: &["O1"],
         tell: |evidence| {
             let groups = evidence.info.flood.as_ref()?.groups.clone();
@@ -223,7 +223,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "the jobs of the quiet group stood in the line of the flood",
+        says: "the jobs of the quiet group waited behind the flood",
         noticed_by: &["O2"],
         tell: |evidence| {
             let flood = evidence.info.flood.clone()?;
@@ -234,7 +234,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "the quiet group was sent away with the flood",
+        says: "a submit of the quiet group was rejected during the flood",
         noticed_by: &["O2"],
         tell: |evidence| {
             let mut busy = evidence.history.iter().filter(|event| event.v["reason"] == "BUSY");
@@ -244,7 +244,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "after the flood a JobTracker kept its memory",
+        says: "a JobTracker did not release its memory after the flood",
         noticed_by: &["O3"],
         tell: |evidence| {
             evidence.info.flood.as_mut()?.after[1].memory_bytes += 1 << 30;
@@ -268,7 +268,7 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "the machine stood still",
+        says: "the host stalled",
         noticed_by: &["X1"],
         tell: |evidence| {
             evidence.info.stalled_ms = 10_000;

@@ -11,10 +11,10 @@ use crate::checker::model::{Model, State};
 use crate::checker::reply::{ActionResult, CancelResult, CompleteResult, FinalState, Reply, SubmitResult};
 use crate::checker::values::{Id, RunRef, WallTime};
 
-/// What the model says it does not follow; of requests that come again it cannot tell whether they are the same, since no log
-/// export shows payloads. No workload updates jobs, pauses groups, drains TaskTrackers or asks for alarms, so the model knows
-/// nothing of those; nor does it keep the job log, the audit, the history of nodes and what waits to be told, of which the stories
-/// here tell. That each end is told is judged apart (`checker/feedback.rs`).
+/// The scenarios that the model does not support. It cannot compare the payloads of repeated requests,
+/// because the log export omits them. It has no job updates, paused groups, drained TaskTrackers or alarms,
+/// because no workload uses them. It also has no job log, audit log, node history or feedback queue.
+/// `checker/feedback.rs` checks feedback separately.
 const BEYOND: &[&str] = &[
     "a_millisecond_after_an_hour.story",
     "alarms.story",
@@ -64,7 +64,7 @@ fn the_model_tells_every_story_as_the_product_does() {
         shown += story.shown;
         stories += 1;
     }
-    println!("{stories} stories, {replies} replies, {shown} runs shown");
+    println!("{stories} scenarios, {replies} replies, {shown} runs shown");
     assert!(stories >= 29 && replies >= 400 && shown >= 150, "{stories} {replies} {shown}");
 }
 
@@ -99,7 +99,8 @@ impl ScenarioRunner<'_> {
             let bad = told.contains("invalid limits").then(|| Reply::refused("bad_limits"));
             let refused =
                 bad.or(told.contains("limits were changed").then(|| Reply::refused("limits_changed")));
-            // An act before it in the entry may have written a line of the job log, whose id the model does not make.
+            // An earlier action in the entry may have written a job log line, whose id the model does not
+            // allocate.
             let pushed = matches!(command, Command::Dispatch { .. }).then(|| pushed(told)).flatten();
             let recorded = written_down.or(refused).or(pushed);
             let reply = self.model.apply(&command, recorded.as_ref());
@@ -108,7 +109,7 @@ impl ScenarioRunner<'_> {
             words.extend(tell(&reply));
             self.replies += 1;
         }
-        // The one refusal whose text has a comma.
+        // This is the only rejection message that contains a comma.
         let told = told.replace(", not the expected one", "");
         let told: Vec<String> = told.split(", ").map(without_payload).collect();
         let told: Vec<String> =
@@ -116,7 +117,7 @@ impl ScenarioRunner<'_> {
         assert_eq!(words, told, "{}: {line}", self.name);
     }
 
-    /// `2.0/1 due 3000 rev 1 executing 13.0 on w1`: the state of a run.
+    /// Checks the state of a run against a line such as `2.0/1 due 3000 rev 1 executing 13.0 on w1`.
     fn show(&mut self, line: &str) {
         let words: Vec<&str> = line.split_whitespace().collect();
         let [run, "due", due, "rev", _, state, ..] = words[..] else { return };
@@ -190,7 +191,7 @@ impl ScenarioRunner<'_> {
             "expire" => json!({"expire": {}}),
             "stats" | "sample" | "node-sample" => json!({"stats": {}}),
             "limits" => json!({"set_limits": {"reclaims_max": option(rest, "reclaims").map(number)}}),
-            _ => panic!("{}: {verb:?} is no verb", self.name),
+            _ => panic!("{}: unknown command {verb:?}", self.name),
         };
         serde_json::from_value(command.clone())
             .unwrap_or_else(|why| panic!("{}: {command}: {why}", self.name))
@@ -208,7 +209,7 @@ impl ScenarioRunner<'_> {
     }
 }
 
-/// The executions that a dispatch made, as the story tells them; the model takes nothing but their ids from it.
+/// Parses the executions of a dispatch from the transcript. The model uses only their ids.
 fn pushed(told: &str) -> Option<Reply> {
     let push = |told: &str| {
         let (execution, rest) = told.strip_prefix("push ")?.split_once(" of ")?;
@@ -299,7 +300,7 @@ fn plan(words: &[&str]) -> Value {
     })
 }
 
-/// The reply in the words of a transcript, one for each of its parts.
+/// Formats a reply as a transcript does, with one string for each of its parts.
 fn tell(reply: &Reply) -> Vec<String> {
     let one = |text: String| vec![text];
     match reply {
@@ -380,13 +381,14 @@ fn without_payload(word: &str) -> String {
     word.split(" payload ").next().unwrap_or_default().to_owned()
 }
 
-/// `ALREADY_FINISHED 8.0 skipped DeadlinePassed 1 to 7000`: why it was skipped is not the model's.
+/// Removes the skip reason, which the model omits, from text such as
+/// `ALREADY_FINISHED 8.0 skipped DeadlinePassed 1 to 7000`.
 fn without_reason(word: &str) -> String {
     let words = if word.starts_with("ALREADY_FINISHED") { 3 } else { usize::MAX };
     word.split(' ').take(words).collect::<Vec<_>>().join(" ")
 }
 
-/// A refusal's text as its reason.
+/// Replaces a rejection's message with its reason code.
 fn reason(word: &str) -> String {
     let Some(text) = word.strip_prefix("refused: ") else { return word.to_owned() };
     let reasons = [

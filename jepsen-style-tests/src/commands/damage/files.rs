@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 
-/// The most that one overwrite covers: a page.
+/// The maximum size of an overwrite, which is one page.
 const CHUNK_BYTES: usize = 4096;
 
 /// RocksDB writes these files, and nothing depends on their content.

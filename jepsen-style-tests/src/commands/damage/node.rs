@@ -32,7 +32,7 @@ pub(super) struct Node {
     binary: PathBuf,
     settings: Vec<String>,
     log: PathBuf,
-    /// It is killed when it is dropped.
+    /// Dropping the handle kills the process.
     process: Option<Child>,
 }
 
@@ -66,20 +66,21 @@ impl Node {
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).kill_on_drop(true);
         let mut process =
             command.spawn().with_context(|| format!("cannot start {}", self.binary.display()))?;
-        let started = until("a start", || async { (self.count_in_log(" started ") > starts).then_some(()) });
+        let started =
+            until("the node to start", || async { (self.count_in_log(" started ") > starts).then_some(()) });
         tokio::select! {
             started = started => started.context(self.name.clone())?,
-            status = process.wait() => anyhow::bail!("{} ended at its start: {}", self.name, status?),
+            status = process.wait() => anyhow::bail!("{} exited during startup: {}", self.name, status?),
         }
         self.process = Some(process);
         Ok(())
     }
 
-    /// SIGKILL. It is an error if the process has ended by itself.
+    /// Sends SIGKILL. Fails if the process has already exited.
     pub(super) async fn kill(&mut self) -> anyhow::Result<()> {
         let Some(mut process) = self.process.take() else { return Ok(()) };
         if let Some(status) = process.try_wait()? {
-            anyhow::bail!("{} ended by itself: {status}", self.name);
+            anyhow::bail!("{} exited unexpectedly: {status}", self.name);
         }
         Ok(process.kill().await?)
     }
@@ -112,7 +113,7 @@ pub(super) async fn call<T>(
     Some(timeout(CALL_TIMEOUT, call).await.ok()?.ok()?.into_inner())
 }
 
-/// Polls until `look` finds something.
+/// Polls until `poll` returns a value, for at most [`WAIT_MAX`].
 pub(super) async fn until<T, Look>(what: &str, look: impl Fn() -> Look) -> anyhow::Result<T>
 where
     Look: Future<Output = Option<T>>,
@@ -122,7 +123,7 @@ where
         if let Some(found) = look().await {
             return Ok(found);
         }
-        anyhow::ensure!(Instant::now() < deadline, "waited {WAIT_MAX:?} in vain for {what}");
+        anyhow::ensure!(Instant::now() < deadline, "timed out after {WAIT_MAX:?} waiting for {what}");
         sleep(POLL_EVERY).await;
     }
 }

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::files::{self, Area};
 use super::node::{Node, call, until};
 
-/// Short timers keep a run short. A state that is written early has files to damage.
+/// Short timers keep a run short. Flushing the state early creates files to damage.
 const SETTINGS: [&str; 6] = [
     "raft.heartbeat=80ms",
     "raft.election_timeout_min=250ms",
@@ -28,7 +28,7 @@ const SETTINGS: [&str; 6] = [
 const ALONE_FOR: Duration = Duration::from_millis(1_500);
 const NODE_GROUP: &str = "damage";
 
-/// What the damaged node did, according to its log.
+/// The damaged node's reaction, according to its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reaction {
     RepairedByLeader,
@@ -127,7 +127,7 @@ impl Scenario {
         self.check_jobs().await?;
         self.check_digests().await?;
         let aside = self.nodes[victim].data.join("damaged");
-        anyhow::ensure!(!aside.exists(), "{} is still there after the repair", aside.display());
+        anyhow::ensure!(!aside.exists(), "{} still exists after the repair", aside.display());
         Ok(reaction)
     }
 
@@ -210,6 +210,6 @@ impl Scenario {
         self.nodes[spare].kill().await?;
         self.submit_one(victim, Vec::new())
             .await
-            .context("the damaged node counts in no quorum after its repair")
+            .context("the damaged node does not count towards a quorum after its repair")
     }
 }

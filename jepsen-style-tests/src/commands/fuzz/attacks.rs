@@ -13,13 +13,13 @@ use super::calls::{self, ResponseCounts};
 use super::frames;
 use crate::cluster::admin::channel;
 
-/// How long the node's answer is read; most attacks get none.
+/// How long to wait for a response. Most attacks get none.
 const LISTEN: Duration = Duration::from_millis(50);
-/// How long idle and slow connections stay.
+/// How long idle and slow connections stay open.
 const LINGER: Duration = Duration::from_secs(2);
-/// Streams of one attack, opened and reset one after the other.
+/// The number of streams that one attack opens and resets.
 const STREAMS: u32 = 10_000;
-/// Connections that say nothing.
+/// The number of idle connections.
 const IDLE: usize = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ impl Attack {
         Attack::Metadata,
     ];
 
-    /// A broken connection is the node's good right; only what it answers to whole calls is noted.
+    /// Only the responses to complete calls are counted, because the node may close any other connection.
     pub(super) async fn launch(self, target: &Target, random: &mut Rng) -> ResponseCounts {
         let mut answers = ResponseCounts::default();
         let method = *random.choice(target.methods).expect("a port has methods");
@@ -86,7 +86,7 @@ impl Attack {
     }
 }
 
-/// Opens a connection, writes the parts and listens a while for an answer.
+/// Opens a connection, writes the parts and briefly reads the response.
 async fn say(address: &str, parts: &[&[u8]]) {
     let Ok(mut socket) = TcpStream::connect(address).await else { return };
     for part in parts {
@@ -107,7 +107,7 @@ async fn other_protocol(address: &str, random: &mut Rng) {
     say(address, &[random.choice(&words).expect("four")]).await;
 }
 
-/// A right call whose message is cut off, compressed without a word, or claims more than it has.
+/// Sends a valid call whose message is truncated, has an undeclared compression, or has a wrong length.
 async fn half_a_call(address: &str, method: &str, random: &mut Rng) {
     let body = frames::message(random, 2);
     let length = u32::try_from(body.len()).expect("small");
@@ -122,7 +122,7 @@ async fn half_a_call(address: &str, method: &str, random: &mut Rng) {
 async fn streams(address: &str, method: &str) {
     let Ok(socket) = TcpStream::connect(address).await else { return };
     let (mut from, mut to) = socket.into_split();
-    // The node's words must be read, or its own buffers are what stops us.
+    // Discard the node's output, because backpressure would otherwise stop the attack.
     let reader = tokio::spawn(async move {
         let mut answer = vec![0; 64 << 10];
         while let Ok(1..) = from.read(&mut answer).await {}
@@ -137,12 +137,12 @@ async fn streams(address: &str, method: &str) {
     reader.abort();
 }
 
-/// A call that comes byte by byte, and never to its end.
+/// Sends a call one byte at a time, and never completes it.
 async fn slow(address: &str, method: &str) {
     let Ok(mut socket) = TcpStream::connect(address).await else { return };
     let headers = frames::frame(frames::HEADERS, 4, 1, &frames::call_headers(method, &[]));
     let all = [frames::PREFACE, &frames::settings(), &headers].concat();
-    let pause = LINGER / u32::try_from(all.len()).expect("some hundred bytes");
+    let pause = LINGER / u32::try_from(all.len()).expect("the request has a few hundred bytes");
     for byte in all {
         if socket.write_all(&[byte]).await.is_err() {
             return;
@@ -151,13 +151,13 @@ async fn slow(address: &str, method: &str) {
     }
 }
 
-/// Connections that never say a word, and some that stop within the preface.
+/// Opens connections that send nothing, or only a part of the preface.
 async fn idle(address: &str) {
     let mut open = Vec::new();
     for n in 0..IDLE {
         let Ok(mut socket) = TcpStream::connect(address).await else { break };
         if n % 2 == 0 {
-            // One that was closed at once is as good.
+            // The node may already have closed the connection.
             let _ = socket.write_all(&frames::PREFACE[..n % frames::PREFACE.len()]).await;
         }
         open.push(socket);
@@ -165,7 +165,7 @@ async fn idle(address: &str) {
     sleep(LINGER).await;
 }
 
-/// Header fields of a mebibyte, or thousands of them.
+/// Sends a header field of up to 1 MiB, or thousands of small ones.
 async fn metadata(address: &str, method: &str, random: &mut Rng) {
     let long = vec![b'v'; random.usize(1..1 << 20)];
     let many: Vec<(&str, &[u8])> = vec![("x-many", b"value".as_slice()); random.usize(1..5000)];

@@ -45,8 +45,8 @@ pub(super) const CLIENT_METHODS: &[&str] = &[
     "/raftsman.v1.TaskTrackerService/Session",
 ];
 
-/// Every method of the peer port. A call without the envelope of a peer is a stranger's; whoever can forge the envelope is
-/// beyond what Raft promises anything about.
+/// Every method of the peer port. The calls have no peer envelope, so the node must treat them as untrusted.
+/// Raft gives no guarantees against a caller that can forge the envelope.
 pub(super) const PEER_METHODS: &[&str] = &[
     "/raftsman.internal.v1.PeerService/Announce",
     "/raftsman.internal.v1.PeerService/Append",
@@ -63,16 +63,16 @@ pub(super) const PEER_METHODS: &[&str] = &[
     "/raftsman.internal.v1.PeerService/Watch",
 ];
 
-/// How long an answer is waited for; then the call is dropped, which the node has to bear as well.
+/// The timeout of a call. The call is then dropped, which the node must also tolerate.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// Answers that are read of one call.
+/// The maximum number of response messages that are read per call.
 const ANSWERS_READ: usize = 3;
 
 /// The responses to the calls, counted by status code, and those that were incorrect.
 #[derive(Debug, Default)]
 pub(super) struct ResponseCounts {
     pub(super) by_code: BTreeMap<String, u64>,
-    /// Refusals that do not say what is wrong with the request.
+    /// The rejections that lack an error reason, by method.
     pub(super) wrong: BTreeMap<String, String>,
 }
 
@@ -110,7 +110,7 @@ impl Decoder for RawCodec {
     }
 }
 
-/// Calls a method with one or some messages, and notes what came of it.
+/// Calls a method with up to three messages, and records the outcome.
 pub(super) async fn call(
     channel: Channel,
     method: &'static str,
@@ -122,7 +122,7 @@ pub(super) async fn call(
     answers.note(method, noted);
 }
 
-/// A message that is larger than any limit of the method.
+/// Calls a method with a message that exceeds its size limit.
 pub(super) async fn too_large(
     channel: Channel,
     method: &'static str,
@@ -153,7 +153,7 @@ async fn send(channel: Channel, method: &'static str, messages: Vec<Bytes>) -> O
 impl ResponseCounts {
     fn note(&mut self, method: &str, outcome: Option<Result<(), Status>>) {
         let name = match outcome {
-            None => "dropped by us".to_owned(),
+            None => "timed out".to_owned(),
             Some(Ok(())) => "OK".to_owned(),
             Some(Err(status)) => {
                 if !self.is_right(method, &status) {
@@ -166,13 +166,13 @@ impl ResponseCounts {
         *self.by_code.entry(name).or_default() += 1;
     }
 
-    /// Whether a refusal is one that its caller can act upon.
+    /// Returns whether a rejection gives the caller a usable reason.
     fn is_right(&self, method: &str, status: &Status) -> bool {
         if PEER_METHODS.contains(&method) {
-            // To a peer all failures are alike, so tonic's own words for bytes that are no message will do.
+            // A peer treats all failures alike, so tonic's own decoding error is sufficient.
             return status.code() != Code::Unknown && !status.message().is_empty();
         }
-        // A connection that was closed under the call is told by our own side.
+        // The client generates this status itself if the connection closes during the call.
         let ours = status.details().is_empty() && status.code() == Code::Unavailable;
         let nameless = matches!(status.code(), Code::Unknown | Code::Internal) || status.message().is_empty();
         !nameless && (ours || contains(status.details(), ERROR_DOMAIN.as_bytes()))

@@ -10,7 +10,7 @@ const RST_STREAM: u8 = 3;
 const SETTINGS: u8 = 4;
 const END_HEADERS: u8 = 4;
 
-/// A frame whose length is the payload's.
+/// Encodes a frame with the correct length.
 pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len()).expect("payloads here are far below 16 MiB").to_be_bytes();
     let mut frame = vec![length[1], length[2], length[3], kind, flags];
@@ -42,7 +42,7 @@ pub(super) fn call_headers(path: &str, more: &[(&str, &[u8])]) -> Vec<u8> {
     block
 }
 
-/// A length in HPACK's 7-bit prefix form and the text, without Huffman.
+/// Encodes an HPACK string literal: a length with a 7-bit prefix, and the text without Huffman coding.
 fn literal(block: &mut Vec<u8>, text: &[u8]) {
     if text.len() < 127 {
         block.push(u8::try_from(text.len()).expect("less than 127"));
@@ -58,7 +58,7 @@ fn literal(block: &mut Vec<u8>, text: &[u8]) {
     block.extend_from_slice(text);
 }
 
-/// Header fields that are too long for one frame go on in others.
+/// Splits a long header block into a HEADERS frame and CONTINUATION frames.
 pub(super) fn long_headers(stream: u32, block: &[u8]) -> Vec<u8> {
     let mut chunks = block.chunks(16_000);
     let mut out = frame(HEADERS, 0, stream, chunks.next().unwrap_or_default());
@@ -67,14 +67,14 @@ pub(super) fn long_headers(stream: u32, block: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A call opened and given up at once.
+/// Encodes a call that is opened and immediately reset.
 pub(super) fn opened_and_reset(stream: u32, path: &str) -> Vec<u8> {
     let mut out = frame(HEADERS, END_HEADERS, stream, &call_headers(path, &[]));
     out.extend(frame(RST_STREAM, 0, stream, &8_u32.to_be_bytes()));
     out
 }
 
-/// The header of a gRPC message that claims to have so many bytes.
+/// Encodes a gRPC message whose header declares the given length.
 pub(super) fn grpc_message(compressed: u8, claims: u32, bytes: &[u8]) -> Vec<u8> {
     let mut out = vec![compressed];
     out.extend_from_slice(&claims.to_be_bytes());
@@ -82,7 +82,7 @@ pub(super) fn grpc_message(compressed: u8, claims: u32, bytes: &[u8]) -> Vec<u8>
     out
 }
 
-/// A frame of any kind, flags and stream; now and then its length lies.
+/// Generates a frame with a random type, flags and stream. Its length is sometimes wrong.
 pub(super) fn any_frame(random: &mut Rng) -> Vec<u8> {
     let payload = bytes(random, 200);
     let mut out = frame(random.u8(0..12), random.u8(..), random.u32(0..12), &payload);
@@ -96,8 +96,8 @@ pub(super) fn bytes(random: &mut Rng, max: usize) -> Vec<u8> {
     (0..random.usize(0..max)).map(|_| random.u8(..)).collect()
 }
 
-/// Something like a protobuf message: fields of any number and type, with nested ones, texts that are no UTF-8 and numbers
-/// at their edges; at the end sometimes cut off or followed by noise.
+/// Generates a protobuf-like message with random fields, nested messages, invalid UTF-8 and boundary values.
+/// It is sometimes truncated or followed by noise.
 pub(super) fn message(random: &mut Rng, depth: u8) -> Vec<u8> {
     let mut out = Vec::new();
     for _ in 0..random.usize(0..8) {

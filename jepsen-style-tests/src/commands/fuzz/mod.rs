@@ -22,14 +22,14 @@ use attacks::Attack;
 use calls::{CLIENT_METHODS, PEER_METHODS, ResponseCounts};
 use node::{Node, ResourceUsage};
 
-/// Attacks at a time.
+/// The number of concurrent attacks.
 const STRANGERS: usize = 4;
-/// What the process may keep beyond what it had after a first round of all attacks: the allocator's caches, the layers of
-/// the state, RocksDB's tables.
+/// The allowed memory growth after the first round of attacks. It covers the allocator's caches, the write
+/// buffers and RocksDB's tables.
 const MEMORY_KEPT_MAX: u64 = 64 << 20;
-/// Files that it may hold beyond those that it had: tables of RocksDB come and go.
+/// The allowed growth in open files, because RocksDB opens and closes table files.
 const FILES_KEPT_MAX: usize = 16;
-/// How long it may take to give back what it took.
+/// How long the node may take to release its resources.
 const SETTLE: Duration = Duration::from_secs(15);
 
 /// Send malformed traffic to both ports of a temporary node. Exits with 0 if the node stays healthy.
@@ -52,35 +52,35 @@ pub(crate) struct FuzzArgs {
     port: u16,
 }
 
-/// A port and what it offers.
+/// A port and its gRPC methods.
 #[derive(Clone, Debug)]
 struct Target {
     address: String,
     methods: &'static [&'static str],
 }
 
-/// What was done and seen.
+/// The attacks that were sent, and their effects.
 #[derive(Debug, Default)]
 struct Report {
     attacks: BTreeMap<Attack, u64>,
     answers: ResponseCounts,
-    /// The longest that a job of ours took meanwhile.
+    /// The highest latency of a regular job during the attacks.
     slowest_job: Duration,
-    /// Jobs of ours that did not end in time while the attacks lasted.
+    /// The number of regular jobs that did not finish in time during the attacks.
     starved: u64,
     wrong: Vec<String>,
 }
 
 impl FuzzArgs {
-    /// Says whether the node bore it.
+    /// Returns whether the node stayed healthy.
     ///
     /// # Errors
-    /// If it cannot be tried.
+    /// If the test cannot be set up.
     pub(crate) async fn run(&self, binary: &Path) -> anyhow::Result<bool> {
         let seed = self.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
         println!("jst fuzz --seconds {} --seed {seed}", self.seconds);
         let dir = self.dir.clone().unwrap_or_else(|| PathBuf::from(format!("runs/fuzz-{seed}")));
-        anyhow::ensure!(!dir.exists(), "{} is there already", dir.display());
+        anyhow::ensure!(!dir.exists(), "{} already exists", dir.display());
         let mut node = Node::start(binary, &dir, self.port).await?;
         let mut random = Rng::with_seed(seed);
         let mut report = Report::default();
@@ -113,7 +113,7 @@ impl Node {
     }
 }
 
-/// What the process holds when it holds little again: at most `enough`, or whatever there is after [`SETTLE`].
+/// Waits until the resource usage is at most `enough` or [`SETTLE`] has passed, and returns the usage.
 async fn settled(node: &Node, enough: Option<ResourceUsage>) -> anyhow::Result<ResourceUsage> {
     let begun = Instant::now();
     loop {
@@ -128,7 +128,7 @@ async fn settled(node: &Node, enough: Option<ResourceUsage>) -> anyhow::Result<R
 }
 
 impl Report {
-    /// Some strangers at once, and a client of ours beside them.
+    /// Runs several attacks and one regular job concurrently.
     async fn round(&mut self, node: &Node, targets: &[Target], random: &mut Rng) {
         let stranger = |mut random: Rng| {
             let attack = *random.choice(Attack::ALL.as_slice()).expect("there are attacks");
@@ -144,7 +144,7 @@ impl Report {
         for stranger in strangers {
             match stranger.await {
                 Ok((attack, answers)) => self.note(attack, answers),
-                Err(error) => self.wrong.push(format!("an attack did not end: {error}")),
+                Err(error) => self.wrong.push(format!("an attack did not complete: {error}")),
             }
         }
     }
@@ -162,15 +162,15 @@ impl Report {
     async fn judge(&mut self, node: &mut Node, before: ResourceUsage) -> anyhow::Result<()> {
         self.wrong.extend(node.panics()?.into_iter().map(|line| format!("a panic: {line}")));
         for (method, said) in &self.answers.wrong {
-            self.wrong.push(format!("{method} was refused without a reason: {said}"));
+            self.wrong.push(format!("{method} was rejected without a reason: {said}"));
         }
         if !node.lives() {
-            self.wrong.push("the node ended".into());
+            self.wrong.push("the node exited".into());
             return Ok(());
         }
         match node.run_a_job("afterwards").await {
-            Ok(took) => println!("  a job afterwards took {took:?}"),
-            Err(error) => self.wrong.push(format!("a job afterwards: {error:#}")),
+            Ok(took) => println!("  a job after the attacks took {took:?}"),
+            Err(error) => self.wrong.push(format!("a job after the attacks failed: {error:#}")),
         }
         let most = ResourceUsage {
             memory_bytes: before.memory_bytes + MEMORY_KEPT_MAX,
@@ -188,7 +188,7 @@ impl Report {
             most.files
         );
         if after.memory_bytes > most.memory_bytes || after.files > most.files {
-            self.wrong.push(format!("it keeps what strangers made it take: {after:?} after {before:?}"));
+            self.wrong.push(format!("the node did not release its resources: {after:?}, up from {before:?}"));
         }
         Ok(())
     }
@@ -198,9 +198,9 @@ impl Report {
         println!("  {} attacks: {}", self.attacks.values().sum::<u64>(), counted.join(", "));
         let counted: Vec<String> =
             self.answers.by_code.iter().map(|(code, n)| format!("{code} {n}")).collect();
-        println!("  answers to whole calls: {}", counted.join(", "));
-        println!("  jobs of ours meanwhile: slowest {:?}, not in time {}", self.slowest_job, self.starved);
-        self.wrong.iter().for_each(|what| println!("  WRONG: {what}"));
+        println!("  responses to complete calls: {}", counted.join(", "));
+        println!("  jobs during the attacks: slowest {:?}, {} timed out", self.slowest_job, self.starved);
+        self.wrong.iter().for_each(|what| println!("  PROBLEM: {what}"));
         println!("{}", if self.wrong.is_empty() { "borne" } else { "NOT BORNE" });
     }
 }

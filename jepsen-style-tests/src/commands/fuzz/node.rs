@@ -15,7 +15,7 @@ use crate::cluster::admin::channel;
 
 /// How long a start may take.
 const START_WITHIN: Duration = Duration::from_secs(20);
-/// How long a job may take from its submit to its end when the node is whole.
+/// How long a job may take from submit to completion on a healthy node.
 const JOB_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub(super) struct ResourceUsage {
 
 impl Node {
     /// # Errors
-    /// If it does not run a job soon.
+    /// If the node does not run a job within [`START_WITHIN`].
     pub(super) async fn start(binary: &Path, dir: &Path, port: u16) -> anyhow::Result<Node> {
         fs::create_dir_all(dir)?;
         let log = dir.join("node.log");
@@ -48,7 +48,7 @@ impl Node {
         let mut node = Node { child, log, client, peer };
         let begun = Instant::now();
         while let Err(error) = node.run_a_job("start").await {
-            anyhow::ensure!(node.lives(), "the node ended at its start; see {}", node.log.display());
+            anyhow::ensure!(node.lives(), "the node exited during startup; see {}", node.log.display());
             anyhow::ensure!(begun.elapsed() < START_WITHIN, "the node does not start: {error:#}");
             sleep(Duration::from_millis(100)).await;
         }
@@ -59,10 +59,10 @@ impl Node {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Submits a job and waits until it has succeeded; says how long it took.
+    /// Submits a job, waits for its success, and returns how long that took.
     ///
     /// # Errors
-    /// If it does not within [`JOB_WITHIN`].
+    /// If the job does not succeed within [`JOB_WITHIN`].
     pub(super) async fn run_a_job(&self, task: &str) -> anyhow::Result<Duration> {
         let begun = Instant::now();
         let mut jobs = JobServiceClient::new(channel(&self.client));
@@ -75,7 +75,7 @@ impl Node {
             };
             let asked = pb::SubmitRequest { jobs: vec![job], ..pb::SubmitRequest::default() };
             let submitted = jobs.submit(asked).await?.into_inner();
-            let id = submitted.results.into_iter().next().context("one result a job")?.job_id;
+            let id = submitted.results.into_iter().next().context("the submit returned no result")?.job_id;
             let target = Some(pb::wait_request::Target::JobId(id));
             let ended =
                 jobs.wait(pb::WaitRequest { target, ..pb::WaitRequest::default() }).await?.into_inner();
@@ -88,14 +88,16 @@ impl Node {
 
     pub(super) fn footprint(&self) -> anyhow::Result<ResourceUsage> {
         let process = format!("/proc/{}", self.child.id());
-        let status = fs::read_to_string(format!("{process}/status")).context("the process is gone")?;
-        let line =
-            status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("a process has RSS")?;
-        let kib: u64 = line.trim().trim_end_matches("kB").trim().parse().context("RSS is a number")?;
+        let status = fs::read_to_string(format!("{process}/status")).context("the process has exited")?;
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmRSS:"))
+            .context("the process status has no VmRSS")?;
+        let kib: u64 = line.trim().trim_end_matches("kB").trim().parse().context("VmRSS is not a number")?;
         Ok(ResourceUsage { memory_bytes: kib << 10, files: fs::read_dir(format!("{process}/fd"))?.count() })
     }
 
-    /// Lines of its log that tell of a panic.
+    /// Returns the log lines that report a panic.
     pub(super) fn panics(&self) -> anyhow::Result<Vec<String>> {
         let log = String::from_utf8_lossy(&fs::read(&self.log)?).into_owned();
         Ok(log.lines().filter(|line| line.contains("panicked")).map(str::to_owned).collect())
@@ -104,7 +106,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may have ended by itself, and that was noticed before.
+        // If the process has already exited, that was reported earlier.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

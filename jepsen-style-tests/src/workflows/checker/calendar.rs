@@ -53,7 +53,7 @@ pub(super) fn check(timeline: &Timeline<'_>, finished_until: i64, findings: &mut
         if due % 1_000 != 0 || due <= submitted || is_working(due) == Some(false) {
             findings
                 .revisions
-                .violation(format!("{task}: {ids:?} ran for {}, which is no occurrence", WallTime(due)));
+                .violation(format!("{task}: {ids:?} ran for {}, which is not an occurrence", WallTime(due)));
         }
         if ids.len() > 1 {
             findings.occurrences.violation(format!("{task}: {} has the runs {ids:?}", WallTime(due)));
@@ -69,7 +69,7 @@ pub(super) fn check(timeline: &Timeline<'_>, finished_until: i64, findings: &mut
     }
 }
 
-/// Returns `None` if the answer depends on whether a plan was accepted, and the log does not show that.
+/// Returns `None` if the result depends on whether a plan was accepted, and the log does not show that.
 fn is_working_time(time: i64, periods: &[PlannedPeriod], edits: &[(i64, bool)]) -> Option<bool> {
     let covering = || periods.iter().filter(|period| time <= period.until);
     // An edit applies only to the occurrences that are later than it.

@@ -64,7 +64,7 @@ struct Bucket {
     missing: i64,
 }
 
-/// `must_fill` says whether every key must reach its limit.
+/// If `must_fill` is true, every key must reach its limit.
 pub(super) fn check(timeline: &Timeline<'_>, must_fill: bool, findings: &mut GateFindings) {
     let mut gate = Gate::default();
     for (logged, event) in &timeline.events {

@@ -1,6 +1,6 @@
-//! Evaluates the workflow rules. Like the main checker, it is pure and shares no code with Raftsman. It judges
-//! from what the TaskTrackers observed, the acknowledged operations and the final states. Only the rules
-//! for gates and calendars read the log.
+//! Evaluates the workflow rules. Like the main checker, it is pure and shares no code with Raftsman. It uses
+//! the TaskTrackers' observations, the acknowledged operations and the final states. Only the rules for gates
+//! and calendars read the log.
 
 mod calendar;
 mod dag;

@@ -186,7 +186,9 @@ fn faults_in_a_suspended_or_cancelled_tree_are_detected() {
         &[
             ("a suspended tree dispatches", "S6", |e| execute(e, 21, ("2.0/0", "leaf", 1), &[])),
             ("a resumed tree omits a child", "S7", |e| e.observations.retain(|one| one.step != "join")),
-            ("a tree is cancelled unasked", "S7", |e| e.cases[0].runs[0].state = "CANCELLED".into()),
+            ("a tree is cancelled without a request", "S7", |e| {
+                e.cases[0].runs[0].state = "CANCELLED".into()
+            }),
         ],
     );
     // A replayed resume may have taken effect before the position in its response.

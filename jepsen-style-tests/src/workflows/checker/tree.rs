@@ -19,7 +19,7 @@ pub(super) fn dispatches(case: &Case, observed: &[&Observation], finding: &mut F
         finding.checked(1);
         finding.count(label, 1);
         for start in observed.iter().filter(|one| one.event == Event::Began) {
-            // A response does not say where its command is within the entry, so both bounds are exclusive.
+            // A response does not give its command's position within the entry, so both bounds are exclusive.
             let execution = Id(start.execution);
             if stop.log_index < execution.index() && execution.index() < until {
                 finding.violation(format!(

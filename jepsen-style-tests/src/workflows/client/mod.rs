@@ -1,5 +1,5 @@
-//! A client that submits one workflow after another and follows each to its end. It resends every request with
-//! the same id until a JobTracker answers, so the outcome of each operation is known.
+//! A client that submits one workflow after another and follows each to its end. It resends every request
+//! with the same id until a JobTracker responds, so the outcome of each operation is known.
 
 mod scripts;
 
@@ -186,7 +186,8 @@ impl WorkflowClient {
         }
     }
 
-    /// Sends a request to random JobTrackers until one answers it or rejects it for good.
+    /// Sends a request to random JobTrackers until it succeeds, is rejected permanently, or the drain times
+    /// out.
     async fn call<Request, Reply, Call>(
         &self,
         request: Request,
@@ -202,7 +203,7 @@ impl WorkflowClient {
             let status = match timeout(CALL_TIMEOUT, call).await {
                 Ok(Ok(response)) => return Ok(response.into_inner()),
                 Ok(Err(status)) => status,
-                Err(_) => Status::deadline_exceeded("the JobTracker did not answer"),
+                Err(_) => Status::deadline_exceeded("the JobTracker did not respond"),
             };
             let is_final =
                 matches!(status.code(), Code::InvalidArgument | Code::NotFound | Code::Unimplemented);
