@@ -1,0 +1,33 @@
+"""Ports, processes, logs, waiting and timeouts for the Python tests and benchmarks.
+
+Add the `tests` folder to the module search path to import it. It needs only the standard library of Python 3.9.
+"""
+
+from .dev_cluster import dev_cluster
+from .logs import log_tail, read_log
+from .ports import HOST, accepts_connections, reserve_address, reserve_port
+from .processes import CommandError, Process, Processes, ProcessExitedError, is_running, run
+from .timing import Durations, exit_on_signals, time_limit
+from .waiting import TIMEOUT_SECONDS, WaitTimeoutError, wait_until
+
+__all__ = [
+    "HOST",
+    "TIMEOUT_SECONDS",
+    "CommandError",
+    "Durations",
+    "Process",
+    "ProcessExitedError",
+    "Processes",
+    "WaitTimeoutError",
+    "accepts_connections",
+    "dev_cluster",
+    "exit_on_signals",
+    "is_running",
+    "log_tail",
+    "read_log",
+    "reserve_address",
+    "reserve_port",
+    "run",
+    "time_limit",
+    "wait_until",
+]
