@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Lints proto/ with buf (buf.yaml); with `breaking` it holds proto/ to that of each release instead.
+# Lints proto/ with buf (buf.yaml). With the argument `breaking`, it checks proto/ for breaking changes since each release instead.
 #
-# buf comes from npm. A machine without npx skips the lint and says so; without a comparison there is no promise, so that fails.
+# buf comes from npm. If it is unavailable, the lint is skipped with a message, but the check for breaking changes fails.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -12,17 +12,17 @@ if command -v buf > /dev/null; then
 elif command -v npx > /dev/null && npx --yes "@bufbuild/buf@$VERSION" --version > /dev/null 2>&1; then
     buf=(npx --yes "@bufbuild/buf@$VERSION")
 elif [[ ${1:-} == breaking ]]; then
-    echo "the protocol cannot be compared: buf is neither here nor to be had by npx" >&2
+    echo "the protocol cannot be compared: buf is not installed, and npx cannot fetch it" >&2
     exit 1
 else
-    echo "SKIPPED buf lint: buf is neither here nor to be had by npx"
+    echo "SKIPPED buf lint: buf is not installed, and npx cannot fetch it"
     exit 0
 fi
 
 if [[ ${1:-} == breaking ]]; then
     for release in tests/released/*/proto; do
         "${buf[@]}" breaking proto --against "$release"
-        echo "buf breaking: nothing is, since $(basename "$(dirname "$release")")"
+        echo "buf breaking: no breaking change since $(basename "$(dirname "$release")")"
     done
 else
     "${buf[@]}" lint
