@@ -1,5 +1,7 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.JsonReader;
+import io.github.raftsman.internal.JsonReader.Verbatim;
 import java.nio.charset.StandardCharsets;
 import java.time.DateTimeException;
 import java.time.Duration;
@@ -30,25 +32,6 @@ final class Json {
 
     private Json() {}
 
-    /** A JSON value that is preserved as source text. */
-    static final class Verbatim {
-        final String json;
-
-        Verbatim(String json) {
-            this.json = json;
-        }
-
-        @Override
-        public boolean equals(Object other) {
-            return other instanceof Verbatim && json.equals(((Verbatim) other).json);
-        }
-
-        @Override
-        public int hashCode() {
-            return json.hashCode();
-        }
-    }
-
     static String write(Object value) {
         return JsonWriter.write(value);
     }
@@ -59,7 +42,7 @@ final class Json {
      * @throws IllegalArgumentException if the text is not a valid JSON object
      */
     static Map<String, Object> read(String json) {
-        return asObject(new JsonReader(json).readDocument());
+        return asObject(JsonReader.read(json));
     }
 
     @SuppressWarnings("unchecked")

@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.JsonReader.Verbatim;
 import java.util.Map;
 
 /** Serializes maps, iterables and scalar values as JSON. */
@@ -19,8 +20,8 @@ final class JsonWriter {
     private void value(Object value) {
         if (value == null || value instanceof Number || value instanceof Boolean) {
             out.append(value);
-        } else if (value instanceof Json.Verbatim) {
-            out.append(((Json.Verbatim) value).json);
+        } else if (value instanceof Verbatim) {
+            out.append(((Verbatim) value).json);
         } else if (value instanceof Map) {
             object((Map<?, ?>) value);
         } else if (value instanceof Iterable) {

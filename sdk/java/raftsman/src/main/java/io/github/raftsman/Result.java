@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.JsonReader;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Arrays;
@@ -193,7 +194,7 @@ public final class Result {
 
     private boolean isJsonContainer() {
         try {
-            Object parsed = new JsonReader(text()).readDocument();
+            Object parsed = JsonReader.read(text());
             return parsed instanceof Map || parsed instanceof List;
         } catch (IllegalArgumentException notJson) {
             return false;

@@ -34,7 +34,7 @@ final class Cancellation {
             Outcome outcome = client.job(status.jobId()).cancel("cancelJob");
             return outcome == Outcome.CANCELLED || outcome == Outcome.CANCEL_REQUESTED;
         }
-        String type = JsonParser.text(JsonParser.read(status.toJson()), "job_type");
+        String type = JsonFields.text(JsonFields.read(status.toJson()), "job_type");
         if (!"CRON".equals(type) && !"REPEAT".equals(type)) {
             return false;
         }

@@ -140,12 +140,12 @@ public final class JobFields {
     static Job fromSaved(Map<String, Object> fields) {
         Job job = new Job();
         for (String field : fields.keySet()) {
-            String value = JsonParser.text(fields, field);
+            String value = JsonFields.text(fields, field);
             if (value != null) {
                 setField(job, field, value);
             }
         }
-        for (Map.Entry<String, Object> param : JsonParser.object(fields, "extParams").entrySet()) {
+        for (Map.Entry<String, Object> param : JsonFields.object(fields, "extParams").entrySet()) {
             job.setParam(param.getKey(), String.valueOf(param.getValue()));
         }
         return job;
@@ -199,18 +199,18 @@ public final class JobFields {
      * {@code raftsman import lts}.
      */
     static Map<String, String> hiddenParams(Map<String, Object> job) {
-        Map<String, Object> spec = JsonParser.object(job, "spec");
-        Map<String, Object> repeat = JsonParser.object(spec, "repeat");
+        Map<String, Object> spec = JsonFields.object(job, "spec");
+        Map<String, Object> repeat = JsonFields.object(spec, "repeat");
         Map<String, String> params = new HashMap<>();
-        putHidden(params, "jobType", JsonParser.text(job, "job_type"), null);
-        putHidden(params, "submitNodeGroup", JsonParser.text(spec, "submit_node_group"), null);
-        putHidden(params, "needFeedback", JsonParser.text(spec, "need_feedback"), null);
-        putHidden(params, "priority", JsonParser.text(spec, "priority"), null);
-        putHidden(params, "maxRetryTimes", JsonParser.text(JsonParser.object(spec, "retry"), "retries_max"), null);
-        putHidden(params, "cronExpression", JsonParser.text(JsonParser.object(spec, "cron"), "expression"), null);
-        putHidden(params, "repeatCount", JsonParser.text(repeat, "count"), null);
-        putHidden(params, "repeatInterval", JsonParser.millis(repeat, "interval"), null);
-        putHidden(params, "relyOnPrevCycle", JsonParser.text(spec, "rely_on_previous_cycle"), null);
+        putHidden(params, "jobType", JsonFields.text(job, "job_type"), null);
+        putHidden(params, "submitNodeGroup", JsonFields.text(spec, "submit_node_group"), null);
+        putHidden(params, "needFeedback", JsonFields.text(spec, "need_feedback"), null);
+        putHidden(params, "priority", JsonFields.text(spec, "priority"), null);
+        putHidden(params, "maxRetryTimes", JsonFields.text(JsonFields.object(spec, "retry"), "retries_max"), null);
+        putHidden(params, "cronExpression", JsonFields.text(JsonFields.object(spec, "cron"), "expression"), null);
+        putHidden(params, "repeatCount", JsonFields.text(repeat, "count"), null);
+        putHidden(params, "repeatInterval", JsonFields.millis(repeat, "interval"), null);
+        putHidden(params, "relyOnPrevCycle", JsonFields.text(spec, "rely_on_previous_cycle"), null);
         return params;
     }
 }

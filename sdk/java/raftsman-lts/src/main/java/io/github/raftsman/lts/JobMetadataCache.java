@@ -45,7 +45,7 @@ final class JobMetadataCache {
             }
         }
         try {
-            Map<String, String> hidden = JobFields.hiddenParams(JsonParser.read(client.get().job(jobId).status().toJson()));
+            Map<String, String> hidden = JobFields.hiddenParams(JsonFields.read(client.get().job(jobId).status().toJson()));
             synchronized (cache) {
                 cache.put(jobId, hidden);
             }

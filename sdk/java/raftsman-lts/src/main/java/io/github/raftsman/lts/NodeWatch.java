@@ -89,7 +89,7 @@ public final class NodeWatch implements AutoCloseable {
 
     private List<Node> online(String filter) {
         List<Node> found = new ArrayList<>();
-        for (Map<String, Object> one : JsonParser.objects(JsonParser.read(client.call("GET", "/v1/nodes" + filter, null)), "nodes")) {
+        for (Map<String, Object> one : JsonFields.objects(JsonFields.read(client.call("GET", "/v1/nodes" + filter, null)), "nodes")) {
             found.add(node(one));
         }
         return found;
@@ -97,15 +97,15 @@ public final class NodeWatch implements AutoCloseable {
 
     private Node node(Map<String, Object> json) {
         Node node = new Node();
-        String type = JsonParser.text(json, "type");
+        String type = JsonFields.text(json, "type");
         node.setNodeType("JOBTRACKER".equals(type) ? NodeType.JOB_TRACKER : this.type);
-        node.setIdentity(JsonParser.text(json, "identity"));
-        node.setGroup(JsonParser.text(json, "node_group"));
-        node.setHostName(JsonParser.text(json, "host"));
-        node.setIp(JsonParser.text(json, "host"));
-        node.setThreads(JsonParser.number(json, "capacity"));
+        node.setIdentity(JsonFields.text(json, "identity"));
+        node.setGroup(JsonFields.text(json, "node_group"));
+        node.setHostName(JsonFields.text(json, "host"));
+        node.setIp(JsonFields.text(json, "host"));
+        node.setThreads(JsonFields.number(json, "capacity"));
         node.setClusterName(settings.clusterName);
-        String since = JsonParser.text(json, "since_time");
+        String since = JsonFields.text(json, "since_time");
         node.setCreateTime(since == null ? 0 : Instant.parse(since).toEpochMilli());
         return node;
     }

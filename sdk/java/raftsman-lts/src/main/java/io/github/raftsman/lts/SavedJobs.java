@@ -290,12 +290,12 @@ public final class SavedJobs implements AutoCloseable {
         }
 
         static Submit ofJson(String json) {
-            Map<String, Object> fields = JsonParser.read(json);
+            Map<String, Object> fields = JsonFields.read(json);
             List<Job> jobs = new ArrayList<>();
-            for (Map<String, Object> job : JsonParser.objects(fields, "jobs")) {
+            for (Map<String, Object> job : JsonFields.objects(fields, "jobs")) {
                 jobs.add(JobFields.fromSaved(job));
             }
-            return new Submit(JsonParser.text(fields, "requestId"), Long.parseLong(JsonParser.text(fields, "at")), jobs);
+            return new Submit(JsonFields.text(fields, "requestId"), Long.parseLong(JsonFields.text(fields, "at")), jobs);
         }
     }
 }

@@ -75,10 +75,10 @@ final class Cluster implements AutoCloseable {
     /** Kills the leader without a graceful shutdown. */
     void killLeader() throws InterruptedException {
         try (JobClient client = client()) {
-            Map<String, Object> cluster = JsonParser.read(client.call("GET", "/v1/cluster", null));
-            for (Map<String, Object> node : JsonParser.objects(cluster, "nodes")) {
-                if ("LEADER".equals(JsonParser.text(node, "role"))) {
-                    int index = Integer.parseInt(JsonParser.text(node, "name").substring(1)) - 1;
+            Map<String, Object> cluster = JsonFields.read(client.call("GET", "/v1/cluster", null));
+            for (Map<String, Object> node : JsonFields.objects(cluster, "nodes")) {
+                if ("LEADER".equals(JsonFields.text(node, "role"))) {
+                    int index = Integer.parseInt(JsonFields.text(node, "name").substring(1)) - 1;
                     nodes.get(index).destroyForcibly().waitFor();
                     return;
                 }

@@ -127,13 +127,13 @@ class SavedJobsTest {
 
     private void submit(HttpExchange exchange) throws IOException {
         String body = new Scanner(exchange.getRequestBody(), "UTF-8").useDelimiter("\\A").next();
-        List<Map<String, Object>> jobs = JsonParser.objects(JsonParser.read(body), "jobs");
+        List<Map<String, Object>> jobs = JsonFields.objects(JsonFields.read(body), "jobs");
         if (isDown) {
             reject(exchange, 503, "NO_LEADER");
-        } else if (isFull && jobs.stream().anyMatch(job -> "full".equals(JsonParser.text(job, "node_group")))) {
+        } else if (isFull && jobs.stream().anyMatch(job -> "full".equals(JsonFields.text(job, "node_group")))) {
             reject(exchange, 429, "BUSY");
         } else {
-            jobs.forEach(job -> accepted.add(JsonParser.text(job, "task_id")));
+            jobs.forEach(job -> accepted.add(JsonFields.text(job, "task_id")));
             String result = "{\"job_id\":\"1.0\",\"outcome\":\"ACCEPTED\"}";
             respond(exchange, 200, "{\"results\":[" + String.join(",", Collections.nCopies(jobs.size(), result)) + "]}");
         }

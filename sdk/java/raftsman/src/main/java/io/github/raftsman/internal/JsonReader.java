@@ -1,4 +1,4 @@
-package io.github.raftsman;
+package io.github.raftsman.internal;
 
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -7,22 +7,61 @@ import java.util.Map;
 
 /**
  * Parses JSON. Non-string values of {@code payload} and {@code result} fields are preserved verbatim, because they are
- * user data whose bytes must not change.
+ * user data whose bytes must not change. Shared by Raftsman's modules; not an API for applications.
  */
-final class JsonReader {
+public final class JsonReader {
     /** Deeper than any response from a JobTracker. */
     private static final int DEPTH_MAX = 64;
 
     private final String json;
+    private final Scalars scalars;
     private int position;
     private int depth;
 
-    JsonReader(String json) {
-        this.json = json;
+    /** A JSON value that is preserved as source text. */
+    public static final class Verbatim {
+        public final String json;
+
+        Verbatim(String json) {
+            this.json = json;
+        }
+
+        @Override
+        public boolean equals(Object other) {
+            return other instanceof Verbatim && json.equals(((Verbatim) other).json);
+        }
+
+        @Override
+        public int hashCode() {
+            return json.hashCode();
+        }
     }
 
-    /** Parses the input, which must consist of exactly one value. */
-    Object readDocument() {
+    private enum Scalars {
+        TYPED,
+        TEXT
+    }
+
+    private JsonReader(String json, Scalars scalars) {
+        this.json = json;
+        this.scalars = scalars;
+    }
+
+    /**
+     * Parses exactly one value. Objects become maps, arrays become lists, and numbers become longs or doubles.
+     *
+     * @throws IllegalArgumentException if the text is not valid JSON
+     */
+    public static Object read(String json) {
+        return new JsonReader(json, Scalars.TYPED).readDocument();
+    }
+
+    /** Parses like {@link #read}, but returns numbers, booleans and verbatim values as their source text. */
+    public static Object readScalarsAsText(String json) {
+        return new JsonReader(json, Scalars.TEXT).readDocument();
+    }
+
+    private Object readDocument() {
         Object value = value();
         if (peek() != 0) {
             throw syntaxError();
@@ -82,7 +121,11 @@ final class JsonReader {
             throw syntaxError();
         }
         position += literal.length();
-        return value;
+        return value == null ? null : scalar(literal, value);
+    }
+
+    private Object scalar(String source, Object typed) {
+        return scalars == Scalars.TEXT ? source : typed;
     }
 
     private void enter() {
@@ -125,7 +168,7 @@ final class JsonReader {
     }
 
     /** Captures the source text of a value of any depth without parsing it. */
-    private Json.Verbatim verbatim() {
+    private Object verbatim() {
         int start = position;
         int nesting = 0;
         while (position < json.length()) {
@@ -144,7 +187,8 @@ final class JsonReader {
             }
             position++;
         }
-        return new Json.Verbatim(json.substring(start, position).trim());
+        String source = json.substring(start, position).trim();
+        return scalar(source, new Verbatim(source));
     }
 
     private Object number() {
@@ -158,7 +202,7 @@ final class JsonReader {
         try {
             // Numbers that may not fit in a long are rounded to a double. No field that the SDK reads is that large.
             boolean fits = isInteger && digits.length() < 19;
-            return fits ? (Object) Long.valueOf(digits) : (Object) Double.valueOf(digits);
+            return scalar(digits, fits ? (Object) Long.valueOf(digits) : (Object) Double.valueOf(digits));
         } catch (NumberFormatException e) {
             position = start;
             throw syntaxError();
