@@ -21,25 +21,14 @@ missing=()
 command -v npm > /dev/null || missing+=(nodejs npm)
 # Without a Chinese font, the screenshots show boxes instead of characters.
 fc-list :lang=zh 2> /dev/null | grep -q . || missing+=(fontconfig fonts-wqy-microhei)
-as_root=()
-[ "$(id -u)" = 0 ] || as_root=(sudo)
 if [ ${#missing[@]} -gt 0 ]; then
-    "${as_root[@]}" apt-get update -qq
-    "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" > /dev/null
+    scripts/test/apt.sh install "${missing[@]}"
     CHROMIUM=${CHROMIUM:-$(command -v chromium)}
 fi
 
 # The package is only unpacked, because installing it would start a server on port 80.
 NGINX=$(PATH="$PATH:/usr/sbin" command -v nginx || echo "$RAFTSMAN_CONSOLE_TOOLS-nginx/usr/sbin/nginx")
-if [ ! -x "$NGINX" ]; then
-    mkdir -p "$RAFTSMAN_CONSOLE_TOOLS-nginx"
-    (
-        cd "$RAFTSMAN_CONSOLE_TOOLS-nginx"
-        apt-get download -qq nginx 2> /dev/null || { "${as_root[@]}" apt-get update -qq && apt-get download -qq nginx; }
-        dpkg-deb --extract nginx_*.deb .
-        rm nginx_*.deb
-    )
-fi
+[ -x "$NGINX" ] || scripts/test/apt.sh unpack nginx "$RAFTSMAN_CONSOLE_TOOLS-nginx"
 
 packages=("playwright-core@$PLAYWRIGHT" "axe-core@$AXE" "oidc-provider@$OIDC_PROVIDER")
 if [ "$(cat "$RAFTSMAN_CONSOLE_TOOLS/installed" 2> /dev/null)" != "${packages[*]}" ]; then
@@ -49,4 +38,5 @@ if [ "$(cat "$RAFTSMAN_CONSOLE_TOOLS/installed" 2> /dev/null)" != "${packages[*]
 fi
 
 export RAFTSMAN RAFTSMAN_CONSOLE_TOOLS CHROMIUM NGINX
-exec timeout --kill-after=10 "${MINUTES_MAX}m" node --test-reporter=spec tests/console/main.mjs "$@"
+exec timeout --kill-after=10 "${MINUTES_MAX}m" node --test-reporter=spec --test-reporter-destination=stdout \
+    --test-reporter=./tests/console/slowest.mjs --test-reporter-destination=stdout tests/console/main.mjs "$@"

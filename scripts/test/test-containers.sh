@@ -11,15 +11,14 @@ HELM=4.2.0
 COMPOSE=5.5.1
 KUBERNETES=1.34.3
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}
-export PATH="$PATH:$TOOLS/bin:$TOOLS/kubernetes/bin"
+export PATH="$PATH:$TOOLS/bin:$TOOLS/kubernetes/bin" PYTHONPATH=$PWD/tests PYTHONDONTWRITEBYTECODE=1
 
-say() { echo "test-containers: $*"; }
+say() { echo "test-containers: $* (at $SECONDS s)"; }
 has() { command -v "$1" > /dev/null; }
 work=$(mktemp -d)
-started=()
+api_server=
 end() {
-    # Whoever ends by the signal says so, which is no failure.
-    for pid in "${started[@]}"; do kill "$pid" 2> /dev/null && wait "$pid" 2> /dev/null || true; done
+    if [ -n "$api_server" ] && kill "$api_server" 2> /dev/null; then wait "$api_server" || true; fi
     rm -rf "$work"
 }
 trap end EXIT
@@ -87,33 +86,13 @@ else
 fi
 
 if has helm && has kube-apiserver && has etcd && has kubectl; then
-    # A connection that the server closes first stays in TIME_WAIT, which keeps other tests from getting its port for a minute.
-    read -r etcd peer api < <(python3 -c '
-import socket
-listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
-for listener in listeners:
-    with socket.create_connection(listener.getsockname()):
-        listener.accept()[0].close()
-ports = [listener.getsockname()[1] for listener in listeners]
-for listener in listeners: listener.close()
-print(*ports)')
-    etcd --data-dir "$work/etcd" --listen-client-urls "http://127.0.0.1:$etcd" --advertise-client-urls "http://127.0.0.1:$etcd" \
-        --listen-peer-urls "http://127.0.0.1:$peer" > "$work/etcd.log" 2>&1 &
-    started+=($!)
-    openssl genrsa -out "$work/key" 2048 2> /dev/null
-    echo "test,admin,admin,system:masters" > "$work/tokens"
-    kube-apiserver --etcd-servers="http://127.0.0.1:$etcd" --bind-address=127.0.0.1 --secure-port="$api" --advertise-address=127.0.0.1 \
-        --endpoint-reconciler-type=none --cert-dir="$work/certs" --service-account-key-file="$work/key" \
-        --service-account-signing-key-file="$work/key" --service-account-issuer=https://127.0.0.1 --token-auth-file="$work/tokens" \
-        --authorization-mode=RBAC --service-cluster-ip-range=10.0.0.0/24 > "$work/api.log" 2>&1 &
-    # It ends first.
-    started=($! "${started[@]}")
-    kubernetes() { kubectl --kubeconfig=/dev/null --server="https://127.0.0.1:$api" --insecure-skip-tls-verify --token=test "$@"; }
-    for ((tries = 0; ; tries++)); do
-        kubernetes get --raw /readyz > /dev/null 2>&1 && kubernetes get namespace default > /dev/null 2>&1 && break
-        [ $tries -lt 120 ] || { tail "$work/api.log" >&2; say "the API server does not start" >&2; exit 1; }
-        sleep 0.5
-    done
+    mkfifo "$work/address"
+    python3 tests/containers/api_server.py "$work" > "$work/address" &
+    api_server=$!
+    read -r api < "$work/address" || { say "the API server did not start" >&2; exit 1; }
+    kubernetes() {
+        kubectl --kubeconfig=/dev/null --server="https://$api" --insecure-skip-tls-verify --token=test --request-timeout=60s "$@"
+    }
     # Pods have to keep the strictest of Kubernetes' own standards.
     kubernetes label namespace default pod-security.kubernetes.io/warn=restricted > /dev/null
     # A plain Kubernetes does not know the ServiceMonitor type.
@@ -136,4 +115,4 @@ else
     say "SKIPPED Kubernetes: there is no API server of it"
 fi
 
-tests/containers/first-process.sh "$RAFTSMAN"
+python3 tests/containers/init_process.py "$RAFTSMAN"

@@ -43,5 +43,6 @@ for application in "${applications[@]}"; do
     "build_$application"
 done
 
-PYTHONPATH=sdk/conformance scripts/test/with-postgres.sh "$venv/bin/python" -B tests/examples/faults.py "$raftsman" "$work" "${applications[@]}"
+PYTHONPATH=sdk/conformance:tests \
+    scripts/test/with-postgres.sh "$venv/bin/python" -B tests/examples/faults.py "$raftsman" "$work" "${applications[@]}"
 echo "example applications: ok"

@@ -13,17 +13,11 @@ say() { echo "test-monitoring: $*"; }
 
 if ! command -v prometheus > /dev/null || ! command -v promtool > /dev/null; then
     say "unpacking Debian's prometheus into $TOOLS"
-    package=$(mktemp -d)
-    trap 'rm -rf "$package"' EXIT
-    fetch() { (cd "$package" && apt-get download -qq prometheus 2> /dev/null); }
-    # Without lists of packages, or with old ones, nothing is found.
-    fetch || { [ "$(id -u)" != 0 ] || apt-get update -qq; fetch; } || { say "it cannot be had: install prometheus" >&2; exit 1; }
-    mkdir -p "$TOOLS"
-    dpkg-deb -x "$package"/prometheus_*.deb "$TOOLS"
+    scripts/test/apt.sh unpack prometheus "$TOOLS"
 fi
 
 promtool check config monitoring/prometheus.yml
 promtool test rules monitoring/rules.test.yml
 cmp <(monitoring/dashboard.py) monitoring/dashboard.json \
     || { say "monitoring/dashboard.json is stale: monitoring/dashboard.py > monitoring/dashboard.json" >&2; exit 1; }
-exec timeout --kill-after=5 6m python3 tests/monitoring/main.py "$RAFTSMAN"
+PYTHONPATH=tests exec python3 -B tests/monitoring/main.py "$RAFTSMAN"

@@ -12,7 +12,7 @@ shift
 
 # Several times what it takes on two free cores: a first run downloads what Maven and npm want.
 MINUTES_MAX=25
-CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$HOME/.cache/raftsman/target}
+CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 export CARGO_TARGET_DIR
 
 say() { printf 'test-sdk: %s, %d s\n' "$*" "$SECONDS"; }
@@ -21,13 +21,7 @@ missing=()
 command -v npm > /dev/null || missing+=(nodejs npm)
 command -v javac > /dev/null || missing+=(default-jdk-headless)
 command -v mvn > /dev/null || missing+=(maven)
-if [ ${#missing[@]} -gt 0 ]; then
-    as_root=()
-    [ "$(id -u)" = 0 ] || as_root=(sudo)
-    say "installing ${missing[*]}"
-    "${as_root[@]}" apt-get update -qq
-    "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" > /dev/null
-fi
+[ ${#missing[@]} = 0 ] || scripts/test/apt.sh install "${missing[@]}"
 
 folders=()
 for file in {sdk,examples}/*/conformance.json; do

@@ -6,8 +6,9 @@ The rules, rules that are broken on the way, the whole on a real cluster, and th
 
 from __future__ import annotations
 
+import contextlib
 import os
-import signal
+import re
 import subprocess
 import sys
 import threading
@@ -17,13 +18,19 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import job_fields
+import kit_path  # noqa: F401
 from job_examples.submitters import BUILT_IN
-from run import rules
+from python_kit import Process, exit_on_signals, log_tail
+from run import DURATIONS, rules
 from suite import whole
 from suite.driver import Sdk
 
 LINES_SHOWN = 60
 SDKS_AT_A_TIME = 2
+# A check takes a few minutes if it has to download its dependencies.
+CHECK_TIMEOUT = 900.0
+# The lines that are shown from a successful check: skipped parts, and the slowest tests of pytest.
+NOTEWORTHY = re.compile(r"SKIPPED|[\d.]+s (setup|call|teardown) ")
 
 
 class Checks(threading.Thread):
@@ -33,31 +40,37 @@ class Checks(threading.Thread):
         super().__init__(daemon=True)
         self.scripts = [folder / "check.sh" for folder in folders if (folder / "check.sh").exists()]
         self.environment = {**os.environ, "RAFTSMAN_BINARY": str(raftsman)}
-        self.failed = 0
-        self.running: subprocess.Popen[str] | None = None
+        self.passed = 0
+        self.is_stopped = False
+        self.running: Process | None = None
 
     def run(self) -> None:
-        for script in self.scripts:
-            began = time.monotonic()
-            self.running = subprocess.Popen([script], env=self.environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                            stderr=subprocess.STDOUT, text=True, start_new_session=True)
-            said, _ = self.running.communicate()
-            name = f"{script.parent.name}/{script.name}"
-            if self.running.returncode:
-                self.failed += 1
-                print(f"FAILED {name}:\n" + "\n".join(said.splitlines()[-LINES_SHOWN:]), flush=True)
-            else:
-                skipped = [f"\n  {line}" for line in said.splitlines() if line.startswith("SKIPPED")]
-                print(f"{name}: passed, {time.monotonic() - began:.0f} s{''.join(skipped)}", flush=True)
+        with TemporaryDirectory(prefix="raftsman-checks-") as logs:
+            for script in self.scripts:
+                if not self.is_stopped:
+                    self.passed += self.check(script, Path(logs) / f"{script.parent.name}.log")
+
+    def check(self, script: Path, log: Path) -> bool:
+        name, began = f"{script.parent.name}/{script.name}", time.monotonic()
+        self.running = Process(log, script, env=self.environment, start_new_session=True)
+        with self.running, contextlib.suppress(subprocess.TimeoutExpired):
+            self.running.wait(CHECK_TIMEOUT)
+        seconds = time.monotonic() - began
+        if self.running.returncode:
+            print(f"FAILED {name} after {seconds:.0f} of {CHECK_TIMEOUT:.0f} s:\n{log_tail(log, LINES_SHOWN)}", flush=True)
+            return False
+        notes = [f"\n  {line}" for line in self.running.output().splitlines() if NOTEWORTHY.match(line)]
+        print(f"{name}: passed, {seconds:.0f} s{''.join(notes)}", flush=True)
+        return True
 
     def stop(self) -> None:
-        if self.running and self.running.poll() is None:
-            os.killpg(self.running.pid, signal.SIGKILL)
+        self.is_stopped = True
+        if self.running:
+            self.running.stop()
 
 
 def main() -> int:
-    # `timeout` ends this by SIGTERM, and what was started has to end with it.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("FAILED: it took too long"))
+    exit_on_signals()
     raftsman, *folders = (Path(word).resolve() for word in sys.argv[1:])
     sdks = [Sdk.at(folder) for folder in folders]
     checks = Checks(folders, raftsman)
@@ -71,7 +84,8 @@ def main() -> int:
         checks.join()
     finally:
         checks.stop()
-    wrong = sum(failed) + checks.failed
+    print(DURATIONS.report())
+    wrong = sum(failed) + len(checks.scripts) - checks.passed
     print(f"sdk: {len(failed) + len(checks.scripts) - wrong} passed, {wrong} failed", flush=True)
     return 1 if wrong else 0
 

@@ -7,7 +7,6 @@ stored job has it with a value that the cluster would not have filled in.
 
 from __future__ import annotations
 
-import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -16,7 +15,9 @@ from typing import Any
 
 import grpc
 
+import kit_path  # noqa: F401
 from job_examples import submitters
+from python_kit import dev_cluster
 from scripted.protocol import PACKAGE, fill, kind, service
 from suite.driver import Sdk
 
@@ -109,25 +110,19 @@ def problems_of(name: str, supported: set[str]) -> list[str]:
 
 def check(raftsman: Path, targets: Sequence[Sdk | str]) -> bool:
     """Prints the result for each target, and returns whether all passed."""
-    command = [str(raftsman), "dev", "--port", "0"]
-    with TemporaryDirectory(prefix="raftsman-job-fields-") as folder, subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
-        try:
-            assert server.stdout
-            address = next(line for line in server.stdout if "JobTrackers" in line).split()[-1]
-            cluster = Cluster(address.split(",")[0])
-            cluster.call("CalendarService", "SetCalendar", name="office")
-            for number, job in enumerate(MINIMAL):
-                cluster.call("JobService", "SubmitJob", job={"task_id": f"minimal-{number}", "node_group": "minimal", "kind": "minimal", **job})
-            defaults, passed = cluster.values_in("minimal") - {("CronSchedule.expression", "@daily")}, True
-            for target in targets:
-                name = target if isinstance(target, str) else target.name
-                problems = submitters.submit(target, submitters.Destination(raftsman, address, name, Path(folder)))
-                problems += problems_of(name, {field for field, _ in cluster.values_in(name) - defaults})
-                print(f"FAILED {name}:\n  " + "\n  ".join(problems) if problems else f"{name}: every job field can be set", flush=True)
-                passed &= not problems
-            return passed
-        finally:
-            server.terminate()
+    with TemporaryDirectory(prefix="raftsman-job-fields-") as folder, dev_cluster(raftsman) as address:
+        cluster = Cluster(address.split(",")[0])
+        cluster.call("CalendarService", "SetCalendar", name="office")
+        for number, job in enumerate(MINIMAL):
+            cluster.call("JobService", "SubmitJob", job={"task_id": f"minimal-{number}", "node_group": "minimal", "kind": "minimal", **job})
+        defaults, passed = cluster.values_in("minimal") - {("CronSchedule.expression", "@daily")}, True
+        for target in targets:
+            name = target if isinstance(target, str) else target.name
+            problems = submitters.submit(target, submitters.Destination(raftsman, address, name, Path(folder)))
+            problems += problems_of(name, {field for field, _ in cluster.values_in(name) - defaults})
+            print(f"FAILED {name}:\n  " + "\n  ".join(problems) if problems else f"{name}: every job field can be set", flush=True)
+            passed &= not problems
+        return passed
 
 
 if __name__ == "__main__":

@@ -9,12 +9,16 @@ from __future__ import annotations
 
 import os
 import re
-import subprocess
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import kit_path  # noqa: F401
+from python_kit import dev_cluster, run
+
 LINES_MAX = 15
+# A block may download and compile packages.
+BLOCK_TIMEOUT = 600.0
 BLOCK = re.compile(r"(?:`(?P<name>[^`\n]+)`[^`]*)?```(?P<language>\w+)\n(?P<text>.*?)```", re.DOTALL)
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -31,26 +35,19 @@ def first_job(readme: Path) -> list[tuple[str, str]]:
 def main() -> None:
     raftsman = os.environ["RAFTSMAN_BINARY"]
     blocks = first_job(Path(sys.argv[1]) / "README.md")
-    with TemporaryDirectory(prefix="raftsman-first-job-") as folder, \
-            subprocess.Popen([raftsman, "dev", "--port", "0"], stdout=subprocess.PIPE, text=True) as cluster:
-        try:
-            assert cluster.stdout
-            said = next(line for line in cluster.stdout if "JobTrackers" in line)
-            (Path(folder) / "raftsman").symlink_to(ROOT)
-            project = Path(folder) / "shop"
-            project.mkdir()
-            environment = {**os.environ, "RAFTSMAN_ADDR": said.split()[-1]}
-            output = ""
-            for name, text in blocks:
-                if name:
-                    (project / name).write_text(text)
-                else:
-                    typed = subprocess.run(["bash", "-ec", text], cwd=project, env=environment, text=True, stdout=subprocess.PIPE, check=True)
-                    output += typed.stdout
-            assert "hello" in output, output
-            print(f"{sys.argv[1]}: the first job said hello")
-        finally:
-            cluster.terminate()
+    with TemporaryDirectory(prefix="raftsman-first-job-") as folder, dev_cluster(raftsman) as address:
+        (Path(folder) / "raftsman").symlink_to(ROOT)
+        project = Path(folder) / "shop"
+        project.mkdir()
+        environment = {**os.environ, "RAFTSMAN_ADDR": address}
+        output = ""
+        for name, text in blocks:
+            if name:
+                (project / name).write_text(text)
+            else:
+                output += run("bash", "-ec", text, timeout_seconds=BLOCK_TIMEOUT, cwd=project, env=environment)
+        assert "hello" in output, output
+        print(f"{sys.argv[1]}: the first job said hello")
 
 
 if __name__ == "__main__":

@@ -18,6 +18,8 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import kit_path  # noqa: F401
+from python_kit import Durations
 from suite import whole
 from suite.driver import Sdk
 from suite.mutants import MUTANTS, Mutant
@@ -25,11 +27,13 @@ from suite.story import Story, played, stories
 
 # Stories wait more than they work.
 AT_A_TIME = 6
+DURATIONS = Durations()
 
 
 def problem_of(story: Story, sdk: Sdk, mutant: Mutant) -> str:
     """What is not as it should be: a rule that is not kept, or a broken one that was not seen."""
-    problem = played(story, sdk, mutant)
+    with DURATIONS.measure(f"{sdk.name}: {story.name}"):
+        problem = played(story, sdk, mutant)
     if not mutant.does:
         return problem
     return "" if problem and mutant.sees in problem else f"an SDK that {mutant.does} was not seen: {problem or 'it passed'}"
@@ -68,7 +72,9 @@ def main() -> int:
     if asked.whole:
         with TemporaryDirectory(prefix="raftsman-whole-") as folder:
             return 1 if whole.judged(sdks, asked.whole.resolve(), Path(folder)) else 0
-    return min(1, sum(rules(sdk, asked.mutants, asked.words, asked.timeout) for sdk in sdks))
+    failed = [rules(sdk, asked.mutants, asked.words, asked.timeout) for sdk in sdks]
+    print(DURATIONS.report())
+    return 1 if any(failed) else 0
 
 
 def rules(sdk: Sdk, broken: bool, words: Sequence[str] = (), timeout: float = 0.0) -> bool:

@@ -15,7 +15,9 @@ skip_unless_changed checked
 "$binary" dev --port 0 > "$out/cluster" 9>&- &
 cluster=$!
 trap 'kill "$cluster" || true; rm -rf "$out"' EXIT
-until grep -q JobTrackers "$out/cluster"; do
+deadline=$((SECONDS + 120))
+until grep -qs JobTrackers "$out/cluster"; do
+    ((SECONDS < deadline)) || { echo "the cluster did not start within 120 s"; exit 1; }
     kill -0 "$cluster"
     sleep 0.1
 done

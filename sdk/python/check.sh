@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 PYTHON=${PYTHON:-python3}
-PACKAGES=(pytest==8.4.2 pydantic==2.12.5 django==4.2.30 pytest-xdist==3.8.0 mypy==1.19.1 opentelemetry-sdk==1.41.1)
+PACKAGES=(pytest==8.4.2 pytest-timeout==2.4.0 pydantic==2.12.5 django==4.2.30 pytest-xdist==3.8.0 mypy==1.19.1 opentelemetry-sdk==1.41.1)
 RAFTSMAN_BINARY=$(command -v "${RAFTSMAN_BINARY:-raftsman}") || { echo "which raftsman? name it in RAFTSMAN_BINARY"; exit 1; }
 RAFTSMAN_BINARY=$(realpath "$RAFTSMAN_BINARY")
 version=$("$PYTHON" -c 'import sys; print("%d.%d" % sys.version_info[:2])')
@@ -67,6 +67,6 @@ if grep "^Warn" "$work/pdoc"; then exit 1; fi
 grep -q "JobClient" "$work/reference/raftsman.html"
 
 wait "$rules" || { cat "$work/rules"; exit 1; }
-tail -n 1 "$work/rules"
+sed -n '/ slowest /,$p' "$work/rules"
 django_tests/check.sh
 echo "Python SDK: ok"

@@ -71,7 +71,7 @@ test('the first page downloads less than 100 kB', { timeout: 90_000 }, async (t)
   }
 })
 
-test('all scripts of the first page are asked for at once', () => {
+test('all scripts of the first page are asked for at once', { timeout: 90_000 }, () => {
   const text = (path) => readFileSync(join(import.meta.dirname, '../../console', path), 'utf8')
   const named = new Set([...text('index.html').matchAll(/(?:src|href)="\/console\/VERSION\/(.+?)"/g)].map(([, path]) => path))
   const needed = new Set(['app/main.js', 'pages/overview.js'])

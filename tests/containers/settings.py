@@ -1,8 +1,9 @@
 """Whether the program takes what containers give it, settings and flags: `settings.py RAFTSMAN < JSON`, of Compose or of Kubernetes."""
 
 import json
-import subprocess
 import sys
+
+from python_kit import CommandError, run
 
 
 def environments(found):
@@ -37,19 +38,17 @@ def main(raftsman):
     for variables in environments(found):
         filled = {name: value.replace("$(POD_NAME)", "raftsman-0") for name, value in variables.items()}
         # The certificates are mounted only in the container.
-        command = [raftsman, "config", "validate", "--skip-tls-files"]
-        done = subprocess.run(command, env=filled, capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            sys.exit(f"{json.dumps(filled, indent=1)}\n{done.stderr}")
+        try:
+            run(raftsman, "config", "validate", "--skip-tls-files", env=filled)
+        except CommandError as error:
+            sys.exit(f"{json.dumps(filled, indent=1)}\n{error}")
         checked += 1
     if checked == 0:
         sys.exit("no container has settings")
     started = list(tasktrackers(found))
     for words in started:
         # Help is given only after flags that there are.
-        done = subprocess.run([raftsman, *words, "--help"], capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            sys.exit(f"{words}\n{done.stderr}")
+        run(raftsman, *words, "--help")
         if "--script-from-payload" in words and "--kind" not in words:
             sys.exit(f"{words}\nThe payload of a job of any kind would run as a script; give --kind.")
     if not started:

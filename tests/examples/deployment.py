@@ -9,15 +9,14 @@ import itertools
 import json
 import os
 import signal
-import subprocess
 import threading
-import time
 from collections.abc import Callable
 from typing import Any, Self
 
 import psycopg
 from applications import Application
-from suite.real import RealCluster, reserve_port
+from python_kit import Process, Processes, reserve_port, wait_until
+from suite.real import RealCluster
 
 #: The longest wait for a condition, in seconds. It allows for the start of a JVM on an overloaded machine.
 TIMEOUT = 300.0
@@ -44,7 +43,8 @@ class Deployment:
         self.rolled_back = 0
         self._environment = {**os.environ, **cluster.environment, **application.environment}
         self._port = reserve_port()
-        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._processes = Processes(application.directory)
+        self._worker: Process | None = None
         self._lock_holder: psycopg.Connection[Any] | None = None
         self._stop_ordering = threading.Event()
         self._customer = threading.Thread(target=self._keep_ordering, daemon=True)
@@ -54,32 +54,29 @@ class Deployment:
 
     def __exit__(self, *_: object) -> None:
         self._stop_ordering.set()
-        for process in self._processes.values():
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)
-            process.wait()
+        self._processes.stop()
 
     def start_web(self) -> None:
         """Creates the database, and starts the web process and the orders."""
         with psycopg.connect(autocommit=True) as server:
             server.execute(f'create database "{self.name}"')
         if self.application.migrate:
-            self._start("migrate", self.application.migrate)
-            if status := self._processes.pop("migrate").wait(TIMEOUT):
+            migration = self._start("migrate", self.application.migrate)
+            if status := self._processes.wait_for_exit(migration, TIMEOUT):
                 raise AssertionError(f"{self.name}: the migration exited with status {status}")
         self._start("web", self.application.web(self._port))
         self._customer.start()
 
     def start_worker(self) -> None:
-        self._start("worker", self.application.worker)
+        self._worker = self._start("worker", self.application.worker)
 
     def signal_worker(self, number: signal.Signals) -> None:
-        self._processes["worker"].send_signal(number)
+        assert self._worker
+        self._worker.send_signal(number)
 
     def wait_for_worker_exit(self) -> int:
-        status = self._processes["worker"].wait(TIMEOUT)
-        del self._processes["worker"]
-        return status
+        assert self._worker
+        return self._processes.wait_for_exit(self._worker, TIMEOUT)
 
     def stop_ordering(self) -> None:
         self._stop_ordering.set()
@@ -125,14 +122,8 @@ class Deployment:
 
     def wait_until(self, description: str, condition: Callable[[], object]) -> None:
         """Fails early if one of the application's processes has exited."""
-        deadline = time.monotonic() + TIMEOUT
-        while not condition():
-            for role, process in self._processes.items():
-                if process.poll() is not None:
-                    raise AssertionError(f"{self.name}: the {role} process exited with status {process.returncode}")
-            if time.monotonic() > deadline:
-                raise AssertionError(f"{self.name}: this did not happen within {TIMEOUT:.0f} s: {description}")
-            time.sleep(0.2)
+        description = f"{description} in {self.name}"
+        wait_until(condition, description, timeout_seconds=TIMEOUT, pause_seconds=0.2, check=self._processes.check_running)
 
     def query(self, statement: str) -> list[Any]:
         """Returns the first column of each row. It uses a new connection, because the server restarts."""
@@ -141,16 +132,10 @@ class Deployment:
             return [row[0] for row in cursor] if cursor.description else []
 
     def log_tails(self) -> str:
-        logs = sorted(self.application.directory.glob("*.log"))
-        tails = ("\n".join(log.read_text(errors="replace").splitlines()[-40:]) for log in logs)
-        return "\n".join(f"--- {self.name}/{log.name}\n{tail}" for log, tail in zip(logs, tails, strict=True))
+        return self._processes.log_tails()
 
-    def _start(self, role: str, command: list[str]) -> None:
-        directory = self.application.directory
-        with (directory / f"{role}.log").open("ab") as log:
-            self._processes[role] = subprocess.Popen(
-                command, cwd=directory, env=self._environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0
-            )
+    def _start(self, role: str, command: list[str]) -> Process:
+        return self._processes.spawn(role, *command, env=self._environment, start_new_session=True)
 
     def _keep_ordering(self) -> None:
         for quantity in itertools.cycle(_QUANTITIES):

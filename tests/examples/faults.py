@@ -16,13 +16,15 @@ import time
 from pathlib import Path
 
 from applications import APPLICATIONS
-from deployment import Commit, Deployment
+from deployment import TIMEOUT, Commit, Deployment
+from python_kit import exit_on_signals, time_limit
 from suite.real import RealCluster
 from verification import schedules, verify
 
 #: The exit statuses of a worker that has drained. The JVM reports SIGTERM as 143 even after a clean shutdown.
 _DRAINED = (0, 143)
-_EXIT_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+#: The scenario takes about two minutes on an idle host.
+_TIME_LIMIT = 1200.0
 
 
 def main(raftsman: Path, work: Path, names: list[str]) -> int:
@@ -30,8 +32,9 @@ def main(raftsman: Path, work: Path, names: list[str]) -> int:
     with RealCluster(raftsman, work / "cluster") as cluster, contextlib.ExitStack() as stack:
         shops = [stack.enter_context(Deployment(APPLICATIONS[name](work), cluster)) for name in names]
         try:
-            violations = run_scenario(cluster, shops)
-        except Exception:
+            with time_limit("the scenario", _TIME_LIMIT):
+                violations = run_scenario(cluster, shops)
+        except BaseException:
             print(*(shop.log_tails() for shop in shops), sep="\n", file=sys.stderr)
             raise
     for violation in violations:
@@ -67,7 +70,7 @@ def start(_: RealCluster, shops: list[Deployment]) -> None:
 def crash_database(_: RealCluster, shops: list[Deployment]) -> None:
     """The held commits fail. Jobs must be retried, and rows that were already submitted must not become second jobs."""
     _hold_jobs_and_relays(shops)
-    subprocess.run([os.environ["POSTGRES_RESTART"], "immediate"], check=True)
+    subprocess.run([os.environ["POSTGRES_RESTART"], "immediate"], check=True, timeout=TIMEOUT)
     for shop in shops:
         shop.release_commits()
 
@@ -110,14 +113,6 @@ def _hold_jobs_and_relays(shops: list[Deployment]) -> None:
             shop.hold(commit)
 
 
-def _exit_on_signal(*_: object) -> None:
-    """Unwinds the `with` blocks, which end the processes. A second signal must not interrupt that."""
-    for number in _EXIT_SIGNALS:
-        signal.signal(number, signal.SIG_IGN)
-    sys.exit("interrupted")
-
-
 if __name__ == "__main__":
-    for exit_signal in _EXIT_SIGNALS:
-        signal.signal(exit_signal, _exit_on_signal)
+    exit_on_signals()
     sys.exit(main(Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3:]))

@@ -8,6 +8,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
+from python_kit import log_tail
 from suite.driver import Driver, Sdk
 
 HERE = Path(__file__).parent
@@ -48,6 +49,6 @@ def submit_with_driver(sdk: Sdk, to: Destination) -> list[str]:
         with driver.news:
             driver.news.wait_for(lambda: driver.heard, TIMEOUT)
         response = driver.heard[0] if driver.heard else {}
-        return [] if response.get("answer") == 1 and not response.get("error") else [f"submit_examples: {response} {log.read_text()[-1500:]}"]
+        return [] if response.get("answer") == 1 and not response.get("error") else [f"submit_examples: {response}\n{log_tail(log)}"]
     finally:
         driver.signal("KILL")

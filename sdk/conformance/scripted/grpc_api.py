@@ -13,6 +13,8 @@ from typing import Any
 import grpc
 from google.rpc import error_details_pb2, status_pb2
 
+from python_kit import reserve_port
+
 from .cluster import Broken, Cluster
 from .protocol import fill, kind, said, service
 from .streams import Listening, Session, Stream
@@ -28,7 +30,7 @@ class JobTracker:
     """One scripted JobTracker."""
 
     def __init__(self, cluster: Cluster, number: int) -> None:
-        self.cluster, self.number, self.port = cluster, number, 0
+        self.cluster, self.number, self.port = cluster, number, reserve_port()
         self.server: Any = None
         cluster.members.append(self)
         self.up()
@@ -42,7 +44,7 @@ class JobTracker:
         self.server.add_generic_rpc_handlers((
             self.handlers("JobService", {**CALLS, "OpenClient": ""}), self.handlers("LeadershipService", {"Subscribe": ""}),
             self.handlers("TaskTrackerService", {"Session": ""}), self.handlers("JobClientService", {"Listen": ""})))
-        self.port = self.server.add_insecure_port(f"127.0.0.1:{self.port}")
+        self.server.add_insecure_port(self.address)
         self.server.start()
 
     def down(self) -> None:

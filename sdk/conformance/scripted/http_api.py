@@ -12,6 +12,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 
+from python_kit import reserve_port
+
 from .cluster import Broken, Cluster
 from .values import Json, Refused, read, shown, written
 
@@ -32,7 +34,7 @@ class JobTracker:
     """One scripted JobTracker."""
 
     def __init__(self, cluster: Cluster, number: int) -> None:
-        self.cluster, self.number, self.port = cluster, number, 0
+        self.cluster, self.number, self.port = cluster, number, reserve_port()
         self.open: set[socket.socket] = set()
         self.server: ThreadingHTTPServer | None = None
         self.up()
@@ -48,7 +50,6 @@ class JobTracker:
             at = tracker
 
         self.server = Server(("127.0.0.1", self.port), Handler)
-        self.port = self.server.server_address[1]
         threading.Thread(target=self.server.serve_forever, args=(0.05,), daemon=True).start()
 
     def down(self) -> None:

@@ -15,6 +15,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from python_kit import Process
+
 Json = dict[str, Any]
 END_WITHIN = 10.0
 
@@ -44,10 +46,8 @@ class Driver:
         self.news = threading.Condition()
         self.alter = alter
         self.log = log
-        words = {**os.environ, **environment}
-        with log.open("a") as errors:
-            self.process = subprocess.Popen(sdk.run, cwd=sdk.folder, env=words, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                            stderr=errors, start_new_session=True)
+        self.process = Process(log, *sdk.run, cwd=sdk.folder, env={**os.environ, **environment}, stdin=subprocess.PIPE,
+                               stdout=subprocess.PIPE, start_new_session=True)
         threading.Thread(target=self.listen, daemon=True).start()
 
     def listen(self) -> None:
@@ -97,9 +97,5 @@ class Driver:
             pass
         try:
             self.process.wait(END_WITHIN)
-        except subprocess.TimeoutExpired:
-            self.signal("KILL")
-            self.process.wait()
-            raise
         finally:
-            self.signal("KILL")
+            self.process.stop()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import tempfile
+import threading
 import time
 from base64 import b64encode
 from dataclasses import dataclass, field
@@ -14,6 +15,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
+from python_kit import log_tail
 from scripted.cluster import Cluster, Fault
 from scripted.values import milliseconds
 
@@ -23,6 +25,8 @@ from .patterns import filled, fits
 
 STORIES = Path(__file__).parent.parent / "stories"
 PATIENCE = 30.0
+# Each wait has its own deadline. This limit also ends a scenario that is blocked on a driver that does not read its input.
+TIME_LIMIT = 300.0
 
 
 class Broken(Exception):
@@ -81,6 +85,8 @@ class Player:
         return [JobTracker(self.cluster, number + 1) for number in range(count)]
 
     def play(self) -> None:
+        watchdog = threading.Timer(TIME_LIMIT, self.kill_drivers)
+        watchdog.start()
         try:
             self.do_start(True)
             for step in self.story.first:
@@ -96,11 +102,15 @@ class Player:
                 self.check_count(count)
             self.check_always()
         finally:
+            watchdog.cancel()
             self.cluster.end()
-            for driver in self.drivers:
-                driver.signal("KILL")
+            self.kill_drivers()
             for jobtracker in self.jobtrackers:
                 jobtracker.down()
+
+    def kill_drivers(self) -> None:
+        for driver in self.drivers:
+            driver.signal("KILL")
 
     def step(self, step: Json) -> None:
         verb, said = next(iter(step.items()))
@@ -155,7 +165,7 @@ class Player:
     def do_kill(self, _: bool) -> None:
         """The cluster has noticed that its TaskTracker is gone before the next one starts."""
         self.driver.signal("KILL")
-        self.driver.process.wait()
+        self.driver.process.wait(self.patience)
         self.mutant.killed(self.names["dir"])
         with self.cluster.news:
             for session in self.cluster.trackers.sessions.values():
@@ -275,6 +285,6 @@ def played(story: Story, sdk: Sdk, mutant: Mutant) -> str:
         try:
             player.play()
         except Exception as problem:  # noqa: BLE001 (a story that cannot be played has failed as well)
-            errors = player.log.read_text(errors="replace")[-1500:] if player.log.exists() else ""
-            return f"{problem or repr(problem)}\n  after {time.monotonic() - began:.1f} s; its stderr: {errors or 'nothing'}"
+            errors = log_tail(player.log) if player.log.exists() else ""
+            return f"{problem or repr(problem)}\n  after {time.monotonic() - began:.1f} s\n{errors}"
     return ""

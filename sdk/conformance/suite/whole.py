@@ -13,13 +13,17 @@ from collections import Counter
 from datetime import datetime
 from pathlib import Path
 
+from python_kit import time_limit, wait_until
+
 from .driver import Driver, Json, Sdk
-from .real import PATIENCE, RealCluster
+from .real import TIMEOUT, RealCluster
 
 JOBS_BEFORE = 30
 JOBS_MEANWHILE = 15
 # These run until the fault is over.
 HELD = 4
+# The test takes about a minute on an idle host.
+TIME_LIMIT = 600.0
 
 
 class Work:
@@ -94,7 +98,7 @@ class Work:
             self.submit("held" if number < HELD else "later" if number % 5 == 0 else "now")
 
     def until_held(self) -> None:
-        self.cluster.until(lambda: len(self.held) >= self.holds, f"the jobs of {self.sdk.name} run")
+        wait_until(lambda: len(self.held) >= self.holds, f"the jobs of {self.sdk.name} run", timeout_seconds=TIMEOUT)
         for _ in range(JOBS_MEANWHILE):
             self.submit("now")
 
@@ -116,7 +120,7 @@ class Work:
             return next((line for line in self.client.heard if line.get("answer") == call), None)
 
         with self.client.news:
-            return self.client.news.wait_for(found, PATIENCE) or {"error": "no answer came"}
+            return self.client.news.wait_for(found, TIMEOUT) or {"error": "no answer came"}
 
     def problems(self) -> list[str]:
         """What was lost or doubled."""
@@ -133,7 +137,7 @@ class Work:
         self.client.tell({"do": "cancel", "call": 100_000, "job_id": ids.pop(1, "")})
         self.answer(100_000)
         for call, job_id in ids.items():
-            self.client.tell({"do": "result", "call": 200_000 + call, "job_id": job_id, "timeout": f"{PATIENCE:.0f}s"})
+            self.client.tell({"do": "result", "call": 200_000 + call, "job_id": job_id, "timeout": f"{TIMEOUT:.0f}s"})
         for call, job_id in ids.items():
             ended = self.answer(200_000 + call)
             if ended.get("state") != "SUCCEEDED" or ended["result_base64"] != self.jobs[call]["payload_base64"]:
@@ -162,7 +166,7 @@ class Work:
     def unheard(self, jobs: set[str]) -> list[str]:
         wanted = {f"{job}/0" for job in jobs}
         with self.client.news:
-            self.client.news.wait_for(lambda: wanted <= self.heard().keys(), PATIENCE)
+            self.client.news.wait_for(lambda: wanted <= self.heard().keys(), TIMEOUT)
         heard = self.heard()
         return [f"the end of {run} was heard {heard[run]} times" for run in wanted if heard[run] != 1]
 
@@ -181,7 +185,7 @@ def judged(sdks: list[Sdk], raftsman: Path, folder: Path) -> int:
     def say(what: str) -> None:
         print(f"whole: {what}, {time.monotonic() - began:.0f} s", flush=True)
 
-    with RealCluster(raftsman, folder) as cluster:
+    with time_limit("the test on a real cluster", TIME_LIMIT), RealCluster(raftsman, folder) as cluster:
         works = [Work(sdk, cluster, folder) for sdk in sdks]
         try:
             for what, fault in (("a leader was killed", cluster.kill_leader), ("TaskTrackers were killed", None),

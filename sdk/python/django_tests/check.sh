@@ -15,11 +15,11 @@ builder=$(django_5_venv "$python")
 environments=()
 for version in ${DJANGO_VERSIONS:-4.2 5.2 6}; do
     case $version in
-        4.2) environments+=("$(make_venv django-4.2 "$python" "$PYTEST" django==4.2.30 "$DJANGO_TASKS")") ;;
+        4.2) environments+=("$(make_venv django-4.2 "$python" "${PYTEST[@]}" django==4.2.30 "$DJANGO_TASKS")") ;;
         5.2) environments+=("$builder") ;;
         6)
             if newer_python=$(find_python 12); then
-                environments+=("$(make_venv django-6 "$newer_python" "$PYTEST" django==6.1.4)")
+                environments+=("$(make_venv django-6 "$newer_python" "${PYTEST[@]}" django==6.1.4)")
             else
                 echo "SKIPPED django.tasks of Django 6: it needs Python 3.12 or later"
             fi
@@ -33,6 +33,7 @@ trap 'rm -rf "$work"' EXIT
 install_sdk "$builder" .. "$work/site"
 cp -R . "$work/tests"
 cp -R ../docs/django.md ../../../examples/django-shop "$work/tests"
+cp -R ../../../tests/python_kit "$work/site"
 with_postgres=$(realpath ../../../scripts/test/with-postgres.sh)
 cd "$work/tests"
 # Importing Django without cached bytecode takes seconds, and the tests start many processes.

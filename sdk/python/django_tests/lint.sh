@@ -17,7 +17,7 @@ sources=("$PWD" "$package" "$example" "$harness")
 (cd "$root" && "$venv/bin/ruff" format --quiet --check --line-length 130 "${sources[@]}")
 
 # The plugin of django-stubs imports the example's settings, which also install the package's models.
-export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$root/sdk/python/src:$example MYPYPATH=$root/sdk/python/src:$root/sdk/conformance
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$root/sdk/python/src:$example MYPYPATH=$root/sdk/python/src:$root/sdk/conformance:$root/tests
 DATABASE_URL=sqlite://:memory: "$venv/bin/mypy" --config-file mypy.ini --cache-dir "$venv/mypy-cache" --no-error-summary \
     "$package" "$example" "$harness" run_suites.py support.py
 echo "Django integration lint: ok"

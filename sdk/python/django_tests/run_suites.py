@@ -16,7 +16,7 @@ from raftsman.dev import DevCluster
 def run_suite(environment: Path, arguments: list[str]) -> bool:
     command = [str(environment / "bin/python"), "-m", "pytest", "-q", f"--basetemp=../{environment.name}", *arguments]
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    print(f"{environment.name}: {done.stdout if done.returncode else done.stdout.splitlines()[-1]}")
+    print(f"{environment.name}: {done.stdout}")
     return done.returncode == 0
 
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 import contextlib
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Callable, TypeVar
+
+from python_kit import wait_until
 
 T = TypeVar("T")
 
@@ -17,11 +18,7 @@ PROJECT = Path(__file__).parent / "project"
 
 
 def wait_for(condition: Callable[[], T]) -> T:
-    deadline = time.monotonic() + TIMEOUT
-    while not (value := condition()):
-        assert time.monotonic() < deadline, f"the condition was not met within {TIMEOUT} s"
-        time.sleep(0.05)
-    return value
+    return wait_until(condition, timeout_seconds=TIMEOUT, pause_seconds=0.05)
 
 
 @contextlib.contextmanager

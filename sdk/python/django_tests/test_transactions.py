@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import socket
 import threading
 from datetime import timedelta
 
@@ -16,6 +15,7 @@ from django.utils import timezone
 
 from library.jobs import echo
 from library.middleware import tenant
+from python_kit import reserve_address
 from raftsman import Gate, JobClient, NotAllowed, NotApplied, Rejected, UnreadableValue
 from raftsman.django import get_client, submit_on_commit, submit_via_outbox
 from raftsman.django._encoded_job import send_job
@@ -34,11 +34,8 @@ def jobs(owner):
 
 @contextlib.contextmanager
 def unreachable_cluster():
-    with socket.socket() as reserved:
-        reserved.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{reserved.getsockname()[1]}"
-        with override_settings(RAFTSMAN={**settings.RAFTSMAN, "ADDRESSES": address, "REQUEST_TIMEOUT": 0.1}):
-            yield
+    with override_settings(RAFTSMAN={**settings.RAFTSMAN, "ADDRESSES": reserve_address(), "REQUEST_TIMEOUT": 0.1}):
+        yield
 
 
 @pytest.fixture(params=[submit_on_commit, submit_via_outbox])

@@ -4,7 +4,7 @@
 export PIP_DISABLE_PIP_VERSION_CHECK=1
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}
 PSYCOPG='psycopg[binary]==3.2.13'
-PYTEST=pytest==8.4.2
+PYTEST=(pytest==8.4.2 pytest-timeout==2.4.0)
 DJANGO_TASKS=django-tasks==0.12.0
 
 # Usage: make_venv NAME PYTHON PACKAGE...
@@ -24,7 +24,7 @@ make_venv() {
 
 # The environment for Django 5.2 also runs the example application, and builds packages.
 django_5_venv() {
-    make_venv django-5.2 "$1" "$PYTEST" django==5.2.20 "$DJANGO_TASKS" dj-database-url==3.0.1 gunicorn==23.0.0 flit_core==3.12.0
+    make_venv django-5.2 "$1" "${PYTEST[@]}" django==5.2.20 "$DJANGO_TASKS" dj-database-url==3.0.1 gunicorn==23.0.0 flit_core==3.12.0
 }
 
 # Usage: install_sdk VENV SDK_DIRECTORY TARGET

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 import pytest
 
 import raftsman
+from python_kit import wait_until
 from raftsman import Conflict, Failed, Item, JobClient, JobContext, JobFailed, Steps, TaskTracker
 from raftsman.dev import DevCluster
 
@@ -66,13 +66,6 @@ def client(raftsman_cluster: DevCluster) -> Iterator[JobClient]:
         yield client
 
 
-def wait_until(condition: Callable[[], Any]) -> None:
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        assert time.monotonic() < deadline, "timed out waiting for the cluster"
-        time.sleep(0.02)
-
-
 def test_typed_values_pass_between_the_steps_of_a_workflow_with_a_text_payload(client: JobClient) -> None:
     job = client.submit(Steps().then(split).each(settle, parallel=2).then(total).add(echo, payload_from=total), "text")
     assert job.result(TIMEOUT, returns=Account) == Account("17", 33)
@@ -94,7 +87,7 @@ def test_shards_broadcast_and_labels(client: JobClient) -> None:
     broadcast.result(TIMEOUT)
     assert [child.key for child in broadcast.children()] == [tracker.identity]
     unroutable = client.submit(odd_fails, labels={"gpu": "h100"})
-    wait_until(lambda: unroutable.explain().causes)
+    wait_until(lambda: unroutable.explain().causes, timeout_seconds=TIMEOUT)
     assert unroutable.cancel() == "CANCELLED"
 
 
@@ -112,7 +105,9 @@ def test_retry_of_a_broadcast_keeps_its_tasktrackers_unless_the_step_is_rerun(cl
         return [child.key for child in job.children()]
 
     def await_session(identity: str) -> None:
-        wait_until(lambda: identity in identities(client.submit("refuse", node_group="rerun", broadcast=True)))
+        wait_until(
+            lambda: identity in identities(client.submit("refuse", node_group="rerun", broadcast=True)), timeout_seconds=TIMEOUT
+        )
 
     with trackers[0]:
         await_session("old")
@@ -134,7 +129,7 @@ def test_retry_skips_a_failed_step_and_an_approval_releases_the_rest(client: Job
     with pytest.raises(Conflict, match="BLOCKED"):
         job.approve("ok")
     assert job.retry(skip=[odd_fails]) == "ACCEPTED"
-    wait_until(lambda: job.steps()["ok"].awaiting_approval)
+    wait_until(lambda: job.steps()["ok"].awaiting_approval, timeout_seconds=TIMEOUT)
     job.approve("ok")
     assert job.result(TIMEOUT, returns=Account) == Account("1", 2)
 

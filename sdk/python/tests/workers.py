@@ -1,51 +1,31 @@
-"""Runs workers as separate processes, and waits for conditions."""
+"""Runs workers as separate processes."""
 
 from __future__ import annotations
 
 import contextlib
 import os
-import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, Callable, TypeVar
+from typing import Any
 
 import raftsman
 from jobtracker import Leader, jobtracker
+from python_kit import Process, wait_until
 
-T = TypeVar("T")
 TIMEOUT = 50
 SEARCH_PATH = os.pathsep.join([str(Path(raftsman.__file__).parents[1]), str(Path(__file__).parent)])
-
-
-def until(condition: Callable[[], T | None]) -> T:
-    """Waits until `condition` returns a true value, and returns that value."""
-    deadline = time.monotonic() + TIMEOUT
-    while not (value := condition()):
-        assert time.monotonic() < deadline, "the condition was not met in time"
-        time.sleep(0.02)
-    return value
-
-
-def is_running(pid: int) -> bool:
-    """A zombie does not count, because an orphan's new parent may not reap it."""
-    try:
-        return Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(") ")[2][0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):
-        assert Path("/proc/self/stat").exists(), "this test needs /proc"
-        return False
 
 
 class Worker:
     """A Python process that works for a mock leader."""
 
-    def __init__(self, leader: Leader, process: subprocess.Popen[bytes], directory: Path) -> None:
+    def __init__(self, leader: Leader, process: Process, directory: Path) -> None:
         self.leader, self.process, self.directory = leader, process, directory
         self._executions = 0
 
     def output(self) -> str:
-        return (self.directory / "worker.log").read_text(encoding="utf-8")
+        return self.process.output()
 
     def push(self, kind: str, payload: Any = "", **fields: Any) -> int:
         self._executions += 1
@@ -53,7 +33,7 @@ class Worker:
         return self._executions
 
     def result(self, execution: int) -> dict[str, Any]:
-        return until(lambda: next((item for item in self.leader.results if item["execution"] == str(execution)), None))
+        return wait_until(lambda: next((item for item in self.leader.results if item["execution"] == str(execution)), None))
 
     def run(self, kind: str, payload: Any = "", **fields: Any) -> dict[str, Any]:
         return self.result(self.push(kind, payload, **fields))
@@ -67,16 +47,15 @@ def python(directory: Path, *arguments: str, is_unreachable: bool = False) -> It
     """Runs Python in `directory`, and kills it after the block."""
     leader = Leader(stop_working_after="60s")
     leader.is_unreachable = is_unreachable
-    with jobtracker(leader.respond) as server, (directory / "worker.log").open("w") as log:
+    with jobtracker(leader.respond) as server:
         server.server.handle_error = lambda *_: None  # type: ignore[method-assign]  # Killed workers reset their connections.
         environment = {**os.environ, "PYTHONPATH": SEARCH_PATH, "RAFTSMAN_ADDR": server.address}
-        process = subprocess.Popen([sys.executable, *arguments], cwd=directory, env=environment, stdout=log, stderr=log)
+        process = Process(directory / "worker.log", sys.executable, *arguments, cwd=directory, env=environment)
         worker = Worker(leader, process, directory)
         try:
             yield worker
         finally:
-            process.kill()
-            process.wait()
+            process.stop()
             print(worker.output())
 
 

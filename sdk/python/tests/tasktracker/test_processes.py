@@ -13,9 +13,10 @@ from typing import IO, Any
 import pytest
 
 import process_jobs
+from python_kit import is_running, wait_until
 from raftsman import JobClient, TaskTracker, WorkerSetupError
 from raftsman.dev import DevCluster
-from workers import SEARCH_PATH, TIMEOUT, Worker, is_running, python, until, worker_command
+from workers import SEARCH_PATH, TIMEOUT, Worker, python, worker_command
 
 TARGET = "process_jobs:tracker"
 
@@ -38,14 +39,14 @@ def lock(tmp_path: Path) -> Iterator[IO[str]]:
 def hold_the_gil(worker: Worker, lock: IO[str], **fields: Any) -> tuple[int, list[int]]:
     """Returns the execution, and the pids of its child process and of a program that the job has started."""
     execution = worker.push("hold the GIL", lock.name, **fields)
-    until(lambda: len(worker.lines(execution)) == 2)
+    wait_until(lambda: len(worker.lines(execution)) == 2)
     return execution, [int(line) for line in worker.lines(execution)]
 
 
 def test_a_job_that_holds_the_gil_stops_neither_the_heartbeat_nor_its_neighbour(worker: Worker, lock: IO[str]) -> None:
     execution, _ = hold_the_gil(worker, lock)
     polls = len(worker.leader.polls)
-    until(lambda: sum(str(execution) in poll["running"] for poll in worker.leader.polls[polls:]) >= 10)
+    wait_until(lambda: sum(str(execution) in poll["running"] for poll in worker.leader.polls[polls:]) >= 10)
     assert worker.run("square", 3)["result"] == "9"
     lock.close()
     assert worker.result(execution)["action"] == "EXECUTE_SUCCESS"
@@ -76,7 +77,7 @@ def test_a_cancel_kills_the_child_and_its_programs_after_the_grace_period(worker
     execution, pids = hold_the_gil(worker, lock)
     worker.leader.stop(execution, "by ann")
     assert worker.result(execution)["error"].startswith(f"terminated: by ann; child process {pids[0]} was killed")
-    until(lambda: not any(map(is_running, pids)))
+    wait_until(lambda: not any(map(is_running, pids)))
 
 
 def test_a_timeout_kills_the_child(tmp_path: Path, lock: IO[str]) -> None:
@@ -112,7 +113,7 @@ def test_an_idle_child_that_has_died_fails_no_job(tmp_path: Path) -> None:
     with worker_command(tmp_path, TARGET) as worker:
         pid = int(worker.run("pid")["result"])
         os.kill(pid, signal.SIGKILL)
-        until(lambda: not is_running(pid) and not list(Path(f"/proc/{pid}/task").glob("*"))[1:])
+        wait_until(lambda: not is_running(pid) and not list(Path(f"/proc/{pid}/task").glob("*"))[1:])
         assert int(worker.run("pid")["result"]) != pid
 
 
@@ -120,14 +121,14 @@ def test_children_are_recycled_by_job_count_and_by_memory(tmp_path: Path) -> Non
     with worker_command(tmp_path, TARGET, "--max-jobs-per-child", "3", "--max-memory-per-child", "120MiB") as worker:
         pids = [int(worker.run("leak", size)["result"]) for size in (0, 0, 0, 120 << 20, 0)]
         assert pids[0] == pids[1] == pids[2] and len(set(pids)) == 3
-        until(lambda: not is_running(pids[0]) and not is_running(pids[3]))
+        wait_until(lambda: not is_running(pids[0]) and not is_running(pids[3]))
 
 
 def test_children_die_with_a_killed_parent(tmp_path: Path, lock: IO[str]) -> None:
     with worker_command(tmp_path, TARGET) as worker:
         _, pids = hold_the_gil(worker, lock)
         worker.process.kill()
-        until(lambda: not any(map(is_running, pids)))
+        wait_until(lambda: not any(map(is_running, pids)))
 
 
 def test_the_drain_deadline_kills_the_child_and_returns_its_job(tmp_path: Path, lock: IO[str]) -> None:
@@ -136,7 +137,7 @@ def test_the_drain_deadline_kills_the_child_and_returns_its_job(tmp_path: Path, 
         worker.process.terminate()
         assert worker.process.wait(TIMEOUT) == 0
         assert (worker.leader.returned, worker.leader.results) == ([(str(execution), "INTERRUPTED")], [])
-        until(lambda: not any(map(is_running, pids)))
+        wait_until(lambda: not any(map(is_running, pids)))
 
 
 def test_sigterm_to_every_process_still_lets_the_job_finish(tmp_path: Path, lock: IO[str]) -> None:
@@ -144,7 +145,7 @@ def test_sigterm_to_every_process_still_lets_the_job_finish(tmp_path: Path, lock
         execution, pids = hold_the_gil(worker, lock)
         os.kill(pids[0], signal.SIGTERM)
         worker.process.terminate()
-        until(lambda: worker.leader.polls[-1]["draining"])
+        wait_until(lambda: worker.leader.polls[-1]["draining"])
         lock.close()
         assert worker.result(execution)["action"] == "EXECUTE_SUCCESS"
         assert worker.process.wait(TIMEOUT) == 0
@@ -180,7 +181,7 @@ def test_a_script_can_use_processes(tmp_path: Path, start: str) -> None:
 def test_a_child_that_cannot_load_returns_its_job_and_ends_the_worker(tmp_path: Path) -> None:
     (tmp_path / "app.py").write_text(SCRIPT, encoding="utf-8")
     with worker_command(tmp_path, "app:tracker") as worker:
-        until(lambda: worker.leader.polls)
+        wait_until(lambda: worker.leader.polls)
         (tmp_path / "app.py").write_text("raise RuntimeError('half deployed')", encoding="utf-8")
         worker.run("parent")
         execution = worker.push("parent")
@@ -202,13 +203,13 @@ if os.path.exists("terminate"):
 """
     (tmp_path / "app.py").write_text(SCRIPT + terminate, encoding="utf-8")
     with worker_command(tmp_path, "app:tracker") as worker:
-        until(lambda: worker.leader.polls)
+        wait_until(lambda: worker.leader.polls)
         (tmp_path / "terminate").touch()
         worker.run("parent")
         execution = worker.push("parent")
-        until(lambda: str(execution) in worker.leader.polls[-1]["running"])
+        wait_until(lambda: str(execution) in worker.leader.polls[-1]["running"])
         (tmp_path / "assigned").touch()
-        until(lambda: worker.leader.returned or worker.leader.results[1:])
+        wait_until(lambda: worker.leader.returned or worker.leader.results[1:])
         worker.process.terminate()
         assert worker.process.wait(TIMEOUT) == 0
 
@@ -230,7 +231,7 @@ def buffer():
     with worker_command(tmp_path, "app:tracker") as worker:
         worker.run("buffer")
         worker.process.terminate()
-        until(lambda: worker.leader.polls[-1]["leave"])
+        wait_until(lambda: worker.leader.polls[-1]["leave"])
         (tmp_path / "exiting").touch()
         assert worker.process.wait(TIMEOUT) == 0
         assert (tmp_path / "flushed").exists()

@@ -10,9 +10,10 @@ from typing import Any
 import pytest
 
 from jobtracker import HANG_UP, Leader, Request, error_body, jobtracker
+from python_kit import wait_until
 from raftsman import Access, Gate, JobClient, NotAllowed, NotFound, Rejected, Steps, TaskTracker
 from raftsman.dev import DevCluster
-from workers import TIMEOUT, until
+from workers import TIMEOUT
 
 ACCEPTED = {"job_id": "42.0", "outcome": "ACCEPTED", "revision": 1, "feature_level": 99}
 
@@ -65,7 +66,7 @@ def test_restarts_and_replicas_change_nothing(raftsman_cluster: DevCluster) -> N
     with concurrent.futures.ThreadPoolExecutor(3) as threads:
         list(threads.map(start_and_stop, [replica("schedules") for _ in range(3)]))
     client.task("yearly").suspend()
-    until(lambda: client.task("hourly").info().state == "READY")
+    wait_until(lambda: client.task("hourly").info().state == "READY")
 
     def snapshot() -> dict[str, Any]:
         jobs = [client.job(job.job_id).info() for job in client.jobs(node_group="schedules")]
@@ -107,7 +108,7 @@ def test_registration_outlasts_an_outage_and_reports_a_denial(monkeypatch: pytes
         tracker = replica("outage", access=Access(server.address))
         running = threads.submit(tracker.run)
         try:
-            until(lambda: len(keys) >= 3 and tracker.healthy)
+            wait_until(lambda: len(keys) >= 3 and tracker.healthy)
             recovered.set()
             with pytest.raises(NotAllowed, match="cannot register schedule 'yearly'.*register_schedules=False"):
                 running.result(TIMEOUT)

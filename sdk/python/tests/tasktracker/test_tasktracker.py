@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from jobtracker import HANG_UP, Leader, error_body, jobtracker
+from python_kit import wait_until
 from raftsman import Access, Conflict, Failed, JobContext, Later, NotAllowed, Stopped, TaskTracker, current_job
-from workers import until
 
 
 @dataclass
@@ -415,4 +415,4 @@ def test_a_job_that_holds_the_gil_causes_a_warning_that_names_the_process_pool(
     tracker.job("crunch")(lambda: ctypes.PyDLL(None).usleep(400_000))
     with tracker:
         leader.push(1, "crunch", "")
-        until(lambda: 'use pool="processes"' in caplog.text)
+        wait_until(lambda: 'use pool="processes"' in caplog.text)

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from workers import TIMEOUT, is_running, until, worker_command
+from python_kit import is_running, wait_until
+from workers import TIMEOUT, worker_command
 
 APP = """
 import os, pathlib, time, raftsman
@@ -37,7 +38,7 @@ def project(tmp_path: Path) -> Path:
 def test_readiness_is_true_only_between_the_connection_and_the_drain(project: Path) -> None:
     options = ["--health-host", "127.0.0.1", "--health-port", "0", "--concurrency", "7", "--log-format", "<%(message)s>"]
     with worker_command(project, "app:create", *options, is_unreachable=True) as worker:
-        port = int(until(lambda: re.search(r"<serving .* on port (\d+)>", worker.output()))[1])
+        port = int(wait_until(lambda: re.search(r"<serving .* on port (\d+)>", worker.output()))[1])
 
         def status(path: str) -> int:
             with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT)) as connection:
@@ -46,11 +47,11 @@ def test_readiness_is_true_only_between_the_connection_and_the_drain(project: Pa
 
         assert (status("/readyz"), status("/livez"), status("/")) == (503, 200, 404)
         worker.leader.is_unreachable = False
-        until(lambda: status("/readyz") == 200)
+        wait_until(lambda: status("/readyz") == 200)
         execution = worker.push("wait")
-        until(lambda: worker.leader.polls[-1]["running"])
+        wait_until(lambda: worker.leader.polls[-1]["running"])
         worker.process.terminate()
-        until(lambda: status("/readyz") == 503)
+        wait_until(lambda: status("/readyz") == 503)
         assert status("/livez") == 200
         (project / "release").touch()
         assert worker.result(execution)["action"] == "EXECUTE_SUCCESS"
@@ -62,7 +63,7 @@ def test_reload_survives_a_syntax_error_and_runs_the_new_code(project: Path) -> 
     with worker_command(project, "app:tracker", "--reload", "--concurrency", "3") as worker:
         assert json.loads(worker.run("version")["result"])[0] == 1
         (project / "app.py").write_text("def broken(", encoding="utf-8")
-        until(lambda: "it restarts when a file changes" in worker.output())
+        wait_until(lambda: "it restarts when a file changes" in worker.output())
         assert "SyntaxError" in worker.output()
         (project / "app.new").write_text(APP.replace("[1,", "[2,"), encoding="utf-8")
         (project / "app.new").replace(project / "app.py")

@@ -12,11 +12,12 @@ from typing import Any, Callable
 import pytest
 
 from jobtracker import HANG_UP, Request, Responder, error_body, jobtracker
+from python_kit import wait_until
 from raftsman import AsyncJobClient, Conflict, JobClient, NotAllowed, OutcomeUnknown, Rejected
 from raftsman._api import _batching
 from raftsman._api._transport import Transport
 from raftsman.dev import DevCluster
-from workers import TIMEOUT, until
+from workers import TIMEOUT
 
 NOT_APPLIED = {"x-raftsman-outcome": "not-applied"}
 
@@ -52,7 +53,7 @@ class Scene:
 
     def queue(self, kind: str, *arguments: Any, **options: Any) -> Future[Any]:
         joined, future = self.joined, self.start(kind, *arguments, **options)
-        until(lambda: self.joined > joined)
+        wait_until(lambda: self.joined > joined)
         return future
 
     def outcomes(self, futures: list[Future[Any]]) -> list[Any]:

@@ -14,10 +14,11 @@ from typing import Any, Callable
 import pytest
 
 from jobtracker import HANG_UP, JobTracker, Leader, Request, error_body, jobtracker
+from python_kit import wait_until
 from raftsman import Access, AsyncJobClient, JobClient, TaskTracker
 from raftsman._api import _connection, _leader_watch, _transport
 from raftsman._api._connection import Connection
-from workers import TIMEOUT, until
+from workers import TIMEOUT
 
 ACCEPTED = {"job_id": "42.0", "outcome": "ACCEPTED", "revision": 1}
 Submit = Callable[[AsyncJobClient], Any]
@@ -68,7 +69,7 @@ def submit(request: pytest.FixtureRequest) -> Submit:
 
 def wait_for_report(client: AsyncJobClient, leader: str) -> None:
     watch = client.client._transport.router.watch
-    until(lambda: watch and watch.news.leader == leader)
+    wait_until(lambda: watch and watch.news.leader == leader)
 
 
 def key(node: JobTracker) -> str:
@@ -122,7 +123,7 @@ def test_a_slow_leader_is_neither_left_nor_subscribed_to(cluster: Cluster, submi
 
     def respond_late(_: Request) -> Any:
         wait_for_report(client, cluster.nodes[0].address)
-        until(lambda: [(node.subscriptions, node.open_subscriptions) for node in cluster.nodes] == [(1, 0), (1, 1), (1, 1)])
+        wait_until(lambda: [(node.subscriptions, node.open_subscriptions) for node in cluster.nodes] == [(1, 0), (1, 1), (1, 1)])
         return ACCEPTED
 
     cluster.serving[0] = respond_late
@@ -144,7 +145,7 @@ def test_fast_requests_and_single_addresses_subscribe_to_nothing(cluster: Cluste
 @pytest.mark.parametrize("end", ["close", "drop", "idle"])
 def test_subscriptions_end_with_their_use(cluster: Cluster, end: str, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster.elect(0, 1, 0, 1, 2)
-    cluster.serving[0] = lambda _: until(lambda: all(node.open_subscriptions for node in cluster.nodes[1:])) and ACCEPTED
+    cluster.serving[0] = lambda _: wait_until(lambda: all(node.open_subscriptions for node in cluster.nodes[1:])) and ACCEPTED
     client = JobClient(cluster.addresses)
     client.submit("k")
     if end == "close":
@@ -155,7 +156,7 @@ def test_subscriptions_end_with_their_use(cluster: Cluster, end: str, monkeypatc
     else:
         monkeypatch.setattr(_leader_watch, "_IDLE_AFTER", 0)
         cluster.elect(0, 1, 1, 2)
-    until(lambda: not any(node.open_subscriptions for node in cluster.nodes))
+    wait_until(lambda: not any(node.open_subscriptions for node in cluster.nodes))
 
 
 def test_a_tls_handshake_with_a_frozen_node_can_be_interrupted(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -177,7 +178,7 @@ def test_a_tasktracker_moves_its_poll_and_its_results(cluster: Cluster) -> None:
     tracker.job("freeze")(lambda: bool(cluster.serving.pop(0)))
     tracker.job("k")(lambda: None)
     with tracker:
-        until(lambda: all(node.open_subscriptions for node in cluster.nodes[1:]))
+        wait_until(lambda: all(node.open_subscriptions for node in cluster.nodes[1:]))
         old.push(1, "freeze")
         cluster.nodes[0].next("/v1/complete")
         cluster.serving[2] = new.respond

@@ -1,4 +1,7 @@
-"""A job's way by a client that was generated from the OpenAPI document: scripts/test/test-generated-client.sh makes it."""
+"""Usage: use_client.py URL
+
+Submits a job and reads its result with the client that generate_client.py has generated.
+"""
 
 import sys
 
@@ -14,5 +17,5 @@ with Client(base_url=sys.argv[1], raise_on_unexpected_status=True) as client:
     assert (ended.state, ended.run.result) == (JobState.SUCCEEDED, {"order": 7}), ended
     assert get_job.sync(submitted.job_id, client=client).job.spec.task_id == "first"
     assert [job.job_id for job in list_jobs.sync(client=client).jobs] == [submitted.job_id]
-    refused = submit_job.sync(client=client, body=Job(kind="echo", node_group="default", task_id="a\nb"))
-    assert (refused.error.code, refused.error.status) == (400, "INVALID_ARGUMENT"), refused
+    rejected = submit_job.sync(client=client, body=Job(kind="echo", node_group="default", task_id="a\nb"))
+    assert (rejected.error.code, rejected.error.status) == (400, "INVALID_ARGUMENT"), rejected
