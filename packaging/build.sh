@@ -1,19 +1,20 @@
 #!/usr/bin/env bash
-# Packs a built program: `build.sh PROGRAM DIRECTORY` puts a Debian package and a plain archive into the directory.
+# Usage: build.sh BINARY OUTPUT_DIR
 #
-# Name, version and description are those of Cargo.toml; what both have in them is laid out once. The Debian package is left out
-# where there is no dpkg. LEVEL=1 compresses quickly.
+# Builds an archive and a Debian package with the same files. Their name, version and description come from Cargo.toml. The Debian
+# package is skipped on a system without dpkg. LEVEL=1 compresses quickly.
 set -euo pipefail
+# shellcheck source=packaging/common.sh
+. "$(dirname "$0")/common.sh"
 program=$(realpath "$1")
+require_self_contained "$program"
 mkdir -p "$2"
 out=$(realpath "$2")
 cd "$(dirname "$0")"
 
-say() { echo "package: $*" >&2; }
-field() { sed -n "/^\[package\]/,/^\[features\]/ s/^$1 = \"\(.*\)\"/\1/p" ../Cargo.toml; }
-
-name=$(field name)
-version=$(field version)
+name=$(cargo_field name)
+version=$(cargo_field version)
+description=$(cargo_field description)
 # The same commit gives the same bytes.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2> /dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
@@ -61,10 +62,9 @@ Architecture: $architecture
 Section: admin
 Priority: optional
 Maintainer: ${DEBFULLNAME:-$name} <${DEBEMAIL:-root@localhost}>
-Homepage: $(field repository)
 Installed-Size: $(du -sk --exclude=DEBIAN "$root" | cut -f 1)
 Depends: $needs, adduser
 Recommends: ca-certificates
-Description: $(field description)
+Description: $description
 CONTROL
 dpkg-deb --root-owner-group -z"${LEVEL:-6}" --build "$root" "$out/${name}_${version}_$architecture.deb" >&2

@@ -13,10 +13,7 @@ fail() { say "$*" >&2; exit 1; }
 # debootstrap is where only root looks.
 PATH=$PATH:/usr/sbin:/sbin
 if ! type debootstrap systemd-nspawn ssh ip > /dev/null 2>&1; then
-    say "installing debootstrap, systemd-container, ssh and ip"
-    apt-get update -qq
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
-        debootstrap systemd-container openssh-client iproute2 > /dev/null
+    ../scripts/test/apt.sh install debootstrap systemd-container openssh-client iproute2
 fi
 
 work=$(mktemp -d)

@@ -1,5 +1,5 @@
 # One image with the JobTracker, the TaskTracker and the command line, built from the Debian package of `make package`:
-#   docker build -t raftsman -f packaging/container/Dockerfile ~/.cache/raftsman/target/package
+#   docker build -t raftsman -f packaging/container/Dockerfile target/package
 # Set DEBIAN to the Debian release on which the package was built.
 ARG DEBIAN=bookworm
 FROM debian:${DEBIAN}-slim
@@ -18,7 +18,6 @@ RUN --mount=type=bind,target=/package \
 
 LABEL org.opencontainers.image.title="Raftsman" \
       org.opencontainers.image.description="A replicated job scheduler and queue" \
-      org.opencontainers.image.source="https://github.com/raftsman/raftsman" \
       org.opencontainers.image.licenses="Apache-2.0"
 
 # Listen on all interfaces, because loopback is unreachable from outside the container. The operator must still enable TLS and tokens,

@@ -8,7 +8,6 @@
   <packaging>pom</packaging>
   <name>Raftsman for Java</name>
   <description>Submit jobs to a Raftsman cluster and execute them.</description>
-  <url>https://github.com/raftsman/raftsman</url>
   <licenses>
     <license>
       <name>Apache-2.0</name>

@@ -5,6 +5,4 @@ type: application
 version: 0.1.0
 appVersion: "0.1.0"
 kubeVersion: ">=1.27.0-0"
-home: https://github.com/raftsman/raftsman
-sources: [https://github.com/raftsman/raftsman]
 keywords: [scheduler, queue, cron, raft]

@@ -1,0 +1,125 @@
+#!/usr/bin/env bash
+# Usage: release.sh BINARY OUTPUT_DIR
+#
+# Builds the release files and their checksums into one folder, and publishes nothing. docs/internals/releasing.md lists the files.
+# The SDK packages come from the last commit. LEVEL=1 compresses quickly.
+set -euo pipefail
+# shellcheck source=packaging/common.sh
+. "$(dirname "$0")/common.sh"
+[ $# = 2 ] || fail "usage: release.sh BINARY OUTPUT_DIR"
+binary=$(realpath "$1")
+destination=$(realpath -m "$2")
+cd "$REPOSITORY"
+
+PYTHON_PACKAGES=(auditwheel==6.8.2 flit_core==3.12.0 wheel==0.48.0)
+TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/release
+export PIP_DISABLE_PIP_VERSION_CHECK=1
+
+check_inputs() {
+    require_self_contained "$binary"
+    local actual missing=()
+    actual=$("$binary" --version)
+    [[ "$actual " == "raftsman $version "* ]] || fail "$binary is \"$actual\", but Cargo.toml has version $version; rebuild it"
+    git diff --quiet HEAD || say "warning: the SDK packages will not contain the uncommitted changes"
+    command -v npm > /dev/null || missing+=(nodejs npm)
+    command -v javac > /dev/null || missing+=(default-jdk-headless)
+    command -v mvn > /dev/null || missing+=(maven)
+    command -v xz > /dev/null || missing+=(xz-utils)
+    python3 -c 'import ensurepip' 2> /dev/null || missing+=(python3-venv)
+    [ ${#missing[@]} = 0 ] || scripts/test/apt.sh install "${missing[@]}"
+}
+
+install_python_tools() {
+    [ "$(cat "$TOOLS/installed" 2> /dev/null)" != "${PYTHON_PACKAGES[*]}" ] || return 0
+    python3 -m venv --clear "$TOOLS"
+    "$TOOLS/bin/pip" install --quiet "${PYTHON_PACKAGES[@]}"
+    echo "${PYTHON_PACKAGES[*]}" > "$TOOLS/installed"
+}
+
+# Usage: archive NAME PARENT DIRECTORY
+archive() { tar -czf "$files/$1.tar.gz" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -C "$2" "$3"; }
+
+build_server() { packaging/build.sh "$binary" "$files"; }
+
+build_python() {
+    install_python_tools
+    "$TOOLS/bin/pip" wheel --quiet --no-build-isolation --no-deps --no-index --wheel-dir "$files" "$source/sdk/python"
+    [ -f "$files/raftsman-$version-py3-none-any.whl" ] || fail "sdk/python/pyproject.toml must have version $version"
+    PATH=$TOOLS/bin:$PATH packaging/wheel.sh "$binary" "$files"
+}
+
+build_typescript() {
+    cd "$source/sdk/typescript"
+    cp "$source/LICENSE" .
+    npm pack --silent --pack-destination "$files"
+    [ -f "$files/raftsman-$version.tgz" ] || fail "sdk/typescript/package.json must have version $version"
+}
+
+# The archive has the layout of a Maven repository.
+build_java() {
+    cd "$source/sdk/java"
+    # shellcheck source=sdk/java/cache.sh
+    . ./cache.sh
+    MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC ${MAVEN_OPTS:-}" maven -Dmaven.test.skip package
+    local group=$work/maven/io/github/raftsman pom module
+    install -D -m 644 pom.xml "$group/raftsman-parent/$version/raftsman-parent-$version.pom"
+    install -m 644 "$source/LICENSE" "$group"
+    for pom in */pom.xml; do
+        module=${pom%/*}
+        [ -f "$out/$module/$module-$version.jar" ] || fail "sdk/java/$pom must have version $version"
+        install -D -m 644 "$pom" "$group/$module/$version/$module-$version.pom"
+        install -m 644 "$out/$module/$module-$version.jar" "$group/$module/$version"
+    done
+    archive "raftsman-$version-java" "$work/maven" io
+}
+
+build_go() {
+    local name=raftsman-$version-go
+    cp -R "$source/sdk/go" "$work/$name"
+    cp "$source/LICENSE" "$work/$name"
+    archive "$name" "$work" "$name"
+}
+
+# Waits for all parts, so that none is still writing when the work directory is deleted.
+build_in_parallel() {
+    local part status=0
+    local -A pids
+    for part in "$@"; do
+        ("build_$part") > "$work/$part.log" 2>&1 &
+        pids[$part]=$!
+    done
+    for part in "$@"; do
+        wait "${pids[$part]}" || { status=1; cat "$work/$part.log" >&2; say "the $part package failed"; }
+    done
+    return $status
+}
+
+# Replaces the files of the previous run, and leaves any other files in the folder alone.
+move_to_destination() {
+    mkdir -p "$destination"
+    cd "$destination"
+    [ ! -f SHA256SUMS ] || awk '$2 ~ "^raftsman[-_][^/]*$" { print $2 }' SHA256SUMS | xargs rm -f
+    mv "$files"/* .
+}
+
+version=$(cargo_field version)
+commit_time=$(git log -1 --format=%ct) || fail "a release must be built in a git clone"
+export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$commit_time}
+check_inputs
+
+umask 022
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+files=$work/files source=$work/raftsman-$version
+mkdir "$files"
+# The Rust SDK consists of several crates of the workspace, so the source archive is its package.
+git -c tar.umask=022 archive --prefix "raftsman-$version/" --output "$files/raftsman-$version-source.tar.gz" HEAD
+tar -xf "$files/raftsman-$version-source.tar.gz" -C "$work"
+build_in_parallel server python typescript java go
+compgen -G "$files/*.deb" > /dev/null || say "SKIPPED the Debian package: dpkg is not installed"
+
+chmod 644 "$files"/*
+(cd "$files" && sha256sum raftsman* > SHA256SUMS)
+move_to_destination
+say "the release files are in $destination"
+cat SHA256SUMS
