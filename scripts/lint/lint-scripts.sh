@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Lints the shell scripts with shellcheck, and what is in Python with ruff. Both are taken from the machine, else from their wheels.
+# Lints shell scripts with shellcheck, Python with ruff and mypy, and GitHub workflows with actionlint. It installs missing linters.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 SHELLCHECK=0.11.0.1
 RUFF=0.17.8
+ACTIONLINT=1.7.12
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}
 export PATH="$TOOLS/bin:$PATH"
 
@@ -23,3 +24,8 @@ if has ruff; then
     ruff check --quiet --exclude 'tests/released/*/*' .
     echo "ruff: ok"
 fi
+scripts/lint/lint-python.sh
+
+actionlint=$(command -v actionlint || scripts/lint/go-tool.sh actionlint "$ACTIONLINT" "github.com/rhysd/actionlint/cmd/actionlint@v$ACTIONLINT")
+"$actionlint" .github/workflows/*.yml
+echo "actionlint: ok"

@@ -3,16 +3,17 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 STATICCHECK_VERSION=v0.7.0
+# The name of the same version on conda-forge.
+STATICCHECK_RELEASE=2026.1
 # This version of staticcheck needs a newer Go than the SDK does.
 STATICCHECK_GO=1.25
 
 PATH=$(./find-go.sh "$STATICCHECK_GO"):$PATH
-tools=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/staticcheck-$STATICCHECK_VERSION
-[ -x "$tools/staticcheck" ] || GOBIN=$tools go install "honnef.co/go/tools/cmd/staticcheck@$STATICCHECK_VERSION"
+staticcheck=$(../../scripts/lint/go-tool.sh staticcheck "$STATICCHECK_RELEASE" "honnef.co/go/tools/cmd/staticcheck@$STATICCHECK_VERSION")
 
 unformatted=$(gofmt -l .)
 [ -z "$unformatted" ] || { echo "these files are not formatted; run gofmt -w on them: $unformatted" >&2; exit 1; }
 for module in . recipes; do
-    (cd "$module" && go vet ./... && "$tools/staticcheck" -checks all ./...)
+    (cd "$module" && go vet ./... && "$staticcheck" -checks all ./...)
 done
 echo "Go lint: ok"

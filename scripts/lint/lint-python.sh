@@ -1,0 +1,11 @@
+#!/usr/bin/env bash
+# Checks the types of the Python test kit and of the programs that use it. Each SDK's lint.sh covers its own Python code.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+tools=$(sdk/conformance/venv.sh)
+
+check() { MYPYPATH=tests "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary "$@"; }
+
+check tests/python_kit tests/containers/{api_server,init_process,overrides}.py tests/openapi/{fuzz,generate_client}.py
+check benches/realistic benches/{restore,sdk_java,versions}.py
+echo "mypy: ok"
