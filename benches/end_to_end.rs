@@ -1,383 +1,259 @@
 //! Measures the whole path of a job through three replicas: submit, fsync on a majority, dispatch, execution,
-//! completion and acknowledgement.
+//! completion and acknowledgement. It checks every executed job against the run history.
 //!
-//! Three JobTrackers, one TaskTracker with a FailStore, and the client run as separate processes on loopback,
-//! with default settings and real data directories. Run history, client sessions and fsync before each
-//! acknowledgement are enabled. At the end, the benchmark checks every job against the run history and prints
-//! one line of JSON.
-//!
-//! Options:
-//!
-//! - `--seconds N` and `--callers N` set the duration and the number of concurrent submits.
-//! - `--only peak` measures only the peak throughput.
-//! - `--only sweep` measures latency against throughput.
-//! - `--only worst` measures the peak with large payloads and with many node groups.
+//! - `--only LIST` selects phases. The default is `unloaded,peak,half`.
+//!   - `unloaded`: the latency of one job at a time.
+//!   - `peak`: the peak throughput, and the CPU time and writes per job.
+//!   - `half`: the peak, and then the latency at half of it.
+//!   - `payloads`: the peak with payloads of up to 1 MiB.
+//!   - `unbatched`: submits per second with one job per request, from 256 callers. These jobs do not run.
+//! - `--seconds N` and `--callers N` set the duration of a phase and the number of concurrent batched submits.
 //! - `--after N` runs N jobs before the measurement starts.
-//! - `--kept N` lowers the retention to N finished runs. N must exceed the number of measured jobs, because
-//!   each of them is looked up.
+//! - `--secure` enables tokens, and TLS on both ports. It cannot be combined with `unbatched`.
+//!
+//! `--retained` must exceed the number of measured jobs, because each of them is looked up.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
-mod harness;
-
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use harness::job_starts::Start;
-use harness::load::{CALLERS, Load, PAYLOAD_BYTES, Submitted};
-use harness::percentiles::Times;
-use harness::usage::{cpu_us, machine_busy_us};
-use harness::verification::{Verdict, verify};
-use harness::write_stats::WriteStats;
-use harness::{BenchCluster, TaskTracker, pause};
-use tokio::time::MissedTickBehavior;
+use raftsman::JobClient;
+use raftsman_benches::job_starts::Start;
+use raftsman_benches::load::{CALLERS, Load, PAYLOAD_BYTES, Submitted, payload};
+use raftsman_benches::percentiles::Times;
+use raftsman_benches::usage::{cpu_us, host_busy_us};
+use raftsman_benches::verification::verify;
+use raftsman_benches::write_stats::WriteStats;
+use raftsman_benches::{BenchCluster, Worker, option, pause};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior};
 
-const SECONDS: u64 = 6;
-/// Jobs before the measured ones, so that connections, sessions and allocators are warm.
+const PHASES: [&str; 5] = ["unloaded", "peak", "half", "payloads", "unbatched"];
+/// Unmeasured jobs run for this long first, to warm up connections, sessions and allocators.
 const WARM_UP: Duration = Duration::from_millis(1_500);
-/// Unloaded: one job at a time.
-const TRICKLE_JOBS: usize = 1_000;
-const TRICKLE_EVERY: Duration = Duration::from_millis(5);
-/// What `--only` may name; without it there are the first three.
-const PHASES: [&str; 5] = ["unloaded", "peak", "half", "sweep", "worst"];
-/// The payloads of the worst cases up to the largest that is allowed, and how many bytes of them may be under way.
-const PAYLOADS: [usize; 6] = [PAYLOAD_BYTES, 1 << 10, 8 << 10, 64 << 10, 256 << 10, 1 << 20];
-const UNDER_WAY_BYTES: usize = 32 << 20;
-/// Node groups that have a job each, beside the one that is measured.
-const GROUPS: [usize; 4] = [0, 1_000, 10_000, 100_000];
-/// The points of the sweep, of the peak.
-const SWEEP_PERCENT: [u32; 6] = [5, 10, 25, 50, 70, 90];
+const UNLOADED_WARM_UP_JOBS: u64 = 100;
+const UNLOADED_JOBS: u64 = 1_000;
+const UNLOADED_INTERVAL: Duration = Duration::from_millis(5);
+/// The last size is the largest that a cluster accepts.
+const PAYLOAD_SIZES: [usize; 6] = [PAYLOAD_BYTES, 1 << 10, 8 << 10, 64 << 10, 256 << 10, 1 << 20];
+/// Large payloads use fewer callers to stay within this limit.
+const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
+const UNBATCHED_CALLERS: usize = 256;
+const UNBATCHED_CONNECTIONS: usize = 8;
+const ONE_MONTH: Duration = Duration::from_secs(30 * 24 * 3600);
 
 fn main() -> anyhow::Result<()> {
-    harness::run(bench)
+    raftsman_benches::run(&["--only", "--seconds", "--callers", "--after", "--secure"], bench())
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let callers = harness::option("--callers", CALLERS)?;
-    let seconds = harness::option("--seconds", SECONDS)?;
-    let only = harness::option("--only", String::new())?;
-    anyhow::ensure!(
-        only.is_empty() || PHASES.contains(&only.as_str()),
-        "--only {only}: there is {}",
-        PHASES.join(", ")
-    );
-    let wanted = |phase: &str| only.is_empty() || only == phase;
-    let after = harness::option("--after", 0)?;
-    let mut stage = BenchCluster::set().await?;
-    let mut right = true;
-    let passed = Load::on(&stage.client, "passed");
-    stage.pass(&passed, "passed", after).await?;
-    let mut json = vec![harness::title("end_to_end")];
-    if wanted("unloaded") {
-        let latency = unloaded(&mut stage).await?;
-        latency.print("unloaded, one job every 5 ms");
-        right &= latency.verdict.is_right();
-        json.extend(latency.json("unloaded"));
+    let callers = option("--callers", CALLERS)?;
+    let time = Duration::from_secs(option("--seconds", 6)?);
+    let only = option("--only", "unloaded,peak,half".to_owned())?;
+    for phase in only.split(',') {
+        anyhow::ensure!(
+            PHASES.contains(&phase),
+            "unknown phase {phase:?}; choose from {}",
+            PHASES.join(", ")
+        );
     }
-    if wanted("peak") || wanted("half") || only == "sweep" {
-        let load = Load::on(&stage.client, "peak");
-        let peak = peak(&mut stage, load, "peak", callers, Duration::from_secs(seconds)).await?;
-        peak.print(callers);
-        right &= peak.verdict.is_right();
-        json.extend(peak.json());
-        if wanted("half") {
-            let rate = peak.jobs_per_second() / 2.0;
-            let latency = at_rate(&mut stage, "half", rate, Duration::from_secs(seconds)).await?;
-            latency.print("at half of the peak");
-            right &= latency.verdict.is_right();
-            json.extend(latency.json("half"));
-        }
-        if only == "sweep" {
-            let curve = sweep(&mut stage, peak.jobs_per_second(), Duration::from_secs(seconds)).await?;
-            right &= curve.iter().all(|point| point.latency.verdict.is_right());
-            draw(&curve);
-            let points = curve.iter().map(|point| {
-                let latency = point.latency.json("at").join(",");
-                format!("{{\"jobs_per_second\":{:.0},{latency}}}", point.jobs_per_s)
-            });
-            json.push(format!("\"sweep\":[{}]", points.collect::<Vec<_>>().join(",")));
+    let selects = |phase: &str| only.split(',').any(|name| name == phase);
+    let cluster = BenchCluster::start().await?;
+    cluster.fill_history(&Load::on(&cluster.client, "history"), "history", option("--after", 0)?).await?;
+    let mut summary = json!({ "bench": "end_to_end" });
+    if selects("unloaded") {
+        summary["unloaded"] = unloaded(&cluster).await?;
+    }
+    if selects("peak") || selects("half") {
+        let peak = Peak::measure(&cluster, "peak", PAYLOAD_BYTES, (callers, time)).await?;
+        summary["peak"] = peak.report();
+        if selects("half") {
+            summary["half"] = at_rate(&cluster, peak.jobs_per_second() / 2.0, time).await?;
         }
     }
-    if only == "worst" {
-        let (curves, worst_is_right) = worst(&mut stage, callers, Duration::from_secs(seconds)).await?;
-        right &= worst_is_right;
-        json.extend(curves);
+    if selects("payloads") {
+        for bytes in PAYLOAD_SIZES {
+            let callers = callers.min(IN_FLIGHT_BYTES_MAX / bytes);
+            let peak = Peak::measure(&cluster, &format!("payloads{bytes}"), bytes, (callers, time)).await?;
+            summary["payloads"][bytes.to_string()] = peak.report();
+        }
     }
-    println!("{{{}}}", json.join(","));
-    anyhow::ensure!(right, "a promise was broken: see LOST and DOUBLED above");
+    if selects("unbatched") {
+        summary["unbatched"] = unbatched(&cluster, time).await?;
+    }
+    println!("{summary}");
     Ok(())
 }
 
-/// The results for one group of jobs.
-struct RunResult {
-    submitted: Vec<Submitted>,
-    starts: Vec<Start>,
-    verdict: Verdict,
-}
-
-/// Waits for the rest, then checks.
-async fn finish(
-    stage: &BenchCluster,
-    group: &str,
-    tracker: TaskTracker,
-    submitted: Vec<Submitted>,
-) -> anyhow::Result<RunResult> {
-    let starts = tracker.end()?;
-    let verdict = verify(&stage.client, group, &submitted, &starts).await?;
-    Ok(RunResult { submitted, starts, verdict })
-}
-
-/// One job at a time, one every `every`.
-async fn trickle(load: &Load, jobs: usize, every: Duration) -> Vec<Submitted> {
-    let mut beat = tokio::time::interval(every);
-    beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut done = Vec::with_capacity(jobs);
-    for _ in 0..jobs {
-        beat.tick().await;
-        done.push(load.submit().await);
-    }
-    done
-}
-
-struct Latency {
-    ack: Times,
-    start: Times,
-    verdict: Verdict,
-}
-
-impl Latency {
-    fn of(run: RunResult) -> Latency {
-        let acked = run.submitted.iter().filter_map(|one| Some(one.acked.as_ref().ok()? - one.at_ns));
-        let ack = Times::of_ns(acked);
-        let mut at = vec![0; run.submitted.iter().map(|one| one.job + 1).max().unwrap_or(0) as usize];
-        run.submitted.iter().for_each(|one| at[one.job as usize] = one.at_ns);
-        let started = |start: &Start| start.at_ns.saturating_sub(at[start.job as usize]);
-        Latency { ack, start: Times::of_ns(run.starts.iter().map(started)), verdict: run.verdict }
-    }
-
-    fn print(&self, what: &str) {
-        println!("{what}");
-        println!("  submit to ack    {}", self.ack);
-        println!("  submit to start  {}", self.start);
-        self.verdict.report();
-    }
-
-    fn json(&self, prefix: &str) -> Vec<String> {
-        let one = |name: &str, times: &Times| {
-            let [p50, p99, p999] = [50.0, 99.0, 99.9].map(|percent| times.percentile(percent));
-            format!("\"{prefix}_{name}_ms\":{{\"p50\":{p50:.3},\"p99\":{p99:.3},\"p999\":{p999:.3}}}")
-        };
-        vec![one("ack", &self.ack), one("start", &self.start)]
-    }
-}
-
-async fn unloaded(stage: &mut BenchCluster) -> anyhow::Result<Latency> {
+async fn unloaded(cluster: &BenchCluster) -> anyhow::Result<Value> {
+    println!("unloaded, one job every {UNLOADED_INTERVAL:?}");
     let group = "unloaded";
-    let mut tracker = stage.tasktracker(group)?;
-    let load = Load::on(&stage.client, group);
-    let mut submitted = trickle(&load, 100, TRICKLE_EVERY).await;
-    let warm = submitted.len() as u64;
-    submitted.extend(trickle(&load, TRICKLE_JOBS, TRICKLE_EVERY).await);
-    tracker.drain(submitted.len() as u64)?;
-    let mut run = finish(stage, group, tracker, submitted).await?;
-    run.submitted.retain(|one| one.job >= warm);
-    run.starts.retain(|start| start.job >= warm);
-    Ok(Latency::of(run))
-}
-
-/// The latency at one constant job rate.
-struct SweepPoint {
-    jobs_per_s: f64,
-    latency: Latency,
-}
-
-async fn sweep(stage: &mut BenchCluster, peak: f64, time: Duration) -> anyhow::Result<Vec<SweepPoint>> {
-    let mut curve = Vec::new();
-    for percent in SWEEP_PERCENT {
-        let jobs_per_s = peak * f64::from(percent) / 100.0;
-        let latency = at_rate(stage, &format!("at{percent}"), jobs_per_s, time).await?;
-        latency.print(&format!("at {percent} % of the peak, {jobs_per_s:.0} jobs/s"));
-        curve.push(SweepPoint { jobs_per_s, latency });
-    }
-    Ok(curve)
-}
-
-/// The peak far from what is usual: its curve over the size of payloads, and over the number of other node groups.
-async fn worst(
-    stage: &mut BenchCluster,
-    callers: usize,
-    time: Duration,
-) -> anyhow::Result<(Vec<String>, bool)> {
-    let (mut of_payloads, mut of_groups, mut right) = (Vec::new(), Vec::new(), true);
-    for bytes in PAYLOADS {
-        let (group, callers) = (format!("payloads{bytes}"), callers.min(UNDER_WAY_BYTES / bytes));
-        let load = Load::on(&stage.client, &group).with_payloads_of(bytes);
-        let peak = peak(stage, load, &group, callers, time).await?;
-        let rate = peak.jobs_per_second();
-        let mb_per_s = rate * bytes as f64 / 1e6;
-        println!("payloads of {bytes} bytes: {rate:.0} jobs/s, {mb_per_s:.1} MB/s, {callers} under way");
-        right &= peak.verdict.is_right();
-        of_payloads.push(format!("[{bytes},{rate:.0}]"));
-    }
-    let mut others = 0;
-    for groups in GROUPS {
-        let names: Vec<String> = (others..groups).map(|group| format!("other{group}")).collect();
-        if !names.is_empty() {
-            let jobs = names.len() as u64;
-            let ended = Load::over(&stage.client, names).submit_all(callers, jobs).join_all().await;
-            ended.into_iter().collect::<anyhow::Result<Vec<()>>>()?;
+    let (mut worker, load) = (Worker::start(cluster, group)?, Load::on(&cluster.client, group));
+    let submitter = tokio::spawn(async move {
+        let mut interval = tokio::time::interval(UNLOADED_INTERVAL);
+        interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut submitted = Vec::new();
+        for _ in 0..UNLOADED_WARM_UP_JOBS + UNLOADED_JOBS {
+            interval.tick().await;
+            submitted.push(load.submit().await);
         }
-        others = groups;
-        let group = format!("among{groups}");
-        let peak = peak(stage, Load::on(&stage.client, &group), &group, callers, time).await?;
-        let rate = peak.jobs_per_second();
-        println!("among {groups} other node groups: {rate:.0} jobs/s");
-        right &= peak.verdict.is_right();
-        of_groups.push(format!("[{groups},{rate:.0}]"));
-    }
-    let curve =
-        |name: &str, points: Vec<String>| format!("\"jobs_per_second_by_{name}\":[{}]", points.join(","));
-    Ok((vec![curve("payload_bytes", of_payloads), curve("other_groups", of_groups)], right))
+        submitted
+    });
+    let submitted = submitter.await?;
+    worker.drain(submitted.len() as u64).await?;
+    let starts = verified_starts(cluster, group, worker, &submitted).await?;
+    Ok(report_latency(&submitted, &starts, UNLOADED_WARM_UP_JOBS))
 }
 
-/// As a chart that Markdown viewers draw.
-fn draw(curve: &[SweepPoint]) {
-    let list = |value: &dyn Fn(&SweepPoint) -> f64| {
-        curve.iter().map(|point| format!("{:.1}", value(point))).collect::<Vec<_>>().join(", ")
-    };
-    let most = curve.iter().map(|point| point.latency.start.percentile(99.0)).fold(1.0, f64::max);
-    println!("```mermaid");
-    println!("xychart-beta");
-    println!("  title \"Submit to start against throughput: p50 and p99\"");
-    println!("  x-axis \"1,000 jobs/s\" [{}]", list(&|point| point.jobs_per_s / 1000.0));
-    println!("  y-axis \"ms\" 0 --> {most:.0}");
-    println!("  line [{}]", list(&|point| point.latency.start.percentile(50.0)));
-    println!("  line [{}]", list(&|point| point.latency.start.percentile(99.0)));
-    println!("```");
+async fn at_rate(cluster: &BenchCluster, jobs_per_second: f64, time: Duration) -> anyhow::Result<Value> {
+    println!("a constant load of {jobs_per_second:.0} jobs/s");
+    let group = "half";
+    let (mut worker, load) = (Worker::start(cluster, group)?, Load::on(&cluster.client, group));
+    let mut submitted = load.at_rate(jobs_per_second, tokio::time::sleep(WARM_UP)).await?;
+    let warm_up_jobs = load.count();
+    submitted.extend(load.at_rate(jobs_per_second, tokio::time::sleep(time)).await?);
+    worker.drain(load.count()).await?;
+    let starts = verified_starts(cluster, group, worker, &submitted).await?;
+    Ok(report_latency(&submitted, &starts, warm_up_jobs))
 }
 
-async fn at_rate(
-    stage: &mut BenchCluster,
+/// Stops a drained worker, and returns its job starts. It fails if a job was lost or duplicated.
+async fn verified_starts(
+    cluster: &BenchCluster,
     group: &str,
-    jobs_per_s: f64,
-    time: Duration,
-) -> anyhow::Result<Latency> {
-    let mut tracker = stage.tasktracker(group)?;
-    let load = Load::on(&stage.client, group);
-    let warm_up = load.flow(jobs_per_s, tokio::time::sleep(WARM_UP)).await;
-    let warm = warm_up.len() as u64;
-    let mut submitted = load.flow(jobs_per_s, tokio::time::sleep(time)).await;
-    submitted.extend(warm_up);
-    tracker.drain(submitted.len() as u64)?;
-    let mut run = finish(stage, group, tracker, submitted).await?;
-    run.submitted.retain(|one| one.job >= warm);
-    run.starts.retain(|start| start.job >= warm);
-    Ok(Latency::of(run))
+    worker: Worker,
+    submitted: &[Submitted],
+) -> anyhow::Result<Vec<Start>> {
+    let starts = worker.finish().await?;
+    let verdict = verify(&cluster.client, group, submitted, &starts).await?;
+    verdict.report();
+    verdict.check()?;
+    Ok(starts)
 }
 
+/// Prints the latency of the jobs after the warm-up, and returns it as JSON.
+fn report_latency(submitted: &[Submitted], starts: &[Start], warm_up_jobs: u64) -> Value {
+    let measured = || submitted.iter().filter(|submit| submit.job >= warm_up_jobs);
+    let submit_times: BTreeMap<u64, u64> = measured().map(|submit| (submit.job, submit.at_ns)).collect();
+    let ack = Times::of_ns(measured().filter_map(|submit| Some(submit.acked.as_ref().ok()? - submit.at_ns)));
+    let delay = |start: &Start| Some(start.at_ns.saturating_sub(*submit_times.get(&start.job)?));
+    let start = Times::of_ns(starts.iter().filter_map(delay));
+    println!("  submit to ack    {ack}");
+    println!("  submit to start  {start}");
+    json!({ "ack_ms": ack.json(), "start_ms": start.json() })
+}
+
+/// One measurement at full load.
 struct Peak {
     jobs: u64,
-    /// From the first submit to the last acknowledged submit, and to the last acknowledged completion.
-    submitting: Duration,
-    whole: Duration,
+    /// The time from the first submit to the last acknowledged completion.
+    duration: Duration,
     cpu_us: Vec<(String, u64)>,
-    others_cores: f64,
+    /// The CPU usage of unrelated processes.
+    other_cores: f64,
     writes: WriteStats,
-    verdict: Verdict,
 }
 
 impl Peak {
+    async fn measure(
+        cluster: &BenchCluster,
+        group: &str,
+        payload_bytes: usize,
+        (callers, time): (usize, Duration),
+    ) -> anyhow::Result<Peak> {
+        println!("peak with payloads of {payload_bytes} bytes and {callers} submits in flight");
+        // The warm-up has its own worker, because only a drain shows that all results are acknowledged.
+        let mut worker = Worker::start(cluster, "warm-up")?;
+        let warm_up = Load::on(&cluster.client, "warm-up").saturate(callers, WARM_UP).await;
+        worker.drain(warm_up.len() as u64).await?;
+        drop(worker);
+
+        let mut worker = Worker::start(cluster, group)?;
+        let load = Load::on(&cluster.client, group).with_payloads_of(payload_bytes);
+        pause(500).await;
+        let processes = cluster.processes(std::slice::from_ref(&worker));
+        let used = || processes.iter().map(|(_, pid)| cpu_us(*pid)).collect::<Result<Vec<_>, _>>();
+        let (before, busy_before, writes_before) = (used()?, host_busy_us()?, cluster.writes().await?);
+        let submitted = load.saturate(callers, time).await;
+        let drained_ns = worker.drain(load.count()).await?;
+        let (after, busy) = (used()?, host_busy_us()? - busy_before);
+        let writes = cluster.writes().await? - writes_before;
+        verified_starts(cluster, group, worker, &submitted).await?;
+
+        let began_ns = submitted.iter().map(|submit| submit.at_ns).min().unwrap_or(0);
+        let duration = Duration::from_nanos(drained_ns - began_ns);
+        let cpu: Vec<u64> = after.iter().zip(before).map(|(after, before)| after - before).collect();
+        let other_cores = busy.saturating_sub(cpu.iter().sum()) as f64 / 1e6 / duration.as_secs_f64();
+        let cpu_us = processes.into_iter().map(|(name, _)| name).zip(cpu).collect();
+        Ok(Peak { jobs: load.count(), duration, cpu_us, other_cores, writes })
+    }
+
     fn jobs_per_second(&self) -> f64 {
-        self.jobs as f64 / self.whole.as_secs_f64()
+        self.jobs as f64 / self.duration.as_secs_f64()
     }
 
-    fn print(&self, callers: usize) {
-        let (whole, submitting) = (self.whole.as_secs_f64(), self.submitting.as_secs_f64());
-        println!("peak, {callers} submits under way");
+    /// Prints the figures, and returns them as JSON.
+    fn report(&self) -> Value {
+        let (jobs, rate) = (self.jobs as f64, self.jobs_per_second());
         println!(
-            "  {} jobs in {whole:.2} s: {:.0} jobs/s from submit to acknowledged completion; \
-             submits alone {:.0}/s",
-            self.jobs,
-            self.jobs_per_second(),
-            self.jobs as f64 / submitting
+            "  {jobs} jobs in {:.2?}: {rate:.0} jobs/s from submit to acknowledged completion",
+            self.duration
         );
-        for (name, us) in &self.cpu_us {
-            println!("  {name:<12} {:6.1} us of processor time a job", *us as f64 / self.jobs as f64);
+        let total = ("total".to_owned(), self.cpu_us.iter().map(|(_, us)| us).sum());
+        let mut cpu = BTreeMap::new();
+        for (name, us) in self.cpu_us.iter().chain([&total]) {
+            println!("  {name:<12} {:6.1} us of CPU time per job", *us as f64 / jobs);
+            cpu.insert(name, *us as f64 / jobs);
         }
-        let sum: u64 = self.cpu_us.iter().map(|(_, us)| us).sum();
-        println!("  {:<12} {:6.1} us", "all", sum as f64 / self.jobs as f64);
-        println!("  others on this machine used {:.2} cores meanwhile", self.others_cores);
+        println!("  other processes used {:.2} cores", self.other_cores);
         let WriteStats { syncs, log_bytes, rows, disk_bytes, entries } = self.writes;
-        let [log, rows, disk] = [log_bytes, rows, disk_bytes].map(|all| self.a_job_and_replica(all));
+        let [syncs, log, rows, disk] =
+            [syncs, log_bytes, rows, disk_bytes].map(|sum| sum as f64 / jobs / 3.0);
+        let jobs_per_entry = jobs / entries as f64;
         println!(
-            "  a job and JobTracker: {rows:.2} rows to the database, {log:.0} bytes of log, {disk:.0} to disk"
+            "  per job, each JobTracker wrote {rows:.2} rows, {log:.0} log bytes and {disk:.0} bytes in all"
         );
-        println!(
-            "  {:.0} jobs an entry, {:.0} a sync; {:.0} syncs/s of each JobTracker",
-            self.jobs as f64 / entries as f64,
-            1.0 / self.a_job_and_replica(syncs),
-            self.a_job_and_replica(syncs) * self.jobs_per_second()
-        );
-        self.verdict.report();
-    }
-
-    fn a_job_and_replica(&self, all: u64) -> f64 {
-        all as f64 / self.jobs as f64 / 3.0
-    }
-
-    fn json(&self) -> Vec<String> {
-        let WriteStats { syncs, log_bytes, rows, disk_bytes, entries } = self.writes;
-        let each = |all| self.a_job_and_replica(all);
-        let us = |(name, us): &(String, u64)| format!("\"{name}\":{:.1}", *us as f64 / self.jobs as f64);
-        let cpu: Vec<String> = self.cpu_us.iter().map(us).collect();
-        vec![
-            format!("\"jobs_per_second\":{:.0}", self.jobs_per_second()),
-            format!("\"jobs\":{}", self.jobs),
-            format!("\"cpu_us_a_job\":{{{}}}", cpu.join(",")),
-            format!("\"others_cores\":{:.2}", self.others_cores),
-            format!("\"rows_a_job\":{:.3},\"log_bytes_a_job\":{:.1}", each(rows), each(log_bytes)),
-            format!("\"disk_bytes_a_job\":{:.1},\"syncs_a_job\":{:.5}", each(disk_bytes), each(syncs)),
-            format!("\"jobs_an_entry\":{:.1}", self.jobs as f64 / entries as f64),
-            format!("\"lost\":{},\"doubled\":{}", self.verdict.lost.len(), self.verdict.doubled.len()),
-        ]
+        println!("  {jobs_per_entry:.0} jobs per log entry; {:.0} syncs/s per JobTracker", syncs * rate);
+        json!({
+            "jobs": self.jobs, "jobs_per_second": rate, "cpu_us_per_job": cpu, "other_cores": self.other_cores,
+            "rows_per_job": rows, "log_bytes_per_job": log, "disk_bytes_per_job": disk, "syncs_per_job": syncs,
+            "jobs_per_entry": jobs_per_entry,
+        })
     }
 }
 
-async fn peak(
-    stage: &mut BenchCluster,
-    load: Load,
-    group: &str,
-    callers: usize,
-    time: Duration,
-) -> anyhow::Result<Peak> {
-    // The group's own tracker of each part, so that "all of it is acknowledged" is the tracker's drain.
-    let mut tracker = stage.tasktracker("warm-up")?;
-    let warm_up = Load::on(&stage.client, "warm-up").saturate(callers, WARM_UP).await;
-    tracker.drain(warm_up.len() as u64)?;
-    drop(tracker);
-    let mut tracker = stage.tasktracker(group)?;
-    pause(500).await;
-    let mut processes: Vec<(String, u32)> =
-        stage.jobtrackers.iter().map(|node| (node.process.name.clone(), node.process.pid())).collect();
-    processes.push(("tasktracker".into(), tracker.process.pid()));
-    processes.push(("client".into(), std::process::id()));
-    let used = || processes.iter().map(|(_, pid)| cpu_us(*pid)).collect::<Result<Vec<_>, _>>();
-    let (before, busy_before, written) = (used()?, machine_busy_us()?, stage.writes().await?);
-    let submitted = load.saturate(callers, time).await;
-    let jobs = submitted.len() as u64;
-    let drained = tracker.drain(jobs)?;
-    let (after, busy, writes) = (used()?, machine_busy_us()? - busy_before, stage.writes().await? - written);
-    let began = submitted.iter().map(|one| one.at_ns).min().unwrap_or(0);
-    let acked = submitted.iter().filter_map(|one| one.acked.clone().ok()).max().unwrap_or(began);
-    let whole = Duration::from_nanos(drained - began);
-    let cpu: Vec<u64> = after.iter().zip(before).map(|(after, before)| after - before).collect();
-    let own: u64 = cpu.iter().sum();
-    let others_cores = busy.saturating_sub(own) as f64 / 1e6 / whole.as_secs_f64();
-    let leader = stage.client.view().leader.map(|leader| leader.name).unwrap_or_default();
-    let names = processes.into_iter().map(|(name, _)| match name == leader {
-        true => format!("{name} (leads)"),
-        false => name,
-    });
-    let cpu_us = names.zip(cpu).collect();
-    let run = finish(stage, group, tracker, submitted).await?;
-    let submitting = Duration::from_nanos(acked - began);
-    Ok(Peak { jobs, submitting, whole, cpu_us, others_cores, writes, verdict: run.verdict })
+async fn unbatched(cluster: &BenchCluster, time: Duration) -> anyhow::Result<Value> {
+    let mut clients = Vec::new();
+    for _ in 0..UNBATCHED_CONNECTIONS {
+        clients.push(JobClient::builder().addresses(cluster.addresses()).connect().await?);
+    }
+    submit_unbatched(&clients, WARM_UP).await?;
+    let used = || anyhow::Ok(cluster.cpu_us()? + cpu_us(std::process::id())?);
+    let (before, began) = (used()?, Instant::now());
+    let jobs = submit_unbatched(&clients, time).await? as f64;
+    let (rate, cpu) = (jobs / began.elapsed().as_secs_f64(), (used()? - before) as f64 / jobs);
+    println!("one job per request: {rate:.0} submits/s, {cpu:.1} us of CPU time per submit");
+    Ok(json!({ "submits_per_second": rate, "cpu_us_per_submit": cpu }))
+}
+
+/// Returns the number of acknowledged submits. Any failed submit is an error.
+async fn submit_unbatched(clients: &[JobClient], time: Duration) -> anyhow::Result<u64> {
+    let end = Instant::now() + time;
+    let mut tasks = JoinSet::new();
+    for client in clients.iter().cycle().take(UNBATCHED_CALLERS) {
+        let client = client.clone();
+        tasks.spawn(async move {
+            let mut acknowledged = 0;
+            while Instant::now() < end {
+                let job = client.submit_raw("noop", payload(acknowledged)).node_group("unbatched");
+                // Unlike an awaited submit, `submit_all` sends its own request.
+                for result in client.submit_all([job.run_in(ONE_MONTH)]).await {
+                    result?;
+                    acknowledged += 1;
+                }
+            }
+            anyhow::Ok(acknowledged)
+        });
+    }
+    tasks.join_all().await.into_iter().sum()
 }

@@ -1,193 +1,145 @@
 //! Measures how long job processing pauses when the leader fails, and checks that no job is lost or
 //! duplicated.
 //!
-//! Three JobTrackers with default settings, one TaskTracker and the client run as separate processes on
-//! loopback, under a light load (`--rate JOBS_PER_SECOND`). The leader is disrupted in three ways:
+//! Under a light load (`--rate JOBS_PER_SECOND`), the leader is disrupted in three ways:
 //!
 //! - `--kills N` times it is killed with SIGKILL and restarted.
-//! - `--stops N` times it is paused with SIGSTOP, and resumed once another node leads.
-//! - `--graceful N` times it is stopped gracefully, which transfers leadership, and restarted.
+//! - `--freezes N` times it is paused with SIGSTOP, and resumed once another node leads.
+//! - `--shutdowns N` times it is stopped with SIGTERM, which transfers leadership, and restarted.
 //!
 //! For each disruption, the benchmark records the longest gap between acknowledged submits, the longest gap
 //! between job starts, and the time until a job that was submitted after the disruption starts. At the end,
 //! it checks every job against the run history and prints one line of JSON.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
-mod harness;
+use raftsman_benches::job_starts::Start;
+use raftsman_benches::leader_faults::{freeze, kill, shut_down};
+use raftsman_benches::load::{Load, Submitted};
+use raftsman_benches::percentiles::Times;
+use raftsman_benches::verification::verify;
+use raftsman_benches::{BenchCluster, Worker, option, pause};
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
 
-use std::time::Duration;
-
-use anyhow::Context as _;
-use harness::clock::monotonic_ns;
-use harness::job_starts::Start;
-use harness::leader_faults::{CALM_MS, caught_up, kill, leader, signal, stop};
-use harness::load::{Load, Submitted};
-use harness::percentiles::Times;
-use harness::verification::verify;
-use harness::{BenchCluster, pause};
-use raftsman::JobClient;
-use rustix::process::Signal;
-use tokio::sync::oneshot;
-use tokio::time::timeout;
-
-const KILLS: usize = 50;
-const STOPS: usize = 20;
-const GRACEFUL: usize = 50;
-const JOBS_PER_S: f64 = 300.0;
-const NEW_LEADER_WITHIN: Duration = Duration::from_secs(20);
-/// Bars, in milliseconds.
-const KILL_P50_MAX: f64 = 100.0;
-const KILL_MAX: f64 = 500.0;
-const STOP_MAX: f64 = 2_500.0;
-const GRACEFUL_MAX: f64 = 50.0;
+// The benchmark fails if a gap reaches one of these limits.
+const KILL_P50_MS_MAX: f64 = 100.0;
+const KILL_MS_MAX: f64 = 500.0;
+const FREEZE_MS_MAX: f64 = 2_500.0;
+const SHUTDOWN_MS_MAX: f64 = 50.0;
 
 fn main() -> anyhow::Result<()> {
-    harness::run(bench)
+    raftsman_benches::run(&["--kills", "--freezes", "--shutdowns", "--rate", "--secure"], bench())
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let kills = harness::option("--kills", KILLS)?;
-    let stops = harness::option("--stops", STOPS)?;
-    let graceful = harness::option("--graceful", GRACEFUL)?;
-    let rate = harness::option("--rate", JOBS_PER_S)?;
-    let mut stage = BenchCluster::set().await?;
+    let kills = option("--kills", 50_u32)?;
+    let freezes = option("--freezes", 20_u32)?;
+    let shutdowns = option("--shutdowns", 50_u32)?;
+    let rate = option("--rate", 300.0)?;
+    let mut cluster = BenchCluster::start().await?;
     let group = "failover";
-    let mut tracker = stage.tasktracker(group)?;
-    let (enough, over) = oneshot::channel::<()>();
-    let load = Load::on(&stage.client, group);
-    let flow = tokio::spawn(async move { load.flow(rate, async { drop(over.await) }).await });
+    let mut worker = Worker::start(&cluster, group)?;
+    let stop = CancellationToken::new();
+    let submitter = Load::on(&cluster.client, group).at_rate(rate, stop.clone().cancelled_owned());
     pause(2_000).await;
     let (mut killed, mut frozen, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..kills {
-        killed.push(kill(&mut stage).await?);
+        killed.push(kill(&mut cluster).await?);
     }
-    for _ in 0..stops {
-        frozen.push(freeze(&mut stage).await?);
+    for _ in 0..freezes {
+        frozen.push(freeze(&mut cluster).await?);
     }
-    for _ in 0..graceful {
-        stopped.push(stop(&mut stage).await?);
+    for _ in 0..shutdowns {
+        stopped.push(shut_down(&mut cluster).await?);
     }
-    // The flow waits for it.
-    let _ = enough.send(());
-    let submitted = flow.await?;
-    let acknowledged = submitted.iter().filter(|one| one.acked.is_ok()).count();
-    tracker.drain(acknowledged as u64)?;
-    let starts = tracker.end()?;
-    let verdict = verify(&stage.client, group, &submitted, &starts).await?;
+    stop.cancel();
+    let submitted = submitter.await?;
+    let acknowledged = submitted.iter().filter(|submit| submit.acked.is_ok()).count();
+    worker.drain(acknowledged as u64).await?;
+    let starts = worker.finish().await?;
+    let verdict = verify(&cluster.client, group, &submitted, &starts).await?;
     println!("{} jobs at {rate} jobs/s", submitted.len());
     verdict.report();
-    let blows: Vec<u64> = [&killed[..], &frozen, &stopped].concat();
-    let silences = |some: &[u64]| FailoverGaps::of(some, &blows, &submitted, &starts);
-    let (killed, frozen, stopped) = (silences(&killed), silences(&frozen), silences(&stopped));
+    let all_faults: Vec<u64> = [&killed[..], &frozen, &stopped].concat();
+    let gaps = |faults: &[u64]| FailoverGaps::of(faults, &all_faults, &submitted, &starts);
+    let (killed, frozen, stopped) = (gaps(&killed), gaps(&frozen), gaps(&stopped));
     killed.print("SIGKILL of the leader");
     frozen.print("SIGSTOP of the leader");
-    stopped.print("the leader is told to stop");
-    println!(
-        "{{{},{},{},{},\"lost\":{},\"doubled\":{}}}",
-        harness::title("failover"),
-        killed.json("kill"),
-        frozen.json("stop"),
-        stopped.json("hand_over"),
-        verdict.lost.len(),
-        verdict.doubled.len()
-    );
-    anyhow::ensure!(verdict.is_right(), "a promise was broken: see LOST and DOUBLED above");
+    stopped.print("SIGTERM of the leader");
+    verdict.check()?;
+    let summary = json!({
+        "bench": "failover", "kill": killed.json(), "freeze": frozen.json(), "shutdown": stopped.json(),
+    });
+    println!("{summary}");
     let median = killed.starts.percentile(50.0);
-    let missed = [
-        (kills > 0 && (median >= KILL_P50_MAX || killed.worst() >= KILL_MAX), "SIGKILL"),
-        (stops > 0 && frozen.worst() >= STOP_MAX, "SIGSTOP"),
-        (graceful > 0 && stopped.worst() >= GRACEFUL_MAX, "told to stop"),
+    let checks = [
+        (kills > 0 && (median >= KILL_P50_MS_MAX || killed.worst() >= KILL_MS_MAX), "SIGKILL"),
+        (freezes > 0 && frozen.worst() >= FREEZE_MS_MAX, "SIGSTOP"),
+        (shutdowns > 0 && stopped.worst() >= SHUTDOWN_MS_MAX, "SIGTERM"),
     ];
-    let missed: Vec<&str> = missed.into_iter().filter(|(missed, _)| *missed).map(|(_, what)| what).collect();
-    anyhow::ensure!(missed.is_empty(), "bars were missed: {}", missed.join(", "));
+    let slow: Vec<&str> = checks.into_iter().filter_map(|(is_slow, name)| is_slow.then_some(name)).collect();
+    anyhow::ensure!(slow.is_empty(), "the failover exceeded its time limit after {}", slow.join(", "));
     Ok(())
-}
-
-/// Freezes the leader until another one leads; returns when.
-async fn freeze(stage: &mut BenchCluster) -> anyhow::Result<u64> {
-    let leader = leader(stage).await?;
-    let frozen = &stage.jobtrackers[leader];
-    signal(frozen, Signal::STOP)?;
-    let at = monotonic_ns();
-    let other = another_leads(&stage.client, &frozen.place.name);
-    let found = timeout(NEW_LEADER_WITHIN, other).await;
-    pause(CALM_MS).await;
-    signal(frozen, Signal::CONT)?;
-    found.context("no other leader was found")?;
-    caught_up(&stage.client).await?;
-    pause(CALM_MS).await;
-    Ok(at)
-}
-
-async fn another_leads(client: &JobClient, than: &str) {
-    while client.view().leader.is_none_or(|leader| leader.name == than) {
-        pause(10).await;
-    }
 }
 
 /// The gaps in job processing that one kind of disruption caused.
 struct FailoverGaps {
-    /// The longest time without an acknowledged submit around each.
+    /// For each fault, the longest gap between acknowledged submits.
     acks: Times,
-    /// The same without a start.
+    /// For each fault, the longest gap between job starts.
     starts: Times,
-    /// From each to the first start of a job that was submitted after it.
+    /// For each fault, the time until a job that was submitted after it starts.
     next: Times,
-    /// The longest times without a start in milliseconds, in the order of the blows.
-    each: Vec<f64>,
+    /// The values of `starts` in milliseconds, in the order of the faults.
+    in_order: Vec<f64>,
 }
 
 impl FailoverGaps {
-    /// The effects of `some` of all `blows`, which are in order.
-    fn of(some: &[u64], blows: &[u64], submitted: &[Submitted], starts: &[Start]) -> FailoverGaps {
+    /// Computes the gaps for `faults`, which is a subset of `all_faults`. Both hold times in ascending order.
+    fn of(faults: &[u64], all_faults: &[u64], submitted: &[Submitted], starts: &[Start]) -> FailoverGaps {
         let started: Vec<u64> = starts.iter().map(|start| start.at_ns).collect();
-        let acked = submitted.iter().filter_map(|one| one.acked.as_ref().ok().copied()).collect();
+        let acked = submitted.iter().filter_map(|submit| submit.acked.as_ref().ok().copied()).collect();
         let mut submitted_at =
-            vec![u64::MAX; submitted.iter().map(|one| one.job + 1).max().unwrap_or(0) as usize];
-        submitted.iter().for_each(|one| submitted_at[one.job as usize] = one.at_ns);
-        let longest = |mut of: Vec<u64>| -> Vec<u64> {
-            of.sort_unstable();
-            let around = some.iter().map(|blow| {
-                let next_blow = blows.iter().find(|next| *next > blow).copied();
-                longest_silence(&of, *blow, next_blow.unwrap_or(u64::MAX))
+            vec![u64::MAX; submitted.iter().map(|submit| submit.job + 1).max().unwrap_or(0) as usize];
+        submitted.iter().for_each(|submit| submitted_at[submit.job as usize] = submit.at_ns);
+        let longest = |mut events: Vec<u64>| -> Vec<u64> {
+            events.sort_unstable();
+            let gaps = faults.iter().map(|fault| {
+                let next_fault = all_faults.iter().find(|next| *next > fault).copied();
+                longest_gap(&events, *fault, next_fault.unwrap_or(u64::MAX))
             });
-            around.collect()
+            gaps.collect()
         };
-        let next = some.iter().map(|blow| {
-            let after = starts.iter().filter(|start| submitted_at[start.job as usize] >= *blow);
-            after.map(|start| start.at_ns).filter(|at| at >= blow).min().map_or(u64::MAX, |at| at - blow)
+        let next = faults.iter().map(|fault| {
+            let after = starts.iter().filter(|start| submitted_at[start.job as usize] >= *fault);
+            after.map(|start| start.at_ns).filter(|at| at >= fault).min().map_or(u64::MAX, |at| at - fault)
         });
         let started = longest(started);
-        let each = started.iter().map(|ns| *ns as f64 / 1e6).collect();
+        let in_order = started.iter().map(|ns| *ns as f64 / 1e6).collect();
         let (acks, starts) = (Times::of_ns(longest(acked)), Times::of_ns(started));
-        FailoverGaps { acks, starts, next: Times::of_ns(next), each }
+        FailoverGaps { acks, starts, next: Times::of_ns(next), in_order }
     }
 
     fn worst(&self) -> f64 {
         self.acks.max().max(self.starts.max()).max(self.next.max())
     }
 
-    fn json(&self, name: &str) -> String {
-        let (count, p50) = (self.each.len(), self.starts.percentile(50.0));
-        if count == 0 {
-            return format!("\"{name}s\":0");
-        }
-        format!("\"{name}s\":{count},\"{name}_p50_ms\":{p50:.1},\"{name}_max_ms\":{:.1}", self.worst())
+    fn json(&self) -> Value {
+        json!({ "count": self.in_order.len(), "p50_ms": self.starts.percentile(50.0), "max_ms": self.worst() })
     }
 
-    fn print(&self, what: &str) {
-        println!("{what}");
-        println!("  each, in order       {:.0?}", self.each);
-        println!("  no acknowledgement   {}", self.acks);
-        println!("  no start             {}", self.starts);
-        println!("  next submitted start {}", self.next);
+    fn print(&self, label: &str) {
+        println!("{label}");
+        println!("  start gaps in order  {:.0?}", self.in_order);
+        println!("  acknowledgement gap  {}", self.acks);
+        println!("  start gap            {}", self.starts);
+        println!("  first new job        {}", self.next);
     }
 }
 
-/// The longest time between two of these, of which the second is after the blow and, the first of them apart, before the next
-/// blow: what that one silences is its own.
-fn longest_silence(of: &[u64], blow: u64, next_blow: u64) -> u64 {
-    let from = of.partition_point(|at| *at < blow).saturating_sub(1);
-    let to = of.partition_point(|at| *at < next_blow).max(from + 2).min(of.len());
-    of[from..to].windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(u64::MAX)
+/// Returns the longest gap between consecutive events from `fault` to `next_fault`. A gap that spans `next_fault`
+/// is attributed to that fault, unless it also spans `fault`.
+fn longest_gap(events: &[u64], fault: u64, next_fault: u64) -> u64 {
+    let from = events.partition_point(|at| *at < fault).saturating_sub(1);
+    let to = events.partition_point(|at| *at < next_fault).max(from + 2).min(events.len());
+    events[from..to].windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(u64::MAX)
 }

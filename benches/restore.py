@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Measures the time to restore a cluster, from `snapshot restore` until the new cluster responds.
 
-    benches/restore.py RAFTSMAN [--jobs 1000000]
-
 One job in a hundred is overdue, and the others are waiting. The script then takes a snapshot of the restored cluster.
 It fails if the job digests differ from those of the first snapshot, or if any overdue run is ready.
 """
@@ -26,7 +24,7 @@ ONE_NODE = ClusterOptions(nodes=1)
 BATCH = 1_000
 OVERDUE_ONE_OF = 100
 PAYLOAD = "x" * 200
-# What a restore leaves as it is; runs that it skips change the others.
+# A restore leaves these tables unchanged. The others change when it skips overdue runs.
 COMPARED = ("jobs", "task_ids")
 
 
@@ -59,7 +57,7 @@ def main() -> None:
         try:
             new.start()
             new.command("group", "list")
-            print(f"restored and answering after {time.monotonic() - began:.1f} s")
+            print(f"restored and serving requests after {time.monotonic() - began:.1f} s")
             after = new.command("snapshot", "save", file)
         finally:
             new.stop()

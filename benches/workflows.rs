@@ -1,29 +1,27 @@
 //! Measures what workflows cost the JobTrackers: the CPU time of a plain job against an older build, the CPU time of a
 //! child in a small and a large fan-out, and the log entries between two steps. README.md describes the method.
 //!
-//! - `--binary PATH`: the `raftsman` binary to measure. Defaults to the benchmark's own code.
 //! - `--baseline PATH`: the binary with which plain jobs are compared. Without it, that comparison is skipped.
 //! - `--rounds N`, `--jobs N` (plain jobs per measurement) and `--payload-bytes N`.
 //! - `--small N` and `--large N`: the sizes of the fan-outs. `--large 0` skips the large one.
 //!
 //! The output ends with one line of JSON.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
-mod harness;
-
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use harness::job_cost::{GROUP, SLOTS, job_us, jobtrackers_cpu_us, median, start_with};
-use harness::load::Load;
-use harness::{BenchCluster, option};
 use raftsman::client::Step;
 use raftsman::domain::{Item, Position};
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::tasktracker::RawRun;
 use raftsman::{JobContext, JobResult, RawRunner};
+use raftsman_benches::job_cost::{GROUP, SLOTS, job_us, start_with};
+use raftsman_benches::load::Load;
+use raftsman_benches::percentiles::median;
+use raftsman_benches::{BenchCluster, option, options};
 use serde_json::{Value, json};
 
 /// A million items of this size fit into the 256 MiB of one workflow.
@@ -31,11 +29,14 @@ const PAYLOAD_BYTES: usize = 100;
 const CHAIN_STEPS: usize = 10;
 
 fn main() -> anyhow::Result<()> {
-    harness::run(bench)
+    raftsman_benches::run(
+        &["--baseline", "--rounds", "--jobs", "--payload-bytes", "--small", "--large"],
+        bench(),
+    )
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let (binary, baseline) = (option("--binary", String::new())?, option("--baseline", String::new())?);
+    let (binary, baseline) = (options::binary()?, options::path("--baseline")?);
     let (rounds, jobs) = (option("--rounds", 3_u32)?, option("--jobs", 100_000_u64)?);
     let (small, large) = (option("--small", 100_000_u64)?, option("--large", 1_000_000_u64)?);
     anyhow::ensure!(rounds > 0 && jobs > 0 && small > 0, "--rounds, --jobs and --small must be at least 1");
@@ -45,9 +46,9 @@ async fn bench() -> anyhow::Result<()> {
     let (mut plain, mut child) = (Vec::new(), Vec::new());
     let (mut against_baseline, mut spreads, mut against_plain) = (Vec::new(), Vec::new(), Vec::new());
     for round in 1..=rounds {
-        let before = baseline_job_us(&baseline, jobs).await?;
+        let before = baseline_job_us(baseline.as_deref(), jobs).await?;
         let plain_us = plain_job_us(&binary, jobs).await?;
-        if let Some((before, after)) = before.zip(baseline_job_us(&baseline, jobs).await?) {
+        if let Some((before, after)) = before.zip(baseline_job_us(baseline.as_deref(), jobs).await?) {
             println!("round {round}: baseline {before:.1} and {after:.1} us per job");
             against_baseline.push(2.0 * plain_us / (before + after));
             spreads.push(before.max(after) / before.min(after) - 1.0);
@@ -81,37 +82,38 @@ async fn bench() -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn baseline_job_us(baseline: &str, jobs: u64) -> anyhow::Result<Option<f64>> {
-    if baseline.is_empty() { Ok(None) } else { plain_job_us(baseline, jobs).await.map(Some) }
+async fn baseline_job_us(baseline: Option<&Path>, jobs: u64) -> anyhow::Result<Option<f64>> {
+    let Some(baseline) = baseline else { return Ok(None) };
+    plain_job_us(baseline, jobs).await.map(Some)
 }
 
 /// Returns the JobTrackers' CPU time per plain job, from its submit to its committed result.
-async fn plain_job_us(build: &str, jobs: u64) -> anyhow::Result<f64> {
-    let (cluster, _tracker) = start_with(build, Runner).await?;
+async fn plain_job_us(binary: &Path, jobs: u64) -> anyhow::Result<f64> {
+    let (cluster, _tracker) = start_with(binary, Runner).await?;
     let load = Load::on(&cluster.client, GROUP).with_payloads_of(option("--payload-bytes", PAYLOAD_BYTES)?);
     job_us(&cluster, &load, jobs).await
 }
 
 /// Returns the JobTrackers' CPU time per child of a fan-out, including its item and the reading of its result.
-async fn child_us(build: &str, children: u64) -> anyhow::Result<f64> {
-    let (cluster, _tracker) = start_with(build, Runner).await?;
+async fn child_us(binary: &Path, children: u64) -> anyhow::Result<f64> {
+    let (cluster, _tracker) = start_with(binary, Runner).await?;
     let bytes = option("--payload-bytes", PAYLOAD_BYTES)?;
     let steps = vec![
         Step::new("list", "emit").param("count", children.to_string()).param("bytes", bytes.to_string()),
         Step::new("map", "noop").items_from("list").parallel(SLOTS),
         Step::new("count", "count").after("map"),
     ];
-    let cpu_before = jobtrackers_cpu_us(&cluster)?;
+    let cpu_before = cluster.cpu_us()?;
     let job = cluster.client.submit_workflow(steps).node_group(GROUP).await?;
     let counted: u64 = job.result().await?;
     anyhow::ensure!(counted == children, "the reducer read {counted} results instead of {children}");
-    Ok((jobtrackers_cpu_us(&cluster)? - cpu_before) as f64 / children as f64)
+    Ok((cluster.cpu_us()? - cpu_before) as f64 / children as f64)
 }
 
 /// Returns, for each link of a chain, the index of the entry that dispatches a step minus the index of the entry with
 /// the previous step's result.
-async fn entries_between_steps(build: &str) -> anyhow::Result<Vec<u64>> {
-    let (cluster, _tracker) = start_with(build, Runner).await?;
+async fn entries_between_steps(binary: &Path) -> anyhow::Result<Vec<u64>> {
+    let (cluster, _tracker) = start_with(binary, Runner).await?;
     let step = |number: usize| match Step::new(format!("s{number}"), "noop") {
         first if number == 0 => first,
         next => next.after(format!("s{}", number - 1)),
@@ -135,9 +137,7 @@ async fn entries_between_steps(build: &str) -> anyhow::Result<Vec<u64>> {
 
 /// Returns the index of the log entry with each execution's result.
 async fn result_indexes(cluster: &BenchCluster) -> anyhow::Result<BTreeMap<u64, u64>> {
-    let leader = harness::leader_faults::leader(cluster).await?;
-    let address = format!("http://{}", cluster.jobtrackers[leader].place.client);
-    let mut node = ClusterServiceClient::connect(address).await?;
+    let mut node = ClusterServiceClient::connect(cluster.jobtrackers[cluster.leader().await?].url()).await?;
     let mut log = node.export_log(pb::ExportLogRequest::default()).await?.into_inner();
     let mut indexes = BTreeMap::new();
     while let Some(entry) = log.message().await? {

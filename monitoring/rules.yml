@@ -32,7 +32,7 @@ groups:
         annotations:
           summary: "JobTracker {{ $labels.instance }} is down"
           description: "Prometheus has been unable to scrape it for one minute. Another failure may leave the cluster without a majority."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmandown
+          runbook_url: docs/operations/monitoring.md#raftsmandown
       - alert: RaftsmanClusterDown
         # The other alerts need metrics from a running JobTracker. This one ignores `instance`, because pods restart with new addresses.
         expr: count by (job) (last_over_time(raftsman_build_info[1d])) unless on (job) raftsman_build_info
@@ -41,7 +41,7 @@ groups:
         annotations:
           summary: "All JobTrackers of {{ $labels.job }} are down"
           description: "Prometheus has been unable to scrape any of them for one minute. No jobs run, and no built-in alarms are sent."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanclusterdown
+          runbook_url: docs/operations/monitoring.md#raftsmanclusterdown
       - alert: RaftsmanNoLeader
         expr: sum by (job) (raftsman_raft_is_leader) == 0
         for: 30s
@@ -49,14 +49,14 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.job }} has no leader"
           description: "No job can be submitted, started or completed until a majority of the JobTrackers can communicate."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmannoleader
+          runbook_url: docs/operations/monitoring.md#raftsmannoleader
       - alert: RaftsmanLeaderChanges
         expr: max by (job) (changes(raftsman_raft_term[10m])) > 3
         labels: {severity: warning}
         annotations:
           summary: "The leader of {{ $labels.job }} changed {{ $value }} times in 10 minutes"
           description: "Heartbeats are probably delayed by slow disks, CPU contention or network problems."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanleaderchanges
+          runbook_url: docs/operations/monitoring.md#raftsmanleaderchanges
 
       # Built-in alarms. Their thresholds are in the JobTrackers' configuration.
       - alert: RaftsmanAlarmCritical
@@ -65,14 +65,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has the alarm {{ $labels.rule }}"
           description: "A critical built-in alarm is active. `raftsman alarm list --raised` shows its subject and start time."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanalarm-and-raftsmanalarmcritical
+          runbook_url: docs/operations/monitoring.md#raftsmanalarm-and-raftsmanalarmcritical
       - alert: RaftsmanAlarm
         expr: max by (job, rule) (raftsman_alarm_raised{rule!~"no_tasktracker|failure_ratio|jobtracker_down|no_leader|disk_low|open_files"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has the alarm {{ $labels.rule }}"
           description: "A built-in alarm is active. `raftsman alarm list --raised` shows its subject and start time."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanalarm-and-raftsmanalarmcritical
+          runbook_url: docs/operations/monitoring.md#raftsmanalarm-and-raftsmanalarmcritical
       - alert: RaftsmanAlarmsUnheard
         expr: sum by (job, target) (increase(raftsman_alarm_notifications_total{outcome="failed"}[15m])) > 0 unless sum by (job, target) (increase(raftsman_alarm_notifications_total{outcome="sent"}[15m])) > 0
         for: 5m
@@ -80,7 +80,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.job }} cannot deliver alarm notifications to {{ $labels.target }}"
           description: "Every attempt in the last 15 minutes failed. `raftsman alarm targets` shows the error."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanalarmsunheard
+          runbook_url: docs/operations/monitoring.md#raftsmanalarmsunheard
 
       # Gates
       - alert: RaftsmanGateHalted
@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: "Gate {{ $labels.gate }} of node group {{ $labels.node_group }} has {{ $value }} halted keys"
           description: "A halted key starts nothing until its failed run is retried or the key is released."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmangatehalted
+          runbook_url: docs/operations/monitoring.md#raftsmangatehalted
 
       # Replication
       - alert: RaftsmanFollowerLags
@@ -100,7 +100,7 @@ groups:
         annotations:
           summary: "JobTracker {{ $labels.name }} is {{ $value }} log entries behind the leader"
           description: "Until it catches up, it cannot fully replace another JobTracker that fails."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanfollowerlags
+          runbook_url: docs/operations/monitoring.md#raftsmanfollowerlags
       - alert: RaftsmanApplyLags
         expr: raftsman_raft_commit_index - raftsman_raft_applied_index > 10000
         for: 2m
@@ -108,7 +108,7 @@ groups:
         annotations:
           summary: "JobTracker {{ $labels.instance }} has {{ $value }} committed but unapplied log entries"
           description: "Its state lags behind the log, which delays its scheduling decisions and reads."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanapplylags
+          runbook_url: docs/operations/monitoring.md#raftsmanapplylags
       - alert: RaftsmanVersionsDiffer
         expr: count by (job) (count by (job, version) (raftsman_build_info)) > 1
         for: 1h
@@ -116,7 +116,7 @@ groups:
         annotations:
           summary: "The JobTrackers of cluster {{ $labels.job }} run {{ $value }} different releases"
           description: "A rolling upgrade has been incomplete for an hour."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanversionsdiffer
+          runbook_url: docs/operations/monitoring.md#raftsmanversionsdiffer
 
       # Disk
       - alert: RaftsmanDiskFills
@@ -127,7 +127,7 @@ groups:
         annotations:
           summary: "JobTracker {{ $labels.instance }} is predicted to have less than 10% free disk space within 4 hours"
           description: "Submits are rejected when the leader or a majority of the JobTrackers has less than 10% free."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmandiskfills
+          runbook_url: docs/operations/monitoring.md#raftsmandiskfills
 
       # Certificates
       - alert: RaftsmanCertificateEnds
@@ -136,7 +136,7 @@ groups:
         annotations:
           summary: "The certificate of JobTracker {{ $labels.instance }} expires in {{ $value }} days"
           description: "Clients and the other JobTrackers will reject it once it has expired."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmancertificateends
+          runbook_url: docs/operations/monitoring.md#raftsmancertificateends
 
       # Requests
       - alert: RaftsmanCallsFail
@@ -146,7 +146,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of {{ $labels.method }} requests are failing"
           description: "These are server errors or timeouts, not invalid requests. Clients retry transient errors until their request timeout expires."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmancallsfail
+          runbook_url: docs/operations/monitoring.md#raftsmancallsfail
       - alert: RaftsmanSubmitsRefused
         expr: sum by (job) (cluster:raftsman_calls:rate5m{method="JobService/Submit",code="RESOURCE_EXHAUSTED"}) > 0
         for: 5m
@@ -154,7 +154,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.job }} is rejecting submits"
           description: "The cause is backpressure, a rate limit or low disk space."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmansubmitsrefused
+          runbook_url: docs/operations/monitoring.md#raftsmansubmitsrefused
       - alert: RaftsmanSubmitsSlow
         expr: cluster:raftsman_call_seconds:p99_5m{method="JobService/Submit"} > 1
         for: 5m
@@ -162,7 +162,7 @@ groups:
         annotations:
           summary: "The 99th percentile of submit latency is {{ $value | humanizeDuration }}"
           description: "Each submit waits for a disk sync on a majority of the JobTrackers, so check disk latency first."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmansubmitsslow
+          runbook_url: docs/operations/monitoring.md#raftsmansubmitsslow
 
       # TaskTrackers that export their own metrics.
       - alert: RaftsmanTaskTrackerDetached
@@ -172,4 +172,4 @@ groups:
         annotations:
           summary: "TaskTracker {{ $labels.instance }} is not connected to a leader"
           description: "It receives no work. Its running jobs were stopped so that other TaskTrackers can run them."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmantasktrackerdetached
+          runbook_url: docs/operations/monitoring.md#raftsmantasktrackerdetached

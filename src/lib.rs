@@ -1,66 +1,68 @@
 #![cfg_attr(feature = "sdk", doc = include_str!("../docs/guides/rust-sdk.md"))]
 
-// The folders of `src/` are the layers of docs/internals/architecture.md. Only the SDK is documented API. The
+// The crates in `src/` are the layers of docs/internals/architecture.md. Only the SDK is documented API. The
 // hidden modules are public for the binaries, tests and benchmarks of this repository.
 
 #[cfg(feature = "sdk")]
-pub mod client;
-pub mod domain;
+#[doc(inline)]
+pub use raftsman_client as client;
+#[doc(inline)]
+pub use raftsman_domain as domain;
 #[cfg(feature = "sdk")]
-pub mod protocol;
+#[doc(inline)]
+pub use raftsman_protocol as protocol;
 #[cfg(feature = "sdk")]
-pub mod tasktracker;
+#[doc(inline)]
+pub use raftsman_tasktracker as tasktracker;
 
-#[cfg(feature = "server")]
+#[cfg(feature = "server-base")]
 #[doc(hidden)]
-pub mod api;
+pub use raftsman_api as api;
 #[cfg(feature = "machine")]
 #[doc(hidden)]
-pub mod calendar;
+pub use raftsman_calendar as calendar;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
-pub mod cli;
+pub use raftsman_cli as cli;
 mod compat;
 #[cfg(feature = "sdk")]
 #[doc(hidden)]
-pub mod connection;
+pub use raftsman_connection as connection;
 #[doc(hidden)]
-pub mod fault_injection;
-#[cfg(any(test, feature = "fuzzing"))]
+pub use raftsman_fault_injection as fault_injection;
+#[cfg(feature = "fuzzing")]
 #[doc(hidden)]
-pub mod fuzz;
+pub use raftsman_fuzz as fuzz;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
-pub mod import;
+pub use raftsman_import as import;
 #[cfg(feature = "node")]
 #[doc(hidden)]
-pub mod jobtracker;
+pub use raftsman_jobtracker as jobtracker;
 // The dispatcher is pure, so the `machine` feature has it without the rest of the JobTracker.
 #[cfg(all(feature = "machine", not(feature = "node")))]
 #[doc(hidden)]
 pub mod jobtracker {
-    pub mod dispatch;
+    pub use raftsman_dispatch as dispatch;
 }
 #[cfg(feature = "sdk")]
 #[doc(hidden)]
-pub mod net;
+pub use raftsman_net as net;
 #[cfg(feature = "sdk")]
 #[doc(hidden)]
-pub mod platform;
+pub use raftsman_platform as platform;
 #[cfg(feature = "node")]
 #[doc(hidden)]
-pub mod raft;
-#[cfg(all(test, feature = "machine", not(feature = "simulation")))]
-mod simulation;
+pub use raftsman_raft as raft;
 #[cfg(feature = "simulation")]
 #[doc(hidden)]
-pub mod simulation;
+pub use raftsman_simulation as simulation;
 #[cfg(feature = "machine")]
 #[doc(hidden)]
-pub mod state_machine;
+pub use raftsman_state_machine as state_machine;
 #[cfg(feature = "node")]
 #[doc(hidden)]
-pub mod storage;
+pub use raftsman_storage as storage;
 
 #[cfg(feature = "sdk")]
 pub use bytes::Bytes;

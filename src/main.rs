@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use raftsman::domain::CommitSources;
 
+#[cfg(feature = "server")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -1,25 +1,21 @@
 //! Replays the requests that a browser makes to open a console page (see `console/pages`). The requests of
 //! one page are concurrent.
 
-use std::time::Duration;
-
-use anyhow::ensure;
 use futures_util::future::try_join_all;
 use raftsman::domain::{Clock as _, Millis, SystemClock, Timestamp};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
-use super::clock::monotonic_ns;
+use crate::clock::monotonic_ns;
+use crate::http;
 
-/// The tabs of the page of jobs, each of which says how many rows it has.
+/// The tabs of the jobs page. Each tab shows its row count.
 const TABS: [&str; 8] = ["WAITING", "READY", "EXECUTING", "CRON", "REPEAT", "SUSPENDED", "FINISHED", "DEAD"];
 
-/// A page by its name, and the paths that it reads.
+/// The name of a console page, and the API paths that it requests.
 #[derive(Clone, Debug)]
-pub(crate) struct Page(pub(crate) &'static str, Vec<String>);
+pub struct Page(pub &'static str, Vec<String>);
 
-/// All pages, one of them that of a job.
-pub(crate) fn pages(job: &str) -> Vec<Page> {
+/// Returns all console pages. The job page shows the job with the id `job`.
+pub fn pages(job: &str) -> Vec<Page> {
     let minute = Millis::from_secs(60);
     let now = Timestamp::from_millis(SystemClock.wall().as_millis() / minute.get() * minute.get());
     let series = |scope: &str, names: &[&str]| {
@@ -28,22 +24,22 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
     };
     let jobs = |filter: &str| format!("jobs?page_size=50&{filter}");
     let page = |name, calls: &[&str]| Page(name, calls.iter().map(|call| (*call).to_owned()).collect());
-    // Where the cluster knows no total, the console asks for a hundred rows and counts them: the worst is taken.
+    // If the cluster has no total, the console requests 100 rows and counts them. This assumes that worst case.
     let count = |queue: &str, filter: &str| match queue {
         "SUSPENDED" => format!("jobs?page_size=100&states=SUSPENDED&{filter}"),
         _ => format!("jobs?page_size=100&queue={queue}&{filter}"),
     };
-    let chosen = |name, tab: &str, filter: &str| {
+    let jobs_page = |name, tab: &str, filter: &str| {
         let counts = TABS.map(|queue| count(queue, filter));
         Page(
             name,
             ["groups".to_owned(), jobs(&format!("{tab}&{filter}"))].into_iter().chain(counts).collect(),
         )
     };
-    let ends = ["succeeded", "failed", "dead", "skipped", "waitP50", "waitP99"];
-    let flow =
+    let overview_series = ["succeeded", "failed", "dead", "skipped", "waitP50", "waitP99"];
+    let monitoring_series =
         ["receiveJobNum", "pushJobNum", "exeSuccessNum", "exeFailedNum", "exeLaterNum", "ready", "runP99"];
-    let few = "jobs?page_size=6";
+    let short_list = "jobs?page_size=6";
     // Last night begins at 18:00 yesterday, which is 15 hours before the working day.
     let last_night = format!("failed_since_time={}", now - Millis::from_secs(15 * 3600));
     let schedules =
@@ -55,30 +51,30 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
                 "groups",
                 "stats",
                 "alarms?raised_only=true",
-                &format!("{few}&queue=EXECUTING&newest_first=true"),
-                &format!("{few}&queue=WAITING"),
-                &format!("{few}&queue=FINISHED&states=FAILED&states=DEAD"),
+                &format!("{short_list}&queue=EXECUTING&newest_first=true"),
+                &format!("{short_list}&queue=WAITING"),
+                &format!("{short_list}&queue=FINISHED&states=FAILED&states=DEAD"),
                 "schedules?page_size=21",
                 &format!("schedules?page_size=21&{last_night}"),
-                &series("", &ends),
+                &series("", &overview_series),
                 &count("WAITING", ""),
                 &count("CRON", ""),
                 &count("REPEAT", ""),
                 &count("DEAD", ""),
             ],
         ),
-        chosen("jobs", "newest_first=true", ""),
-        chosen("jobs by task id", "newest_first=true", "search=00000070"),
-        chosen("jobs by owner", "newest_first=true", "owner=none"),
-        chosen("jobs by state", "newest_first=true", "states=SUCCEEDED"),
-        chosen("jobs by kind", "newest_first=true", "kind=none"),
-        chosen("finished", "queue=FINISHED", ""),
-        chosen("finished, succeeded", "queue=FINISHED", "states=SUCCEEDED"),
-        chosen("finished by group", "queue=FINISHED", "node_group=ran"),
-        chosen("finished by task id", "queue=FINISHED", "search=00000070"),
-        chosen("waiting", "queue=WAITING", ""),
-        chosen("suspended", "states=SUSPENDED&newest_first=true", ""),
-        chosen("cron", "queue=CRON&newest_first=true", ""),
+        jobs_page("jobs", "newest_first=true", ""),
+        jobs_page("jobs by task id", "newest_first=true", "search=00000070"),
+        jobs_page("jobs by owner", "newest_first=true", "owner=none"),
+        jobs_page("jobs by state", "newest_first=true", "states=SUCCEEDED"),
+        jobs_page("jobs by kind", "newest_first=true", "kind=none"),
+        jobs_page("finished", "queue=FINISHED", ""),
+        jobs_page("finished, succeeded", "queue=FINISHED", "states=SUCCEEDED"),
+        jobs_page("finished by group", "queue=FINISHED", "node_group=ran"),
+        jobs_page("finished by task id", "queue=FINISHED", "search=00000070"),
+        jobs_page("waiting", "queue=WAITING", ""),
+        jobs_page("suspended", "states=SUSPENDED&newest_first=true", ""),
+        jobs_page("cron", "queue=CRON&newest_first=true", ""),
         schedules("schedules", ""),
         schedules("schedules by task id", "search=00000070"),
         schedules("schedules that failed", &last_night),
@@ -101,7 +97,7 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
             "job log by task id",
             &["groups", "logs?newest_first=true&page_size=200&filter.task_id=000000700"],
         ),
-        page("monitoring", &["groups", &series("scope=NODE_GROUP", &flow)]),
+        page("monitoring", &["groups", &series("scope=NODE_GROUP", &monitoring_series)]),
         page("alarms", &["alarms?raised_only=true"]),
         page("audit", &["audit?page_size=100"]),
         page("access", &["access/caller", "access/tokens"]),
@@ -111,24 +107,11 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
 }
 
 impl Page {
-    /// How long it takes until the last of its calls is answered, in nanoseconds.
-    pub(crate) async fn open(&self, address: &str) -> anyhow::Result<u64> {
+    /// Sends the page's requests, and returns the time until the last response, in nanoseconds.
+    pub async fn open(&self, address: &str) -> anyhow::Result<u64> {
         let began = monotonic_ns();
-        try_join_all(self.1.iter().map(|path| get(address, path))).await?;
+        let paths: Vec<String> = self.1.iter().map(|path| format!("/v1/{path}")).collect();
+        try_join_all(paths.iter().map(|path| http::get(address, path))).await?;
         Ok(monotonic_ns() - began)
     }
-}
-
-async fn get(address: &str, path: &str) -> anyhow::Result<()> {
-    let request = format!("GET /v1/{path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n");
-    let mut answer = Vec::new();
-    let exchange = async {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(request.as_bytes()).await?;
-        stream.read_to_end(&mut answer).await
-    };
-    tokio::time::timeout(Duration::from_secs(30), exchange).await??;
-    let head = String::from_utf8_lossy(&answer[..answer.len().min(400)]).into_owned();
-    ensure!(head.starts_with("HTTP/1.1 200 "), "{path}: {head}");
-    Ok(())
 }

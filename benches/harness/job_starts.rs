@@ -12,81 +12,84 @@ const RECORD_BYTES: usize = 24;
 
 /// One start of one execution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Start {
+pub struct Start {
     /// The job's number, from the first eight bytes of its payload.
-    pub(crate) job: u64,
-    pub(crate) fence: u64,
-    pub(crate) at_ns: u64,
+    pub job: u64,
+    pub fencing_token: u64,
+    pub at_ns: u64,
 }
 
-/// On disk, so that a long run does not look as if the TaskTracker grew.
+/// Records job starts in a file, so that they do not add to the TaskTracker's memory usage.
 #[derive(Debug)]
-pub(crate) struct Starts {
-    seen: Mutex<StartLog>,
-    moved: Notify,
+pub struct StartRecorder {
+    log: Mutex<StartLog>,
+    progress: Notify,
 }
 
 /// The job starts that have been recorded so far.
 #[derive(Debug)]
 struct StartLog {
-    all: BufWriter<File>,
-    /// A bit for each job number, in words of 64. A table of all numbers would hold up the starts while it grows.
+    file: BufWriter<File>,
+    /// A sparse bitmap of job numbers. A hash table of all numbers would delay starts whenever it is resized.
     started: BTreeMap<u64, u64>,
     distinct: u64,
-    until: Option<u64>,
+    target: Option<u64>,
 }
 
 impl StartLog {
-    fn is_enough(&self) -> bool {
-        self.until.is_some_and(|until| self.distinct >= until)
+    fn has_reached_target(&self) -> bool {
+        self.target.is_some_and(|target| self.distinct >= target)
     }
 }
 
-impl Starts {
-    /// Writes them to a file that it makes, with the directories above it.
-    pub(crate) fn into_file(file: &Path) -> std::io::Result<Starts> {
+impl StartRecorder {
+    /// Creates the file and its parent directories.
+    pub fn create(file: &Path) -> std::io::Result<StartRecorder> {
         file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-        let all = BufWriter::new(File::create(file)?);
-        let seen = StartLog { all, started: BTreeMap::new(), distinct: 0, until: None };
-        Ok(Starts { seen: Mutex::new(seen), moved: Notify::new() })
+        let file = BufWriter::new(File::create(file)?);
+        let log = StartLog { file, started: BTreeMap::new(), distinct: 0, target: None };
+        Ok(StartRecorder { log: Mutex::new(log), progress: Notify::new() })
     }
 
-    pub(crate) fn note(&self, start: Start) {
-        let mut seen = self.seen.lock();
-        let record = [start.job, start.fence, start.at_ns].map(u64::to_le_bytes);
-        seen.all.write_all(record.as_flattened()).expect("the disk takes what a benchmark notes");
-        let (word, bit) = (seen.started.entry(start.job / 64).or_default(), 1 << (start.job % 64));
+    pub fn record(&self, start: Start) {
+        let mut log = self.log.lock();
+        let record = [start.job, start.fencing_token, start.at_ns].map(u64::to_le_bytes);
+        log.file.write_all(record.as_flattened()).expect("the file of job starts is writable");
+        let (word, bit) = (log.started.entry(start.job / 64).or_default(), 1 << (start.job % 64));
         if std::mem::replace(word, *word | bit) & bit == 0 {
-            seen.distinct += 1;
+            log.distinct += 1;
         }
-        if seen.is_enough() {
-            self.moved.notify_one();
-        }
-    }
-
-    pub(crate) fn stop_at(&self, jobs: u64) {
-        self.seen.lock().until = Some(jobs);
-        self.moved.notify_one();
-    }
-
-    /// Ready when as many jobs have started as `stop_at` said.
-    pub(crate) async fn enough(&self) {
-        while !self.seen.lock().is_enough() {
-            self.moved.notified().await;
+        if log.has_reached_target() {
+            self.progress.notify_one();
         }
     }
 
-    pub(crate) fn save(&self) -> std::io::Result<()> {
-        self.seen.lock().all.flush()
+    pub fn set_target(&self, jobs: u64) {
+        self.log.lock().target = Some(jobs);
+        self.progress.notify_one();
+    }
+
+    /// Waits until the number of distinct started jobs reaches the target of [`StartRecorder::set_target`].
+    pub async fn wait_for_target(&self) {
+        while !self.log.lock().has_reached_target() {
+            self.progress.notified().await;
+        }
+    }
+
+    pub fn save(&self) -> std::io::Result<()> {
+        self.log.lock().file.flush()
     }
 }
 
-pub(crate) fn read(from: &Path) -> anyhow::Result<Vec<Start>> {
-    let bytes = std::fs::read(from)?;
-    let number = |record: &[u8], at: usize| {
-        u64::from_le_bytes(record[at..at + 8].try_into().expect("a slice of eight bytes"))
+pub fn read(path: &Path) -> anyhow::Result<Vec<Start>> {
+    let bytes = std::fs::read(path)?;
+    let number = |record: &[u8], offset: usize| {
+        u64::from_le_bytes(record[offset..offset + 8].try_into().expect("a slice of eight bytes"))
     };
-    let start =
-        |record: &[u8]| Start { job: number(record, 0), fence: number(record, 8), at_ns: number(record, 16) };
+    let start = |record: &[u8]| Start {
+        job: number(record, 0),
+        fencing_token: number(record, 8),
+        at_ns: number(record, 16),
+    };
     Ok(bytes.chunks_exact(RECORD_BYTES).map(start).collect())
 }

@@ -14,14 +14,14 @@ use raftsman::state_machine::schema::command::{
 };
 use raftsman::state_machine::{Command, Reply};
 
-/// The TaskTracker takes whatever comes.
+/// The TaskTracker's capacity, which is high enough never to limit a dispatch.
 const CAPACITY: u32 = 100_000_000;
-/// Eight bytes each.
+/// The payload size, in words of eight bytes.
 const PAYLOAD_WORDS: u64 = 25;
 
 /// The state of the generator between batches.
 #[derive(Debug)]
-pub(crate) struct JobStream {
+pub struct JobStream {
     batch: usize,
     executing: usize,
     client: ClientId,
@@ -32,9 +32,9 @@ pub(crate) struct JobStream {
 }
 
 impl JobStream {
-    /// Opens the sessions, one command after the other.
-    pub(crate) fn open(batch: usize, executing: usize, mut apply: impl FnMut(Command) -> Reply) -> JobStream {
-        let identity = Identity::new("w1").expect("a name");
+    /// Opens a client session and a TaskTracker session by passing their commands to `apply`.
+    pub fn open(batch: usize, executing: usize, mut apply: impl FnMut(Command) -> Reply) -> JobStream {
+        let identity = Identity::new("w1").expect("the name is valid");
         let client = match apply(Command::ClientOpen(ClientOpen { identity: identity.clone() })) {
             Reply::ClientOpened(client) => client,
             other => panic!("{other:?}"),
@@ -62,19 +62,18 @@ impl JobStream {
         }
     }
 
-    /// Task ids in no order, as UUIDs are.
-    #[allow(dead_code, reason = "one of two benchmarks has them")]
-    pub(crate) fn with_random_ids(self, has_random_ids: bool) -> JobStream {
+    /// Chooses between ascending task ids and ids in random order, like UUIDs.
+    pub fn with_random_ids(self, has_random_ids: bool) -> JobStream {
         JobStream { has_random_ids, ..self }
     }
 
-    /// The next batch is submitted, and as many runs are dispatched.
-    pub(crate) fn start(&mut self) -> Vec<Command> {
+    /// Returns the commands that submit the next batch and dispatch the same number of runs.
+    pub fn start(&mut self) -> Vec<Command> {
         let first = self.batches * self.batch as u64;
         let numbers = first..first + self.batch as u64;
         let numbers = numbers.map(|number| if self.has_random_ids { scattered(number) } else { number });
         let submit = self.submit(numbers.map(|number| job(group(), number)).collect());
-        let runs_max = u32::try_from(self.batch).expect("a batch");
+        let runs_max = u32::try_from(self.batch).expect("the batch size fits in a u32");
         vec![submit, Command::Dispatch(Dispatch { session: self.session, runs_max })]
     }
 
@@ -88,21 +87,14 @@ impl JobStream {
         Command::Submit(Submit { request, jobs, rejected: Vec::new() })
     }
 
-    /// A job for a node group of its own, where nobody takes it.
-    #[allow(dead_code, reason = "one of two benchmarks has other node groups")]
-    pub(crate) fn elsewhere(&mut self, number: usize) -> Command {
-        let group = NodeGroup::new(format!("other-{number}")).expect("a name");
-        self.submit(vec![job(group, 0)])
-    }
-
-    /// What became of [`JobStream::start`].
-    pub(crate) fn started(&mut self, replies: &[Reply]) {
+    /// Records the executions that the commands of [`JobStream::start`] dispatched.
+    pub fn started(&mut self, replies: &[Reply]) {
         let Some(Reply::Dispatched(dispatched)) = replies.last() else { panic!("{replies:?}") };
         self.running.extend(dispatched.pushes.iter().map(|push| push.execution));
     }
 
-    /// The results of the oldest batch, once enough others execute.
-    pub(crate) fn end(&mut self) -> Option<Vec<Command>> {
+    /// Returns the command that completes the oldest batch, or `None` while too few jobs are running.
+    pub fn end(&mut self) -> Option<Vec<Command>> {
         if self.running.len() <= self.executing {
             return None;
         }
@@ -112,18 +104,18 @@ impl JobStream {
 }
 
 fn group() -> NodeGroup {
-    NodeGroup::new("bench").expect("a name")
+    NodeGroup::new("bench").expect("the name is valid")
 }
 
-/// Another number for each, in no order.
+/// Maps each number to a distinct pseudorandom number (Fibonacci hashing).
 fn scattered(number: u64) -> u64 {
     number.wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-/// Task ids sort as their numbers, like the SDK's own.
+/// Builds a job whose task id sorts by `number`, like the ids that the SDK generates.
 fn job(group: NodeGroup, number: u64) -> Arc<JobSpec> {
     let (task, kind) = (TaskId::new(format!("{number:016x}")), Kind::new("noop"));
-    let mut spec = JobSpec::new(group, task.expect("a name"), kind.expect("a name"));
+    let mut spec = JobSpec::new(group, task.expect("the name is valid"), kind.expect("the name is valid"));
     let words = (1..=PAYLOAD_WORDS).map(|word| number.wrapping_mul(PAYLOAD_WORDS).wrapping_add(word));
     spec.payload = words.flat_map(|word| scattered(word).to_le_bytes()).collect();
     Arc::new(spec)

@@ -1,83 +1,73 @@
-//! Kills, pauses or gracefully stops the leader, and waits until the cluster has recovered.
+//! Kills, freezes or gracefully stops the leader. Each fault function returns the time of the fault, after the
+//! cluster has recovered.
 
 use std::time::Duration;
 
-use anyhow::Context as _;
-use raftsman::JobClient;
 use raftsman::protocol::pb;
-use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
-use rustix::process::Signal;
-use tokio::task::block_in_place;
-use tokio::time::Instant;
+use raftsman_test_kit::Signal;
+use raftsman_test_kit::wait::Wait;
 
-use super::clock::monotonic_ns;
-use super::{BenchCluster, JobTracker, pause};
+use crate::clock::monotonic_ns;
+use crate::{BenchCluster, pause, try_until};
 
-/// All members are up and no further behind than this before the next blow: what is on its way at a few hundred jobs/s.
+/// A member that lags by at most this many entries has caught up. It allows for a few hundred jobs per second.
 const LAG_MAX: u64 = 500;
-/// Calm between two blows, so that their silences are told apart.
-pub(crate) const CALM_MS: u64 = 300;
-const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(30);
+/// The pause between faults, which keeps their gaps in processing apart.
+const SETTLE_MS: u64 = 300;
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Kills the leader; returns when. It is started again at once and has caught up when this returns.
-pub(crate) async fn kill(stage: &mut BenchCluster) -> anyhow::Result<u64> {
-    let leader = leader(stage).await?;
-    signal(&stage.jobtrackers[leader], Signal::KILL)?;
-    let at = monotonic_ns();
-    // The dead leave their port and their lock first.
-    block_in_place(|| stage.jobtrackers[leader].process.child.wait())?;
-    pause(CALM_MS).await;
-    let place = &stage.jobtrackers[leader].place;
-    let process = place.start()?;
-    stage.jobtrackers[leader].process = process;
-    caught_up(&stage.client).await?;
-    pause(CALM_MS).await;
-    Ok(at)
+/// Sends SIGKILL to the leader, and restarts it.
+pub async fn kill(cluster: &mut BenchCluster) -> anyhow::Result<u64> {
+    let (leader, at_ns) = signal_leader(cluster, Signal::KILL).await?;
+    // The process holds its ports and the lock of its data directory until it has exited.
+    cluster.jobtrackers[leader].process.wait_async().await;
+    pause(SETTLE_MS).await;
+    cluster.jobtrackers[leader].restart().await?;
+    wait_for_recovery(cluster).await?;
+    Ok(at_ns)
 }
 
-/// Tells the leader to stop, as a service manager would; returns when. It is started again once it has, and has caught up when
-/// this returns.
-pub(crate) async fn stop(stage: &mut BenchCluster) -> anyhow::Result<u64> {
-    let leader = leader(stage).await?;
-    let process = &mut stage.jobtrackers[leader].process;
-    let at = monotonic_ns();
-    process.stop()?;
-    let ended = block_in_place(|| process.child.wait())?;
-    anyhow::ensure!(ended.success(), "a JobTracker that was told to stop ended with {ended}");
-    let process = stage.jobtrackers[leader].place.start()?;
-    stage.jobtrackers[leader].process = process;
-    caught_up(&stage.client).await?;
-    pause(CALM_MS).await;
-    Ok(at)
+/// Sends SIGTERM to the leader, as a service manager would, and restarts it after it has exited.
+pub async fn shut_down(cluster: &mut BenchCluster) -> anyhow::Result<u64> {
+    let (leader, at_ns) = signal_leader(cluster, Signal::TERM).await?;
+    let status = cluster.jobtrackers[leader].process.wait_async().await;
+    anyhow::ensure!(status.success(), "the graceful shutdown of a JobTracker ended with {status}");
+    cluster.jobtrackers[leader].restart().await?;
+    wait_for_recovery(cluster).await?;
+    Ok(at_ns)
 }
 
-pub(crate) fn signal(node: &JobTracker, signal: Signal) -> anyhow::Result<()> {
-    node.process.signal(signal)
+/// Sends SIGSTOP to the leader, and resumes it after the client has found a new leader.
+pub async fn freeze(cluster: &mut BenchCluster) -> anyhow::Result<u64> {
+    let (leader, at_ns) = signal_leader(cluster, Signal::STOP).await?;
+    let frozen = &mut cluster.jobtrackers[leader];
+    let has_new_leader =
+        async || cluster.client.view().leader.is_some_and(|leader| leader.name != frozen.name);
+    Wait::new("a new leader").timeout(ELECTION_TIMEOUT).until_async(has_new_leader).await?;
+    pause(SETTLE_MS).await;
+    frozen.process.signal(Signal::CONT);
+    wait_for_recovery(cluster).await?;
+    Ok(at_ns)
 }
 
-pub(crate) async fn leader(stage: &BenchCluster) -> anyhow::Result<usize> {
-    let status = status(&stage.client).await?;
-    let leads = |node: &pb::ClusterNode| node.role() == pb::NodeRole::Leader;
-    let name = status.nodes.into_iter().find(leads).context("somebody leads")?.name;
-    stage.jobtrackers.iter().position(|node| node.place.name == name).context("it is one of the three")
+/// Returns the leader's index and the time of the signal, without waiting for the recovery.
+pub async fn signal_leader(cluster: &mut BenchCluster, signal: Signal) -> anyhow::Result<(usize, u64)> {
+    let leader = cluster.leader().await?;
+    let at_ns = monotonic_ns();
+    cluster.jobtrackers[leader].process.signal(signal);
+    Ok((leader, at_ns))
 }
 
-async fn status(client: &JobClient) -> anyhow::Result<pb::StatusResponse> {
-    let call = async |via, request| ClusterServiceClient::new(via).status(request).await;
-    Ok(client.read(pb::StatusRequest {}, call).await?)
-}
-
-/// Waits until all three are up, one of them leads and the others are hardly behind.
-pub(crate) async fn caught_up(client: &JobClient) -> anyhow::Result<()> {
-    let deadline = Instant::now() + CAUGHT_UP_WITHIN;
-    loop {
-        let status = status(client).await?;
-        let is_well = |node: &&pb::ClusterNode| node.health() == pb::NodeHealth::Up && node.lag <= LAG_MAX;
-        let led = status.nodes.iter().any(|node| node.role() == pb::NodeRole::Leader);
-        if led && status.nodes.iter().filter(is_well).count() == 3 {
-            return Ok(());
-        }
-        anyhow::ensure!(Instant::now() < deadline, "not caught up in time: {status:?}");
-        pause(20).await;
-    }
+/// Waits until the cluster has a leader and all members are up and have caught up.
+pub async fn wait_for_recovery(cluster: &BenchCluster) -> anyhow::Result<()> {
+    try_until(Wait::new("all members to catch up").timeout(CATCH_UP_TIMEOUT), async || {
+        let nodes = cluster.status().await?.nodes;
+        let healthy = nodes.iter().filter(|node| node.health() == pb::NodeHealth::Up && node.lag <= LAG_MAX);
+        let has_leader = nodes.iter().any(|node| node.role() == pb::NodeRole::Leader);
+        Ok(has_leader && healthy.count() == cluster.jobtrackers.len())
+    })
+    .await?;
+    pause(SETTLE_MS).await;
+    Ok(())
 }

@@ -8,28 +8,28 @@ use std::time::Duration;
 use bytes::Bytes;
 use raftsman::JobClient;
 use raftsman::client::Submit;
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
-use super::clock::monotonic_ns;
+use crate::clock::monotonic_ns;
 
-/// Submits under way at a time; the SDK makes batches of them.
-pub(crate) const CALLERS: usize = 4_000;
-/// Unless told.
-pub(crate) const PAYLOAD_BYTES: usize = 200;
+/// The number of submits in flight. The SDK batches them.
+pub const CALLERS: usize = 4_000;
+/// The default payload size.
+pub const PAYLOAD_BYTES: usize = 200;
 
-/// One submit, as the client saw it.
+/// The client's record of one submit.
 #[derive(Clone, Debug)]
-pub(crate) struct Submitted {
-    pub(crate) job: u64,
-    pub(crate) at_ns: u64,
-    /// When it was acknowledged, or why it was not.
-    pub(crate) acked: Result<u64, String>,
+pub struct Submitted {
+    pub job: u64,
+    pub at_ns: u64,
+    /// The time of the acknowledgement, or the error.
+    pub acked: Result<u64, String>,
 }
 
-/// Where jobs go; each gets the next number.
+/// Submits consecutively numbered jobs. Clones share the counter.
 #[derive(Clone, Debug)]
-pub(crate) struct Load {
+pub struct Load {
     client: JobClient,
     groups: Arc<[String]>,
     payload_bytes: usize,
@@ -38,12 +38,12 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    pub(crate) fn on(client: &JobClient, group: &str) -> Load {
+    pub fn on(client: &JobClient, group: &str) -> Load {
         Load::over(client, vec![group.into()])
     }
 
-    /// One group after the other.
-    pub(crate) fn over(client: &JobClient, groups: Vec<String>) -> Load {
+    /// Distributes the jobs over `groups`, round robin.
+    pub fn over(client: &JobClient, groups: Vec<String>) -> Load {
         let next = Arc::new(AtomicU64::new(0));
         Load {
             client: client.clone(),
@@ -54,33 +54,33 @@ impl Load {
         }
     }
 
-    pub(crate) fn with_payloads_of(self, payload_bytes: usize) -> Load {
+    pub fn with_payloads_of(self, payload_bytes: usize) -> Load {
         Load { payload_bytes, ..self }
     }
 
     /// `options` completes each submit, given the job's number.
-    pub(crate) fn with_options(self, options: fn(Submit, u64) -> Submit) -> Load {
+    pub fn with_options(self, options: fn(Submit, u64) -> Submit) -> Load {
         Load { options, ..self }
     }
 
-    /// How many jobs have a number.
-    pub(crate) fn made(&self) -> u64 {
+    /// Returns the number of submits that have begun.
+    pub fn count(&self) -> u64 {
         self.next.load(Ordering::Relaxed)
     }
 
-    pub(crate) async fn submit(&self) -> Submitted {
+    pub async fn submit(&self) -> Submitted {
         let job = self.next.fetch_add(1, Ordering::Relaxed);
         let at_ns = monotonic_ns();
         let submit = self.client.submit_raw("noop", payload_of(job, self.payload_bytes));
         let group = &self.groups[job as usize % self.groups.len()];
-        // They sort as they were made, like those that the SDK makes.
-        let answer = (self.options)(submit, job).node_group(group).task_id(format!("{job:09}")).await;
-        let acked = answer.map(|_| monotonic_ns()).map_err(|error| error.to_string());
+        // The task ids ascend, like those that the SDK generates.
+        let result = (self.options)(submit, job).node_group(group).task_id(format!("{job:09}")).await;
+        let acked = result.map(|_| monotonic_ns()).map_err(|error| error.to_string());
         Submitted { job, at_ns, acked }
     }
 
-    /// So many callers, each with one submit under way, until the time is over.
-    pub(crate) async fn saturate(&self, callers: usize, time: Duration) -> Vec<Submitted> {
+    /// Runs a closed-loop load for `time`: each of the `callers` keeps one submit in flight.
+    pub async fn saturate(&self, callers: usize, time: Duration) -> Vec<Submitted> {
         let end = Instant::now() + time;
         let mut tasks = JoinSet::new();
         for _ in 0..callers {
@@ -96,13 +96,13 @@ impl Load {
         tasks.join_all().await.into_iter().flatten().collect()
     }
 
-    /// So many callers until it has made `jobs` in all, and they are acknowledged.
-    pub(crate) fn submit_all(&self, callers: usize, jobs: u64) -> JoinSet<anyhow::Result<()>> {
+    /// Starts `callers` tasks that submit until this load has reached a total of `jobs`.
+    pub fn submit_all(&self, callers: usize, jobs: u64) -> JoinSet<anyhow::Result<()>> {
         let mut tasks = JoinSet::new();
         for _ in 0..callers {
             let load = self.clone();
             tasks.spawn(async move {
-                while load.made() < jobs {
+                while load.count() < jobs {
                     load.submit().await.acked.map_err(anyhow::Error::msg)?;
                 }
                 Ok(())
@@ -111,38 +111,70 @@ impl Load {
         tasks
     }
 
-    /// So many jobs a second, however long each takes, until `stop` is ready.
-    pub(crate) async fn flow(&self, jobs_per_s: f64, stop: impl Future<Output = ()>) -> Vec<Submitted> {
+    /// Spawns an open-loop load, which submits at a constant rate, regardless of latency, until `stop` completes.
+    pub fn at_rate(
+        &self,
+        jobs_per_second: f64,
+        stop: impl Future<Output = ()> + Send + 'static,
+    ) -> JoinHandle<Vec<Submitted>> {
+        tokio::spawn(self.clone().submit_at_rate(jobs_per_second, stop))
+    }
+
+    async fn submit_at_rate(self, jobs_per_second: f64, stop: impl Future<Output = ()>) -> Vec<Submitted> {
         let mut stop = std::pin::pin!(stop);
-        let mut beat = tokio::time::interval(Duration::from_millis(1));
+        let mut interval = tokio::time::interval(Duration::from_millis(1));
         let began = Instant::now();
         let mut tasks = JoinSet::new();
-        let (mut made, mut done) = (0.0, Vec::new());
+        let (mut count, mut done) = (0.0, Vec::new());
         loop {
             tokio::select! {
-                _ = beat.tick() => {}
+                _ = interval.tick() => {}
                 () = &mut stop => break,
             }
-            while made < began.elapsed().as_secs_f64() * jobs_per_s {
-                made += 1.0;
+            while count < began.elapsed().as_secs_f64() * jobs_per_second {
+                count += 1.0;
                 let load = self.clone();
                 tasks.spawn(async move { load.submit().await });
             }
-            // A task that has ended keeps its kilobytes until it is joined, and fresh memory is slow. One list of them all would hold up
-            // the submits whenever it is moved.
-            let ended = std::iter::from_fn(|| tasks.try_join_next());
-            done.push(ended.map(|one| one.expect("a submit does not panic")).collect());
+            // A finished task holds kilobytes until it is joined, and page faults are slow. The records are stored in
+            // chunks, because reallocating one large vector would delay the submits.
+            let finished = std::iter::from_fn(|| tasks.try_join_next());
+            done.push(finished.map(|submit| submit.expect("a submit does not panic")).collect());
         }
         done.push(tasks.join_all().await);
         done.into_iter().flatten().collect()
     }
 }
 
-pub(crate) fn payload(job: u64) -> Bytes {
+/// Submits `jobs` numbered jobs in batches, with `calls` requests in flight. `options` completes each submit.
+pub async fn submit_batches(
+    client: &JobClient,
+    jobs: u64,
+    calls: u64,
+    options: impl Fn(Submit, u64) -> Submit + Copy + Send + Sync + 'static,
+) -> anyhow::Result<()> {
+    const BATCH: u64 = 500;
+    let mut tasks = JoinSet::new();
+    for caller in 0..calls {
+        let client = client.clone();
+        tasks.spawn(async move {
+            for first in (caller * BATCH..jobs).step_by(usize::try_from(calls * BATCH)?) {
+                let job =
+                    |n: u64| options(client.submit_raw("noop", payload(n)).task_id(format!("{n:09}")), n);
+                let batch = (first..(first + BATCH).min(jobs)).map(job);
+                client.submit_all(batch).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+            }
+            anyhow::Ok(())
+        });
+    }
+    tasks.join_all().await.into_iter().collect()
+}
+
+pub fn payload(job: u64) -> Bytes {
     payload_of(job, PAYLOAD_BYTES)
 }
 
-/// The job's number, then what nothing can make smaller.
+/// Returns the job's number followed by incompressible bytes.
 fn payload_of(job: u64, length: usize) -> Bytes {
     let mut bytes = vec![0; length];
     fastrand::Rng::with_seed(job).fill(&mut bytes);
@@ -150,6 +182,6 @@ fn payload_of(job: u64, length: usize) -> Bytes {
     bytes.into()
 }
 
-pub(crate) fn job_number(payload: &[u8]) -> Option<u64> {
+pub fn job_number(payload: &[u8]) -> Option<u64> {
     payload.first_chunk::<8>().map(|number| u64::from_le_bytes(*number))
 }

@@ -7,107 +7,123 @@ use std::collections::BTreeMap;
 use raftsman::JobClient;
 use raftsman::protocol::pb;
 
-use super::job_starts::Start;
-use super::load::Submitted;
+use crate::job_starts::Start;
+use crate::load::Submitted;
 
 const PAGE_ROWS: i32 = 1_000;
 
-/// What was counted, and what is wrong.
+/// The counts and violations that a verification found.
 #[derive(Debug, Default)]
-pub(crate) struct Verdict {
-    pub(crate) acknowledged: usize,
-    pub(crate) succeeded: usize,
-    /// Acknowledged, and not with exactly one success.
-    pub(crate) lost: Vec<String>,
-    /// More than one job, one fate or one unexplained execution.
-    pub(crate) doubled: Vec<String>,
-    /// Executions beyond the first that the ledger explains.
-    pub(crate) executed_again: usize,
-    /// Submits whose answer the client never got, and that many of them were done.
-    pub(crate) unanswered: usize,
-    pub(crate) unanswered_done: usize,
+pub struct Verdict {
+    pub acknowledged: usize,
+    pub succeeded: usize,
+    /// Acknowledged jobs that are missing or did not succeed.
+    pub lost: Vec<String>,
+    /// Submits that led to several jobs, several outcomes or an unexplained execution.
+    pub duplicated: Vec<String>,
+    /// The number of executions after each job's first.
+    pub repeated_executions: usize,
+    /// Submits for which the client received no acknowledgement.
+    pub unacknowledged: usize,
+    /// Unacknowledged submits that the cluster stored nevertheless.
+    pub unacknowledged_stored: usize,
 }
 
 impl Verdict {
-    pub(crate) fn is_right(&self) -> bool {
-        self.lost.is_empty() && self.doubled.is_empty()
+    /// Fails if a job was lost or duplicated.
+    pub fn check(&self) -> anyhow::Result<()> {
+        let (lost, duplicated) = (self.lost.len(), self.duplicated.len());
+        anyhow::ensure!(lost + duplicated == 0, "{lost} jobs were lost and {duplicated} were duplicated");
+        Ok(())
     }
 
-    pub(crate) fn report(&self) {
+    pub fn report(&self) {
         println!(
-            "  ledger: {} acknowledged, {} succeeded, {} lost, {} doubled; {} executed again and explained; \
-             {} unanswered of which {} done",
+            "  run history: {} acknowledged, {} succeeded, {} lost, {} duplicated; {} repeated executions; \
+             {} unacknowledged, of which {} were stored",
             self.acknowledged,
             self.succeeded,
             self.lost.len(),
-            self.doubled.len(),
-            self.executed_again,
-            self.unanswered,
-            self.unanswered_done
+            self.duplicated.len(),
+            self.repeated_executions,
+            self.unacknowledged,
+            self.unacknowledged_stored
         );
-        self.lost.iter().take(5).for_each(|what| println!("  LOST: {what}"));
-        self.doubled.iter().take(5).for_each(|what| println!("  DOUBLED: {what}"));
+        self.lost.iter().take(5).for_each(|message| println!("  LOST: {message}"));
+        self.duplicated.iter().take(5).for_each(|message| println!("  DUPLICATED: {message}"));
     }
 }
 
-pub(crate) async fn verify(
+pub async fn verify(
     client: &JobClient,
     group: &str,
     submitted: &[Submitted],
     starts: &[Start],
 ) -> anyhow::Result<Verdict> {
     let jobs = read(client, group).await?;
-    let mut began: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
-    starts.iter().for_each(|start| began.entry(start.job).or_default().push(start.fence));
+    let mut executions: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+    starts.iter().for_each(|start| executions.entry(start.job).or_default().push(start.fencing_token));
     let mut verdict = Verdict::default();
-    for one in submitted {
-        let stored = jobs.get(&one.job).map_or(&[][..], Vec::as_slice);
-        match &one.acked {
+    for submit in submitted {
+        let stored = jobs.get(&submit.job).map_or(&[][..], Vec::as_slice);
+        match &submit.acked {
             Ok(_) => verdict.acknowledged += 1,
             Err(_) => {
-                verdict.unanswered += 1;
-                verdict.unanswered_done += usize::from(!stored.is_empty());
+                verdict.unacknowledged += 1;
+                verdict.unacknowledged_stored += usize::from(!stored.is_empty());
             }
         }
-        if one.acked.is_ok() || !stored.is_empty() {
-            judge(&mut verdict, one.job, stored, began.get(&one.job).map_or(&[], Vec::as_slice));
+        if submit.acked.is_ok() || !stored.is_empty() {
+            check_job(
+                &mut verdict,
+                submit.job,
+                stored,
+                executions.get(&submit.job).map_or(&[], Vec::as_slice),
+            );
         }
     }
     Ok(verdict)
 }
 
-fn judge(verdict: &mut Verdict, number: u64, stored: &[pb::StoredJob], began: &[u64]) {
+fn check_job(verdict: &mut Verdict, number: u64, stored: &[pb::StoredJob], executions: &[u64]) {
     let [job] = stored else {
-        let into = if stored.is_empty() { &mut verdict.lost } else { &mut verdict.doubled };
-        return into.push(format!("job {number} is {} jobs in the ledger", stored.len()));
+        let violations = if stored.is_empty() { &mut verdict.lost } else { &mut verdict.duplicated };
+        return violations.push(format!("job {number} is stored {} times", stored.len()));
     };
     let (state, run) = (job.state(), job.run.clone().unwrap_or_default());
     let counts = job.counts.unwrap_or_default();
-    let fates = counts.succeeded + counts.failed + counts.dead + counts.skipped + counts.cancelled;
-    if state != pb::JobState::Succeeded || began.is_empty() {
-        verdict.lost.push(format!("job {number} {} is {state:?}, began {} times", job.job_id, began.len()));
-    } else if fates > 1 {
-        verdict.doubled.push(format!("job {number} {} has {fates} fates", job.job_id));
+    let outcomes = counts.succeeded + counts.failed + counts.dead + counts.skipped + counts.cancelled;
+    if state != pb::JobState::Succeeded || executions.is_empty() {
+        verdict.lost.push(format!(
+            "job {number} {} is {state:?} and started {} times",
+            job.job_id,
+            executions.len()
+        ));
+    } else if outcomes > 1 {
+        verdict.duplicated.push(format!("job {number} {} has {outcomes} outcomes", job.job_id));
     } else {
         verdict.succeeded += 1;
     }
-    verdict.executed_again += began.len() - usize::from(!began.is_empty());
+    verdict.repeated_executions += executions.len() - usize::from(!executions.is_empty());
     let explained = |attempt: &pb::Attempt| attempt.end() != pb::AttemptEnd::Completed;
     let (last, before) = match run.attempts.split_last() {
         Some((last, before)) => (Some(last), before),
         None => (None, &[][..]),
     };
     let completed_once = last.is_some_and(|last| last.end() == pb::AttemptEnd::Completed);
-    let unknown = began.iter().any(|fence| !run.attempts.iter().any(|attempt| attempt.execution == *fence));
+    let unknown = executions
+        .iter()
+        .any(|fencing_token| !run.attempts.iter().any(|attempt| attempt.execution == *fencing_token));
     if unknown || !completed_once || !before.iter().all(explained) {
         let ends: Vec<_> = run.attempts.iter().map(|attempt| (attempt.execution, attempt.end())).collect();
-        verdict
-            .doubled
-            .push(format!("job {number} {}: began as {began:?}, the ledger says {ends:?}", job.job_id));
+        verdict.duplicated.push(format!(
+            "job {number} {} started as {executions:?}, but its history has {ends:?}",
+            job.job_id
+        ));
     }
 }
 
-/// All jobs of a group by their number.
+/// Lists all jobs of a node group, by job number.
 async fn read(client: &JobClient, group: &str) -> anyhow::Result<BTreeMap<u64, Vec<pb::StoredJob>>> {
     let mut jobs: BTreeMap<u64, Vec<pb::StoredJob>> = BTreeMap::new();
     let mut request =

@@ -15,8 +15,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from .ports import HOST, PORTS_DEFAULT, free_ports
-from .processes import Processes, output
+from python_kit import HOST, CommandError, Processes, reserve_port, run, wait_until
+
+#: Saving or restoring a snapshot of millions of jobs takes minutes.
+COMMAND_TIMEOUT_SECONDS = 1_800
 
 
 @dataclass(frozen=True)
@@ -26,7 +28,6 @@ class ClusterOptions:
     settings: Sequence[str] = ()
     #: The round trip between nodes. Unless it is 0, a proxy delays their traffic. Clients are not delayed.
     round_trip_ms: float = 0
-    ports: range = PORTS_DEFAULT
 
 
 @dataclass(frozen=True)
@@ -47,7 +48,7 @@ class Cluster:
 
     def __init__(self, binary: Path, folder: Path, options: ClusterOptions) -> None:
         self.binary, self.folder, self.options = binary, folder, options
-        ports = free_ports(3 * options.nodes, options.ports)
+        ports = [reserve_port() for _ in range(3 * options.nodes)]
         clients, peers, proxies = ports[0::3], ports[1::3], ports[2::3]
         advertised = proxies if options.round_trip_ms else peers
         self.nodes = [Node(f"n{n}", clients[n], peers[n], advertised[n]) for n in range(options.nodes)]
@@ -80,7 +81,12 @@ class Cluster:
         for node in self.nodes:
             self.processes.wait_for_port(node.client_port)
             self.processes.wait_for_port(node.advertised_port)
-        self.processes.retry(lambda: output(self.binary, "cluster", "init", "--addr", self.nodes[0].address, env=self._environment))
+        wait_until(
+            lambda: run(self.binary, "cluster", "init", "--addr", self.nodes[0].address, "--output", "json", env=self._environment),
+            "the cluster is initialized",
+            tolerate=(CommandError,),
+            check=self.processes.check_running,
+        )
 
     def stop(self) -> None:
         # SIGKILL also ends a node that a benchmark has frozen.
@@ -89,9 +95,8 @@ class Cluster:
 
     def command(self, *words: object) -> Any:
         """Runs a `raftsman` command against this cluster, and returns its JSON output."""
-        # Every release accepts --patience, which is the older name of --request-timeout.
-        options = ("--addr", self.addresses, "--patience", "120s", "--output", "json")
-        return json.loads(output(self.binary, *options, *words, timeout_seconds=None, env=self._environment))
+        options = ("--addr", self.addresses, "--request-timeout", "120s", "--output", "json")
+        return json.loads(run(self.binary, *options, *words, timeout_seconds=COMMAND_TIMEOUT_SECONDS, env=self._environment))
 
     def node_arguments(self, node: Node) -> list[str]:
         """The arguments that `raftsman jobtracker` and `raftsman snapshot restore` have in common."""

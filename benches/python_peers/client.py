@@ -3,10 +3,13 @@
 Its argument is the settings as JSON. It appends each result to a file at once, so that a later timeout does not lose it.
 """
 
+import dataclasses
 import json
 import os
 import sys
 import traceback
+
+from python_kit import reserve_port
 
 from .isolation import configure_namespaces
 from .job import ledger
@@ -15,11 +18,14 @@ from .systems import load_system
 from .systems.base import System
 from .workloads import Workloads
 
+#: Restate needs the most.
+PORTS_PER_SYSTEM = 4
+
 
 def main() -> None:
     settings = Settings.from_json(sys.argv[1])
     configure_namespaces(settings)
-    system = load_system(settings)
+    system = load_system(dataclasses.replace(settings, ports=[reserve_port() for _ in range(PORTS_PER_SYSTEM)]))
     ledger.open(system.folder)
     try:
         record(system, "versions", system.versions())

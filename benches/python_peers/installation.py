@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from python_harness.processes import output
+from python_kit import run
 
 PEERS = Path(os.environ.get("RAFTSMAN_PEERS") or Path.home() / ".cache/raftsman/peers").resolve()
 FOLDER = PEERS / "python"
@@ -38,7 +38,7 @@ def reason_to_skip(system: str) -> str | None:
         return f"the Python package {package} is missing; run benches/python_peers/setup.sh"
     if system == "dbos":
         try:
-            output(server, "--version", cwd=FOLDER, **AS_POSTGRES_USER)
+            run(server, "--version", cwd=FOLDER, **AS_POSTGRES_USER)
         except PermissionError:
             return f"PostgreSQL's user cannot run {server}; install into a RAFTSMAN_PEERS that all users can read"
     return None

@@ -6,11 +6,11 @@ import socket
 import struct
 from pathlib import Path
 
-from python_harness.ports import HOST
-from python_harness.processes import output
+from python_harness import ROOT
+from python_kit import HOST, run
 
 from .installation import PEERS
-from .settings import ALL_PORTS, SERVER_PORTS, Settings
+from .settings import Settings
 
 UNSHARE = ("unshare", "--net", "--mount", "--propagation", "private")
 RESTATE_NEEDS_NAMESPACE = "Restate's release check cannot be switched off, so it runs only in a private network namespace (as root)"
@@ -19,7 +19,7 @@ SIOCSIFFLAGS, IFF_UP = 0x8914, 0x1
 
 def can_unshare() -> bool:
     try:
-        output(*UNSHARE, "true")
+        run(*UNSHARE, "true")
     except (OSError, RuntimeError):
         return False
     return True
@@ -40,7 +40,7 @@ def environment(settings: Settings) -> dict[str, str]:
         "HOME": settings.folder,
         "LANG": "C.UTF-8",
         "PYTHONDONTWRITEBYTECODE": "1",
-        "PYTHONPATH": f"{Path(__file__).resolve().parents[1]}:{settings.options.sdk}",
+        "PYTHONPATH": f"{ROOT}/benches:{settings.options.sdk}:{ROOT}/tests",
         "RAFTSMAN_PEERS": str(PEERS),
         "DO_NOT_TRACK": "1",
         "TEMPORAL_VERSION_CHECK_DISABLED": "1",
@@ -48,13 +48,11 @@ def environment(settings: Settings) -> dict[str, str]:
 
 
 def configure_namespaces(settings: Settings) -> None:
-    """Brings loopback up, and keeps assigned ports in the benchmark's range and name lookups on loopback. It never changes the host's."""
+    """Brings loopback up, and keeps name lookups on loopback. It never changes the host's namespaces."""
     if not is_isolated(settings):
         return
     with socket.socket() as control:
         fcntl.ioctl(control, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
-    first = settings.options.port
-    Path("/proc/sys/net/ipv4/ip_local_port_range").write_text(f"{first + SERVER_PORTS} {first + ALL_PORTS - 1}")
     resolver = Path(settings.folder) / "resolv.conf"
     resolver.write_text(f"nameserver {HOST}\n")
-    output("mount", "--no-mtab", "--bind", resolver, "/etc/resolv.conf")
+    run("mount", "--no-mtab", "--bind", resolver, "/etc/resolv.conf")

@@ -9,14 +9,10 @@ import tempfile
 import time
 from pathlib import Path
 
-from python_harness.ports import free_ports
-
 from . import installation, isolation
 from .report import Result
 from .settings import RESULTS_FILE, Options, Settings
 
-#: Restate needs the most.
-PORTS_PER_SYSTEM = 4
 #: The time for an interrupted client to stop its servers before they are killed.
 INTERRUPT_SECONDS = 2
 
@@ -31,8 +27,7 @@ def run_system(system: str, options: Options, time_limit_seconds: float) -> Resu
     folder = Path(tempfile.mkdtemp(prefix=f"run-{system}-", dir=installation.FOLDER))
     # PostgreSQL may run as another user.
     folder.chmod(0o755)
-    ports = free_ports(PORTS_PER_SYSTEM, options.server_ports)
-    settings = Settings(system, str(folder), ports, isolation.current_namespaces(), options)
+    settings = Settings(system, str(folder), isolation.current_namespaces(), options)
     command = [*unshare, str(installation.PYTHON), "-m", "python_peers.client", settings.to_json()]
     result: Result = {"folder": str(folder)}
     with (folder / "client.log").open("w") as log:

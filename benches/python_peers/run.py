@@ -28,7 +28,7 @@ from python_harness.arguments import (
     positive_int,
 )
 
-from python_peers import installation, isolation
+from python_peers import installation
 from python_peers.launcher import run_system
 from python_peers.report import against_best_peer, print_report, problems
 from python_peers.settings import WORKLOADS, Options
@@ -49,8 +49,6 @@ def main() -> int:
     installation.FOLDER.mkdir(parents=True, exist_ok=True)
     host = f"{os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f} at the start, fdatasync p50 {sync_time_ms():.2f} ms"
     print(host)
-    if not isolation.can_unshare():
-        print("There is no private network namespace, so Temporal's internal services take any free loopback ports.")
     results, deadline = {}, time.monotonic() + arguments.budget
     for position, system in enumerate(arguments.only, 1):
         print(f"running {system}", flush=True)
@@ -82,7 +80,6 @@ def parse_arguments() -> argparse.Namespace:
     add("--redis-fsync", choices=("always", "everysec"), default="always", help="Redis's appendfsync")
     add("--dbos-poll", type=positive_float, default=0.01, help="seconds between DBOS's polls; its own default is 1")
     add("--temporal-job", choices=("activity", "workflow"), default="activity", help="a standalone activity, or one in a workflow")
-    add("--port", type=positive_int, default=27_400, help="the first of 500 loopback ports")
     add("--budget", type=positive_float, default=345, help="the time limit of the whole run, in seconds")
     add("--keep", action="store_true", help="keep the data and logs, as after a failure")
     arguments = parser.parse_args()

@@ -1,7 +1,7 @@
 """The parameters of the comparison. Changing one makes new figures incomparable with published ones."""
 
 import json
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 
 SLOTS = 16
 PRODUCERS = 16
@@ -12,8 +12,6 @@ PAYLOAD_BYTES = 2048
 RESULT_TIMEOUT_SECONDS = 90
 #: Throughput is last, because its aftermath would disturb the others.
 WORKLOADS = ("latency", "chain", "fan-out", "throughput")
-#: Servers listen on the first 50 ports. In a private namespace, Linux assigns the others.
-SERVER_PORTS, ALL_PORTS = 50, 500
 #: The client writes lines of JSON to this file in its folder.
 RESULTS_FILE = "results.jsonl"
 
@@ -34,11 +32,6 @@ class Options:
     redis_fsync: str
     dbos_poll: float
     temporal_job: str
-    port: int
-
-    @property
-    def server_ports(self) -> range:
-        return range(self.port, self.port + SERVER_PORTS)
 
 
 @dataclass(frozen=True)
@@ -47,11 +40,11 @@ class Settings:
 
     system: str
     folder: str
-    #: Free ports for the system's servers.
-    ports: list[int]
     #: The namespaces of `run.py`, by which a client recognises that it has its own.
     host_namespaces: list[str]
     options: Options
+    #: The ports of the system's servers. The client reserves them in its network namespace.
+    ports: list[int] = field(default_factory=list)
 
     def to_json(self) -> str:
         return json.dumps(asdict(self))

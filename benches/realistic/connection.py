@@ -4,7 +4,7 @@ import asyncio
 import json
 from typing import Any
 
-from python_harness.ports import HOST
+from python_kit import HOST
 
 Json = dict[str, Any]
 

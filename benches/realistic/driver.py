@@ -20,7 +20,6 @@ class RunOptions:
     scale: float
     #: Multiplies the timeouts.
     timeout_scale: float
-    ports: range
 
 
 @dataclass(frozen=True)

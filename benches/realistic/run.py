@@ -22,7 +22,7 @@ from python_harness.arguments import (
     positive_float,
     positive_int,
 )
-from python_harness.ports import PORTS_DEFAULT
+from python_kit import WaitTimeoutError
 
 from realistic.driver import RunOptions
 from realistic.report import Results, format_figures, print_table
@@ -56,7 +56,6 @@ def parse_arguments() -> argparse.Namespace:
     add("--pairs", type=positive_int, default=3, help="runs of each workload with each binary (default: 3)")
     add("--scale", type=positive_float, default=1.0, help="multiplies the job counts; figures of different scales do not compare")
     add("--timeout-scale", type=positive_float, default=1.0, help="multiplies the timeouts, for a busy host")
-    add("--port", type=positive_int, default=PORTS_DEFAULT.start, help="the first of 1,000 loopback ports (default: %(default)s)")
     return parser.parse_args()
 
 
@@ -66,12 +65,11 @@ def run_pairs(name: str, arguments: argparse.Namespace) -> Results:
     results = Results(workload.measure)
     sides = [("baseline", arguments.baseline, results.baseline)] if arguments.baseline else []
     sides.append(("binary", arguments.binary, results.binary))
-    ports = range(arguments.port, arguments.port + len(PORTS_DEFAULT))
     for pair in range(1, arguments.pairs + 1):
         for side, binary, runs in sides:
             try:
-                runs.append(workload.scenario.measure(RunOptions(binary, arguments.scale, arguments.timeout_scale, ports)))
-            except (RuntimeError, OSError, EOFError) as error:
+                runs.append(workload.scenario.measure(RunOptions(binary, arguments.scale, arguments.timeout_scale)))
+            except (RuntimeError, OSError, EOFError, WaitTimeoutError) as error:
                 print(f"{name} {pair} {side}: FAILED: {error}", flush=True)
                 results.error = f"{side}: {error}"
                 return results

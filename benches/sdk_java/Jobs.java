@@ -8,17 +8,17 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** Short jobs through one TaskTracker: {@code Jobs COUNT SLOTS JOBS_A_SECOND}; 0 a second submits as fast as the cluster takes them. */
+/** Runs short jobs on one TaskTracker: {@code Jobs COUNT CONCURRENCY JOBS_PER_SECOND}. A rate of 0 means unlimited. */
 public final class Jobs {
     public static void main(String[] args) throws Exception {
         int count = Integer.parseInt(args[0]);
-        int slots = Integer.parseInt(args[1]);
+        int concurrency = Integer.parseInt(args[1]);
         int rate = Integer.parseInt(args[2]);
         String group = "bench-" + System.nanoTime();
         AtomicInteger done = new AtomicInteger();
         TaskTracker tracker =
                 TaskTracker.builder(group)
-                        .slots(slots)
+                        .concurrency(concurrency)
                         .runner(
                                 "short",
                                 job -> {
@@ -50,6 +50,7 @@ public final class Jobs {
         com.sun.management.OperatingSystemMXBean process =
                 (com.sun.management.OperatingSystemMXBean) ManagementFactory.getOperatingSystemMXBean();
         double cpu = process.getProcessCpuTime() / 1e9;
-        System.out.printf("%d slots: %.0f jobs/s, %d in %.1f s; Java used %.1f s of processor time%n", slots, count / seconds, count, seconds, cpu);
+        System.out.printf("concurrency %d: %.0f jobs/s, %d in %.1f s; Java used %.1f s of CPU time%n",
+                concurrency, count / seconds, count, seconds, cpu);
     }
 }

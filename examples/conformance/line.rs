@@ -1,4 +1,4 @@
-//! What stands in the lines of the suite, and lines that are told.
+//! Reads the fields of the suite's JSON commands, and writes JSON lines to standard output.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use raftsman::domain::OnConflict;
 use raftsman::{JobClient, Retry};
 use serde_json::Value;
 
-pub(crate) fn say(line: &Value) {
+pub(crate) fn emit(line: &Value) {
     println!("{line}");
 }
 
@@ -30,15 +30,15 @@ pub(crate) fn base64(bytes: &[u8]) -> String {
     BASE64_STANDARD.encode(bytes)
 }
 
-/// `250ms` or `5s`.
-pub(crate) fn span(line: &Value, name: &str) -> Option<Duration> {
+/// Parses a duration such as `250ms` or `5s`.
+pub(crate) fn duration(line: &Value, name: &str) -> Option<Duration> {
     let text = line[name].as_str()?;
     let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic())?);
     let number = number.parse().ok()?;
     Some(if unit == "ms" { Duration::from_millis(number) } else { Duration::from_secs(number) })
 }
 
-/// The submit that an object of the suite describes.
+/// Builds a submit from the suite's description of a job.
 pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
     let mut submit = client.submit_raw(text(job, "kind"), bytes(job, "payload_base64"));
     submit = submit.task_id(text(job, "task_id")).node_group(text(job, "node_group"));
@@ -46,17 +46,17 @@ pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
         submit = submit.param(name, value.as_str().unwrap_or_default());
     }
     if let Some(priority) = job["priority"].as_i64() {
-        submit = submit.priority(i32::try_from(priority).expect("the suite has small ones"));
+        submit = submit.priority(i32::try_from(priority).expect("the priority fits in an i32"));
     }
-    if let Some(delay) = span(job, "delay") {
+    if let Some(delay) = duration(job, "delay") {
         submit = submit.run_in(delay);
     }
     if let Some(expression) = job["cron"].as_str() {
         submit = submit.cron(expression, "UTC");
     }
     if let Some(retries) = job["max_retries"].as_u64() {
-        let retries = u32::try_from(retries).expect("the suite has few");
-        submit = submit.retry(match span(job, "retry_delay") {
+        let retries = u32::try_from(retries).expect("max_retries fits in a u32");
+        submit = submit.retry(match duration(job, "retry_delay") {
             Some(delay) => Retry::fixed(retries, delay),
             None => Retry::times(retries),
         });

@@ -1,5 +1,5 @@
-//! The Rust SDK's driver for the conformance suite: does what lines on stdin say, and tells on stdout what the SDK did.
-//! `sdk/conformance/README.md` has the words.
+//! The Rust SDK's driver for the conformance suite. It reads commands from standard input, and writes responses
+//! and events to standard output. `sdk/conformance/README.md` defines the protocol.
 
 mod job_examples;
 mod line;
@@ -16,7 +16,7 @@ use raftsman::{JobClient, TaskTracker, shutdown_signal};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use line::{base64, say, span, text, texts};
+use line::{base64, duration, emit, text, texts};
 use user_code::{Function, Functions, Handlers};
 
 #[tokio::main]
@@ -24,13 +24,13 @@ async fn main() -> anyhow::Result<()> {
     let mut lines = lines();
     let mut driver = Driver::default();
     while let Some(line) = lines.recv().await {
-        driver.obey(line)?;
+        driver.execute(line)?;
     }
-    // Whatever runs.
+    // The suite has closed standard input, so the driver exits without waiting for running jobs.
     std::process::exit(0);
 }
 
-/// What comes on stdin, as long as it is open.
+/// Returns the commands from standard input. The channel closes when the input ends.
 fn lines() -> mpsc::UnboundedReceiver<Value> {
     let (sender, lines) = mpsc::unbounded_channel();
     std::thread::spawn(move || {
@@ -47,33 +47,33 @@ fn lines() -> mpsc::UnboundedReceiver<Value> {
 #[derive(Default)]
 struct Driver {
     identity: Option<String>,
-    /// By their patience, which is the time that a call has.
+    /// One client for each request timeout.
     clients: BTreeMap<Option<Duration>, JobClient>,
     functions: Functions,
     handlers: Handlers,
 }
 
 impl Driver {
-    fn obey(&mut self, line: Value) -> anyhow::Result<()> {
+    fn execute(&mut self, line: Value) -> anyhow::Result<()> {
         match text(&line, "do") {
             "client" => self.identity = Some(text(&line, "identity").into()),
-            "tasktracker" => self.track(&line),
+            "tasktracker" => self.start_tasktracker(&line),
             "listen" => {
                 let (client, handlers) = (self.client(&line)?, self.handlers.clone());
                 let group = text(&line, "group").to_owned();
                 let listen = client.listen(group, move |feedback| handlers.clone().handle(feedback));
                 tokio::spawn(listen.run_until(shutdown_signal()));
             }
-            "heard" | "handler_fails" => self.handlers.tell(text(&line, "run_id"), line.clone()),
+            "heard" | "handler_fails" => self.handlers.send(text(&line, "run_id"), line.clone()),
             "log" | "progress" | "end" | "throw" => {
-                self.functions.tell(text(&line, "execution"), line.clone())
+                self.functions.send(text(&line, "execution"), line.clone())
             }
             _ => {
                 let client = self.client(&line)?;
                 tokio::spawn(async move {
-                    let mut answer = answer(&client, &line).await.unwrap_or_else(|error| failure(&error));
-                    answer["answer"] = line["call"].clone();
-                    say(&answer);
+                    let mut response = call(&client, &line).await.unwrap_or_else(|error| failure(&error));
+                    response["answer"] = line["call"].clone();
+                    emit(&response);
                 });
             }
         }
@@ -81,29 +81,29 @@ impl Driver {
     }
 
     fn client(&mut self, line: &Value) -> Result<JobClient, ClientError> {
-        let patience = span(line, "timeout").filter(|_| text(line, "do") != "result");
-        if let Some(known) = self.clients.get(&patience) {
+        let timeout = duration(line, "timeout").filter(|_| text(line, "do") != "result");
+        if let Some(known) = self.clients.get(&timeout) {
             return Ok(known.clone());
         }
         let mut client = JobClient::builder();
         if let Some(identity) = &self.identity {
             client = client.identity(identity);
         }
-        if let Some(patience) = patience {
-            client = client.request_timeout(patience);
+        if let Some(timeout) = timeout {
+            client = client.request_timeout(timeout);
         }
-        Ok(self.clients.entry(patience).or_insert(client.open()?).clone())
+        Ok(self.clients.entry(timeout).or_insert(client.open()?).clone())
     }
 
-    fn track(&self, line: &Value) {
+    fn start_tasktracker(&self, line: &Value) {
         let mut tracker = TaskTracker::builder(text(line, "node_group")).identity(text(line, "identity"));
         if let Some(slots) = line["slots"].as_u64() {
-            tracker = tracker.concurrency(u32::try_from(slots).expect("the suite has few"));
+            tracker = tracker.concurrency(u32::try_from(slots).expect("the slot count fits in a u32"));
         }
         if let Some(directory) = line["results_dir"].as_str() {
             tracker = tracker.data_dir(directory);
         }
-        if let Some(timeout) = span(line, "drain_timeout") {
+        if let Some(timeout) = duration(line, "drain_timeout") {
             tracker = tracker.drain_timeout(timeout);
         }
         for kind in texts(line, "kinds") {
@@ -114,32 +114,32 @@ impl Driver {
             while handle.state().await.is_ok_and(|state| !state.attached) {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
-            say(&json!({ "event": "ready" }));
+            emit(&json!({ "event": "ready" }));
         });
-        let told = Arc::new(AtomicBool::new(false));
-        let (seen, ends) = (Arc::clone(&told), async move {
+        let signalled = Arc::new(AtomicBool::new(false));
+        let (was_signalled, shutdown) = (Arc::clone(&signalled), async move {
             shutdown_signal().await;
-            told.store(true, Ordering::Relaxed);
+            signalled.store(true, Ordering::Relaxed);
         });
         tokio::spawn(async move {
-            let ended = tracker.run_until(ends).await;
-            let error = ended.err().map(|error| json!({ "message": error.to_string() }));
-            say(&json!({ "event": "left", "error": error }));
-            if seen.load(Ordering::Relaxed) {
+            let result = tracker.run_until(shutdown).await;
+            let error = result.err().map(|error| json!({ "message": error.to_string() }));
+            emit(&json!({ "event": "left", "error": error }));
+            if was_signalled.load(Ordering::Relaxed) {
                 std::process::exit(0);
             }
         });
     }
 }
 
-async fn answer(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
+async fn call(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
     let job_id = text(line, "job_id");
     Ok(match text(line, "do") {
         "submit" => submitted(&line::submit(client, &line["job"]).await?),
         "submit_many" => {
             let jobs = line["jobs"].as_array().into_iter().flatten().map(|job| line::submit(client, job));
-            let answers = client.submit_all(jobs).await.into_iter();
-            let jobs = answers.map(|answer| answer.as_ref().map_or_else(failure, submitted));
+            let responses = client.submit_all(jobs).await.into_iter();
+            let jobs = responses.map(|response| response.as_ref().map_or_else(failure, submitted));
             json!({ "jobs": jobs.collect::<Vec<_>>() })
         }
         "submit_examples" => {
@@ -148,9 +148,9 @@ async fn answer(client: &JobClient, line: &Value) -> Result<Value, ClientError> 
             json!({})
         }
         "result" => {
-            let ended = client.wait(job_id, span(line, "timeout")).await?;
-            let state = ended.state().as_str_name().trim_start_matches("JOB_STATE_");
-            let run = ended.run.clone().unwrap_or_default();
+            let job = client.wait(job_id, duration(line, "timeout")).await?;
+            let state = job.state().as_str_name().trim_start_matches("JOB_STATE_");
+            let run = job.run.clone().unwrap_or_default();
             json!({ "state": state, "result_base64": base64(&run.result), "failure": run.error })
         }
         "cancel" => json!({ "job_id": job_id, "outcome": match client.cancel(job_id).await? {
@@ -160,10 +160,10 @@ async fn answer(client: &JobClient, line: &Value) -> Result<Value, ClientError> 
             CancelResult::NotFound => "NOT_FOUND",
         } }),
         "terminate" => {
-            let answer = client.terminate(text(line, "run_id"), text(line, "reason")).await?;
-            json!({ "outcome": answer.outcome().as_str_name().trim_start_matches("TERMINATE_OUTCOME_") })
+            let response = client.terminate(text(line, "run_id"), text(line, "reason")).await?;
+            json!({ "outcome": response.outcome().as_str_name().trim_start_matches("TERMINATE_OUTCOME_") })
         }
-        unknown => panic!("the suite says {unknown}"),
+        unknown => panic!("the suite sent the unknown command {unknown:?}"),
     })
 }
 
@@ -173,8 +173,10 @@ fn submitted(job: &JobHandle) -> Value {
 
 fn failure(error: &ClientError) -> Value {
     let fields = match error {
-        ClientError::Refused(fault) => fault.violations.iter().map(|wrong| wrong.field.to_string()).collect(),
-        ClientError::Wrong(wrong) => vec![wrong.field.to_string()],
+        ClientError::Refused(fault) => {
+            fault.violations.iter().map(|violation| violation.field.to_string()).collect()
+        }
+        ClientError::Wrong(violation) => vec![violation.field.to_string()],
         _ => Vec::new(),
     };
     json!({ "error": {

@@ -1,4 +1,4 @@
-//! The user's functions: they run until the suite tells them to end.
+//! Job functions and feedback handlers that run until a command from the suite ends them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,31 +12,31 @@ use raftsman::tasktracker::{JobError, JobResult, RawRun, RawRunner};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::line::{base64, bytes, say, span, text};
+use crate::line::{base64, bytes, duration, emit, text};
 
-/// Whoever waits for lines, by what they name.
+/// Routes commands to running job functions by execution id, or to feedback handlers by run id.
 #[derive(Clone, Default)]
-pub(crate) struct Waiting(Arc<Mutex<BTreeMap<String, UnboundedSender<Value>>>>);
+pub(crate) struct Mailboxes(Arc<Mutex<BTreeMap<String, UnboundedSender<Value>>>>);
 
-pub(crate) type Functions = Waiting;
-pub(crate) type Handlers = Waiting;
+pub(crate) type Functions = Mailboxes;
+pub(crate) type Handlers = Mailboxes;
 
-impl Waiting {
-    fn wait(&self, name: &str) -> UnboundedReceiver<Value> {
+impl Mailboxes {
+    fn register(&self, name: &str) -> UnboundedReceiver<Value> {
         let (sender, lines) = unbounded_channel();
-        self.0.lock().expect("no holder panics").insert(name.into(), sender);
+        self.0.lock().expect("the lock is not poisoned").insert(name.into(), sender);
         lines
     }
 
-    pub(crate) fn tell(&self, name: &str, line: Value) {
-        let waiting = self.0.lock().expect("no holder panics");
-        // Nobody waits if it was killed meanwhile.
-        let _ = waiting.get(name).map(|lines| lines.send(line));
+    pub(crate) fn send(&self, name: &str, line: Value) {
+        let mailboxes = self.0.lock().expect("the lock is not poisoned");
+        // The receiver is gone if its task was aborted in the meantime.
+        let _ = mailboxes.get(name).map(|lines| lines.send(line));
     }
 
     pub(crate) async fn handle(self, feedback: Feedback) -> Result<(), String> {
-        let mut lines = self.wait(feedback.run_id());
-        say(&json!({
+        let mut lines = self.register(feedback.run_id());
+        emit(&json!({
             "event": "feedback", "run_id": feedback.run_id(), "success": feedback.is_success(), "attempt": feedback.attempt(),
             "result_base64": base64(&feedback.message().result),
         }));
@@ -51,27 +51,27 @@ impl RawRunner for Function {
     fn run_raw(&self, context: JobContext, payload: Bytes) -> RawRun<'_> {
         Box::pin(async move {
             let execution = context.fencing_token().to_string();
-            let lines = self.0.wait(&execution);
-            say(&json!({
+            let lines = self.0.register(&execution);
+            emit(&json!({
                 "event": "began", "execution": execution, "fencing_token": execution, "run_id": context.run_id(),
                 "task_id": context.task_id(), "kind": context.kind(), "params": context.params(), "attempt": context.attempt(),
                 "payload_base64": base64(&payload), "traceparent": context.trace().map(|trace| trace.traceparent),
             }));
-            let ended = until_told(&context, lines).await;
-            say(&json!({ "event": "returned", "execution": execution }));
-            ended
+            let result = follow_commands(&context, lines).await;
+            emit(&json!({ "event": "returned", "execution": execution }));
+            result
         })
     }
 }
 
-async fn until_told(context: &JobContext, mut lines: UnboundedReceiver<Value>) -> JobResult<Bytes> {
+async fn follow_commands(context: &JobContext, mut lines: UnboundedReceiver<Value>) -> JobResult<Bytes> {
     let mut stopped = false;
     loop {
         let line = tokio::select! {
             () = context.cancelled(), if !stopped => {
                 stopped = true;
                 let reason = context.stop_cause().map(ToString::to_string);
-                say(&json!({ "event": "asked_to_stop", "execution": context.fencing_token().to_string(), "reason": reason }));
+                emit(&json!({ "event": "asked_to_stop", "execution": context.fencing_token().to_string(), "reason": reason }));
                 continue;
             }
             line = lines.recv() => line.unwrap_or_default(),
@@ -95,11 +95,13 @@ fn level(line: &Value) -> BizLogLevel {
 }
 
 fn outcome(line: &Value) -> JobResult<Bytes> {
-    let why = text(line, "error");
+    let error = text(line, "error");
     match text(line, "action") {
         "EXECUTE_SUCCESS" => Ok(bytes(line, "result_base64")),
-        "EXECUTE_FAILED" => Err(JobError::fail(why)),
-        "EXECUTE_LATER" => Err(JobError::Later { after: span(line, "retry_after"), why: why.into() }.into()),
-        _ => Err(anyhow!("{why}")),
+        "EXECUTE_FAILED" => Err(JobError::fail(error)),
+        "EXECUTE_LATER" => {
+            Err(JobError::Later { after: duration(line, "retry_after"), why: error.into() }.into())
+        }
+        _ => Err(anyhow!("{error}")),
     }
 }

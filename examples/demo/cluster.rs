@@ -2,22 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::net::TcpListener;
 use std::path::Path;
-use std::time::Duration;
+use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use raftsman::JobClient;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
-use tokio::process::{Child, Command};
+use raftsman_test_kit::wait::Wait;
+use raftsman_test_kit::{Log, Process, ports};
 
 const JOBTRACKERS: usize = 3;
 
+/// Dropping the cluster kills its JobTrackers.
 pub(crate) struct Cluster {
     /// The client addresses, separated by commas.
     pub(crate) addresses: String,
-    processes: BTreeMap<String, Child>,
+    processes: BTreeMap<String, Process>,
 }
 
 impl Cluster {
@@ -31,34 +32,28 @@ impl Cluster {
         let config = directory.join("raftsman.toml");
         File::create(&config)?;
 
-        let addresses = free_addresses(2 * JOBTRACKERS)?;
+        let addresses: Vec<String> =
+            (0..2 * JOBTRACKERS).map(|_| ports::reserve("127.0.0.1").to_string()).collect();
         let (clients, peers) = addresses.split_at(JOBTRACKERS);
         let mut processes = BTreeMap::new();
         for (index, (client, peer)) in clients.iter().zip(peers).enumerate() {
             let name = format!("n{}", index + 1);
-            let log = File::create(directory.join(format!("{name}.log")))?;
+            let log = Log::at(directory.join(format!("{name}.log")));
             let mut command = Command::new(&binary);
             command.args(["jobtracker", "--node-name", name.as_str()]).arg("--join").arg(peers.join(","));
             command.arg("--listen-client").arg(client).arg("--listen-peer").arg(peer);
             command.arg("--config").arg(&config).arg("--data-dir").arg(directory.join(&name));
-            command.env_clear().stdout(log.try_clone()?).stderr(log).kill_on_drop(true);
-            let process = command.spawn().with_context(|| format!("cannot start JobTracker {name}"))?;
+            let process = Process::try_spawn(log, command.env_clear())
+                .with_context(|| format!("cannot start JobTracker {name}"))?;
             processes.insert(name, process);
         }
         Ok(Cluster { addresses: clients.join(","), processes })
     }
 
     /// Kills a JobTracker with SIGKILL.
-    pub(crate) async fn kill(&mut self, name: &str) -> anyhow::Result<()> {
-        let mut process = self.processes.remove(name).with_context(|| format!("{name} is not running"))?;
-        Ok(process.kill().await?)
-    }
-
-    pub(crate) async fn stop(&mut self) {
-        for process in self.processes.values_mut() {
-            // The process may already have exited.
-            let _ = process.kill().await;
-        }
+    pub(crate) fn kill(&mut self, name: &str) -> anyhow::Result<()> {
+        self.processes.remove(name).with_context(|| format!("{name} is not running"))?.kill();
+        Ok(())
     }
 }
 
@@ -66,13 +61,13 @@ impl Cluster {
 pub(crate) async fn initialize(client: &JobClient) -> anyhow::Result<()> {
     let call = async |channel, request| ClusterServiceClient::new(channel).init(request).await;
     client.call(pb::InitRequest::default(), call).await.context("cannot initialize the cluster")?;
-    loop {
+    let all_up = async || {
         let nodes = status(client).await?.nodes;
-        if nodes.iter().filter(|node| node.health() == pb::NodeHealth::Up).count() == JOBTRACKERS {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        let up = nodes.iter().filter(|node| node.health() == pb::NodeHealth::Up).count();
+        ensure!(up == JOBTRACKERS, "only {up} JobTrackers are up");
+        Ok(())
+    };
+    Ok(Wait::new("all JobTrackers to be up").until_async(all_up).await?)
 }
 
 /// Returns the name of the leader.
@@ -85,10 +80,4 @@ pub(crate) async fn leader(client: &JobClient) -> anyhow::Result<String> {
 async fn status(client: &JobClient) -> anyhow::Result<pb::StatusResponse> {
     let call = async |channel, request| ClusterServiceClient::new(channel).status(request).await;
     Ok(client.read(pb::StatusRequest {}, call).await?)
-}
-
-/// Returns loopback addresses that are not in use. All listeners are open at once, so the ports differ.
-fn free_addresses(count: usize) -> std::io::Result<Vec<String>> {
-    let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
-    listeners.iter().map(|listener| listener.local_addr().map(|address| address.to_string())).collect()
 }

@@ -44,12 +44,9 @@ async fn main() -> anyhow::Result<()> {
         result = tokio::time::timeout(TIMEOUT, run(&mut cluster, directory.path())) => {
             result.unwrap_or_else(|_| Err(anyhow::anyhow!("the demo did not finish within {TIMEOUT:?}")))
         }
-        () = shutdown_signal() => {
-            cluster.stop().await;
-            bail!("the demo was interrupted");
-        }
+        () = shutdown_signal() => bail!("the demo was interrupted"),
     };
-    cluster.stop().await;
+    drop(cluster);
     result
         .with_context(|| format!("the demo failed; its data and logs are in {}", directory.keep().display()))
 }
@@ -103,7 +100,7 @@ async fn survive_leader_failure(cluster: &mut Cluster, client: &JobClient) -> an
 
     jobs[JOBS / 10].wait(None).await?;
     let old_leader = cluster::leader(client).await?;
-    cluster.kill(&old_leader).await?;
+    cluster.kill(&old_leader)?;
     println!("Killed the leader, {old_leader}, while jobs were running.");
 
     // The client finds the new leader and retries by itself.

@@ -24,7 +24,7 @@ use commands::run::RunConfig;
 use nemesis::Nemesis;
 use workload::Workload;
 
-/// The exit code of a run that shows neither that all is well nor that something is wrong.
+/// The exit code of an inconclusive test run.
 const UNKNOWN: u8 = 2;
 
 /// Injects faults into real Raftsman clusters and checks the recorded histories.
@@ -44,9 +44,7 @@ enum Command {
     Workflows(commands::workflows::WorkflowsArgs),
     /// Repeat test runs with consecutive seeds, and append a summary row to a table.
     Soak(commands::soak::SoakArgs),
-    /// Enable each planted bug and verify that the tests detect it. Exits with 1 if a bug is missed.
-    Planted(commands::planted::PlantedArgs),
-    /// Run a seeded sample of cluster tests, failpoints and planted bugs. Exits with 0 if nothing failed.
+    /// Run a seeded sample of cluster tests and failpoints. Exits with 0 if nothing failed.
     Ci(commands::ci::CiArgs),
     /// Trigger a panic at every failpoint and check the resulting histories.
     Failpoints(commands::failpoints::FailpointsArgs),
@@ -94,8 +92,8 @@ struct RunArgs {
     control: Option<NegativeControl>,
     /// Inject this fault instead of a random schedule, for example `kill:at=1000,hold=0,aim=leader`. Can be
     /// repeated.
-    #[arg(long = "fault")]
-    told: Vec<generator::schedule::PlannedFault>,
+    #[arg(long = "fault", value_name = "FAULT")]
+    explicit_faults: Vec<generator::schedule::PlannedFault>,
     /// Write disks back every two seconds, even without fsync. Otherwise a power loss discards all unsynced
     /// data.
     #[arg(long)]
@@ -106,9 +104,9 @@ struct RunArgs {
 }
 
 fn main() -> ExitCode {
-    match act(Jst::parse().command) {
+    match execute(Jst::parse().command) {
         Ok(code) => code,
-        // Nothing is known of the product then.
+        // An error in the harness proves nothing about the product.
         Err(error) => {
             eprintln!("jst: {error:#}");
             ExitCode::from(UNKNOWN)
@@ -116,9 +114,9 @@ fn main() -> ExitCode {
     }
 }
 
-fn act(command: Command) -> anyhow::Result<ExitCode> {
+fn execute(command: Command) -> anyhow::Result<ExitCode> {
     match command {
-        Command::Run(args) => run_one(&args.order()?),
+        Command::Run(args) => run_one(&args.into_config()?),
         Command::Workflows(workflows) => {
             let product = binary(workflows.binary.clone())?;
             let verdict = runtime()?.block_on(async {
@@ -131,28 +129,23 @@ fn act(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Soak(soak) => {
             let product = binary(soak.binary.clone())?;
-            let well = runtime()?.block_on(soak.run(&product))?;
-            Ok(if well { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            let passed = runtime()?.block_on(soak.run(&product))?;
+            Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
         Command::Ci(ci) => {
             let product = binary(ci.binary.clone())?;
-            let well = runtime()?.block_on(ci.run(&product))?;
-            Ok(if well { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-        }
-        Command::Planted(planted) => {
-            let product = binary(planted.binary.clone())?;
-            let well = runtime()?.block_on(planted.run(&product))?;
-            Ok(if well { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            let passed = runtime()?.block_on(ci.run(&product))?;
+            Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
         Command::Failpoints(failpoints) => {
             let product = binary(failpoints.binary.clone())?;
             let outcome = runtime()?.block_on(failpoints.run(&product))?;
-            Ok(if outcome.is_well() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            Ok(if outcome.has_passed() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
         Command::Fuzz(fuzz) => {
             let product = binary(fuzz.binary.clone())?;
-            let well = runtime()?.block_on(fuzz.run(&product))?;
-            Ok(if well { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            let passed = runtime()?.block_on(fuzz.run(&product))?;
+            Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
         Command::Damage(campaign) => {
             let product = binary(campaign.binary.clone())?;
@@ -168,17 +161,17 @@ fn act(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::TestSubmitter(submitter) => submitter.run().map(|()| ExitCode::SUCCESS),
         Command::TestTracker(tracker) => {
-            let _until_the_end = cluster::fault_injection::arm();
+            let _guard = cluster::fault_injection::arm();
             tracker.run().map(|()| ExitCode::SUCCESS)
         }
     }
 }
 
 impl RunArgs {
-    fn order(self) -> anyhow::Result<RunConfig> {
+    fn into_config(self) -> anyhow::Result<RunConfig> {
         let seed = self.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
-        let drawn = self.nemesis.is_empty() && self.told.is_empty();
-        let nemeses = if drawn { self.workload.nemeses().to_vec() } else { self.nemesis };
+        let use_defaults = self.nemesis.is_empty() && self.explicit_faults.is_empty();
+        let nemeses = if use_defaults { self.workload.nemeses().to_vec() } else { self.nemesis };
         let name = format!("{}-{seed}", self.workload.name());
         let pair = |text: &String| {
             let (name, value) = text.split_once('=')?;
@@ -192,7 +185,7 @@ impl RunArgs {
             time: Duration::from_secs(self.time),
             binary: binary(self.binary)?,
             dir: self.dir.unwrap_or_else(|| PathBuf::from("runs").join(name)),
-            told: self.told,
+            explicit_faults: self.explicit_faults,
             write_back: self.write_back,
             env: env.context("--env takes NAME=VALUE")?,
             control: self.control,
@@ -201,7 +194,7 @@ impl RunArgs {
     }
 }
 
-/// The one that was named, else the release build.
+/// Returns the absolute path of the given binary. The default is the release build.
 fn binary(given: Option<PathBuf>) -> anyhow::Result<PathBuf> {
     let built = || {
         let target =
@@ -209,54 +202,49 @@ fn binary(given: Option<PathBuf>) -> anyhow::Result<PathBuf> {
         target.join("release/raftsman")
     };
     let path = given.unwrap_or_else(built);
-    std::fs::canonicalize(&path).with_context(|| {
-        format!("{}: build it with `cargo build --release --features server`", path.display())
-    })
+    std::fs::canonicalize(&path).with_context(|| format!("{}: build it with `make build`", path.display()))
 }
 
-fn run_one(order: &RunConfig) -> anyhow::Result<ExitCode> {
-    println!("{}", order.rerun());
+fn run_one(config: &RunConfig) -> anyhow::Result<ExitCode> {
+    println!("{}", config.rerun());
     let summary = runtime()?.block_on(async {
         tokio::select! {
-            summary = commands::run::run(order) => summary,
+            summary = commands::run::run(config) => summary,
             () = raftsman::shutdown_signal() => anyhow::bail!("interrupted"),
         }
     })?;
     println!(
-        "  {} operations answered, {} refused, {} unknown; kept in {}",
-        summary.answered,
-        summary.refused,
+        "  {} operations succeeded, {} rejected, {} unknown; stored in {}",
+        summary.acknowledged,
+        summary.rejected,
         summary.unknown,
-        order.dir.display()
+        config.dir.display()
     );
     println!("  faults: {}", summary.faults_text());
-    summary.wrong.iter().for_each(|what| println!("  WRONG: {what}"));
-    let began_ns = host::timestamps::monotonic_ns();
-    let verdict = commands::check::judge(&order.dir, true)?;
-    println!("  {:.1?} to judge", Duration::from_nanos(host::timestamps::monotonic_ns() - began_ns));
-    Ok(if summary.wrong.is_empty() { commands::check::exit_code(verdict) } else { ExitCode::FAILURE })
+    summary.problems.iter().for_each(|problem| println!("  PROBLEM: {problem}"));
+    let started_ns = host::timestamps::monotonic_ns();
+    let verdict = commands::check::check_directory(&config.dir, true)?;
+    println!("  checked in {:.1?}", Duration::from_nanos(host::timestamps::monotonic_ns() - started_ns));
+    Ok(if summary.problems.is_empty() { commands::check::exit_code(verdict) } else { ExitCode::FAILURE })
 }
 
 fn doctor() -> anyhow::Result<ExitCode> {
-    let findings = runtime()?.block_on(commands::doctor::ask(Nemesis::ALL.to_vec()))?;
+    let findings = runtime()?.block_on(commands::doctor::probe_nemeses(Nemesis::ALL.to_vec()))?;
     let mut skipped = 0;
     for finding in &findings {
-        let name = finding.family.name();
+        let name = finding.nemesis.name();
         match &finding.problem {
             None => println!("{name:14} allowed"),
             Some(problem) => println!("{name:14} SKIPPED: {problem}"),
         }
         skipped += usize::from(finding.problem.is_some());
     }
-    println!(
-        "{} families of faults: {} allowed, {skipped} skipped",
-        findings.len(),
-        findings.len() - skipped
-    );
+    println!("{} nemeses: {} allowed, {skipped} skipped", findings.len(), findings.len() - skipped);
     Ok(ExitCode::SUCCESS)
 }
 
-/// One thread: processes of a run die with the thread that started them, and it is the router's.
+/// Builds a single-threaded runtime. Child processes are killed when the thread that started them exits, and
+/// only this thread is in the router's network namespace.
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?)
 }
@@ -268,9 +256,27 @@ mod tests {
         <crate::Jst as clap::CommandFactory>::command().debug_assert();
     }
 
-    /// To run them takes root and minutes: `make jepsen` runs one of each kind.
     #[test]
-    fn every_command_that_the_pages_show_is_understood() {
+    fn cluster_tests_of_planted_bugs_are_valid() {
+        let mut checked = 0;
+        for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/planted")).unwrap() {
+            let patch = std::fs::read_to_string(entry.unwrap().path()).unwrap();
+            let line = patch.lines().find_map(|line| line.strip_prefix("Command: ")).unwrap();
+            if !line.starts_with("jst ") {
+                continue;
+            }
+            let parsed = <crate::Jst as clap::Parser>::try_parse_from(line.split_whitespace()).unwrap();
+            let crate::Command::Run(args) = parsed.command else { panic!("expected `jst run`: {line}") };
+            let time = std::time::Duration::from_secs(args.time);
+            assert!(args.explicit_faults.iter().all(|fault| fault.at + fault.hold <= time), "{line}");
+            checked += 1;
+        }
+        assert!(checked >= 11, "only {checked} planted bugs use a real cluster");
+    }
+
+    /// The commands are only parsed, because they need root and take minutes. `make jepsen` runs a sample.
+    #[test]
+    fn documented_commands_are_valid() {
         let pages = [include_str!("../README.md"), include_str!("../fuzz/README.md")];
         let pieces = pages.iter().flat_map(|page| page.split(['\n', '`', '#']));
         let shown: Vec<&str> = pieces.filter(|piece| piece.starts_with("jst ")).collect();

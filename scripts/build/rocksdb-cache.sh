@@ -4,18 +4,21 @@
 # Prints the directory to be given to cargo as ROCKSDB_LIB_DIR (with ROCKSDB_STATIC=1) as the only line on its standard
 # output; everything else goes to standard error. The archive is named by what it depends on: the locked version of
 # librocksdb-sys, its features, the recipe and the C++ compiler. It is built into a temporary place and renamed, so an interrupted run
-# leaves nothing that looks complete. With --path it only prints the directory and builds nothing.
+# leaves nothing that looks complete.
 set -eu
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
-. "$root/scripts/build/cached.sh"
-cache=$cache/rocksdb
+cache=${RAFTSMAN_CACHE:-$HOME/.cache/raftsman}/rocksdb
+
+say() { echo "rocksdb-cache: $*" >&2; }
+fail() { say "$*"; exit 1; }
+locked() { sed -n "/^name = \"$1\"/ { n; s/.*\"\(.*\)\"/\1/p; }" "$root/Cargo.lock"; }
 
 version=$(locked librocksdb-sys)
 [ -n "$version" ] || fail "librocksdb-sys is not in Cargo.lock"
 cxx=${CXX:-g++}
 command -v "$cxx" > /dev/null || fail "no C++ compiler ($cxx); run scripts/build/setup.sh"
-compiler=$(compiler_name "$cxx")
+compiler=$(basename "$cxx")-$("$cxx" -dumpfullversion -dumpversion)-$("$cxx" -dumpmachine)
 # As Cargo.toml has them.
 features=lz4
 # More would let more cores help, and cost more time in all.
@@ -148,8 +151,9 @@ build() {
     say "done: $archive"
 }
 
-[ "${1:-}" != --path ] || { echo "$dir"; exit 0; }
-work_alone_in "$cache"
+mkdir -p "$cache"
+exec 9> "$cache/lock"
+if command -v flock > /dev/null; then flock 9; fi
 if [ ! -s "$archive" ]; then
     # What a killed run left.
     rm -rf "$cache"/build.*

@@ -1,9 +1,8 @@
 #!/bin/sh
-# Makes this machine able to build Raftsman: a C++ compiler, make, libclang (for RocksDB's bindings), cargo, and the static
-# libraries of RocksDB and jemalloc in the cache. Does nothing where all of it is there, so everything may call it.
+# Prepares this machine to build Raftsman: a C++ compiler, make, libclang (for RocksDB's bindings), cargo and RocksDB. It changes
+# nothing if they are present, so every make target may call it.
 #
-# With --no-libraries it leaves RocksDB and jemalloc to with-libraries.sh. --check does the same, and reports missing packages
-# instead of installing them.
+# With --no-libraries it skips RocksDB. --check does the same, and reports missing packages instead of installing them.
 set -eu
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -21,7 +20,8 @@ fail() { say "$*"; exit 1; }
 has_libclang() {
     [ -n "${LIBCLANG_PATH:-}" ] && return 0
     for library in /usr/lib/*/libclang-*.so* /usr/lib/*/libclang.so* /usr/lib/llvm-*/lib/libclang.so* \
-        /usr/lib/llvm-*/lib/libclang-*.so* /usr/lib64/libclang.so* /usr/local/lib/libclang.so*; do
+        /usr/lib/llvm-*/lib/libclang-*.so* /usr/lib64/libclang.so* /usr/lib/libclang.so* /usr/local/lib/libclang.so* \
+        /Library/Developer/CommandLineTools/usr/lib/libclang.dylib; do
         [ -e "$library" ] && return 0
     done
     return 1
@@ -31,7 +31,7 @@ has_libclang() {
 has_clang_headers() {
     [ -n "${LIBCLANG_PATH:-}" ] && return 0
     for header in /usr/lib/llvm-*/lib/clang/*/include/stddef.h /usr/lib/clang/*/include/stddef.h \
-        /usr/lib64/clang/*/include/stddef.h; do
+        /usr/lib64/clang/*/include/stddef.h /Library/Developer/CommandLineTools/usr/lib/clang/*/include/stddef.h; do
         [ -e "$header" ] && return 0
     done
     return 1
@@ -44,13 +44,17 @@ missing() {
 }
 
 as_root() {
-    if [ "$(id -u)" = 0 ]; then
-        "$@"
-    elif command -v sudo > /dev/null; then
-        sudo "$@"
-    else
-        fail "not root and no sudo; run as root: $*"
-    fi
+    if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi
+}
+
+fail_with_package_names() {
+    fail "missing: $*. Raftsman needs a C++20 compiler, make, and libclang $libclang_min or newer. Install them as root, then try again:
+  Debian, Ubuntu  apt-get install g++ make libclang-dev
+  Fedora, RHEL    dnf install gcc-c++ make clang-devel
+  openSUSE        zypper install gcc-c++ make clang-devel
+  Arch            pacman -S gcc make clang
+  macOS           xcode-select --install
+If they are installed in another place, set CXX and LIBCLANG_PATH."
 }
 
 # The newest libclang that the distribution has.
@@ -81,9 +85,9 @@ install_packages() {
     # shellcheck disable=SC2046
     set -- $(missing)
     [ $# -gt 0 ] || return 0
-    [ "$check" = no ] || fail "missing: $*; \`make setup\` installs it"
-    command -v apt-get > /dev/null || fail "missing: $*. On this system please install a C++20 compiler (g++ 12 or newer), \
-make, and libclang $libclang_min or newer with its headers, then run this again."
+    if [ "$check" = yes ] || ! command -v apt-get > /dev/null || ! as_root true 2> /dev/null; then
+        fail_with_package_names "$@"
+    fi
     install_with_apt "$@"
     # shellcheck disable=SC2046
     set -- $(missing)
@@ -101,5 +105,4 @@ check_rust() {
 install_packages
 check_rust
 case ${1:-} in --check | --no-libraries) exit 0 ;; esac
-# This builds both libraries if they are not cached.
-"$root/scripts/build/write-cargo-config.sh"
+"$root/scripts/build/configure-cargo.sh"

@@ -8,4 +8,5 @@ check() { MYPYPATH=tests "$tools/mypy" --strict --cache-dir "$tools/../mypy" --n
 
 check tests/python_kit tests/containers/{api_server,init_process,overrides}.py tests/openapi/{fuzz,generate_client}.py
 check benches/realistic benches/{restore,sdk_java,versions}.py
+check tests/released/*.py
 echo "mypy: ok"

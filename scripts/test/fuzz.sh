@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs the fuzz targets guided by coverage: fuzz.sh SECONDS [TARGET...]; jepsen-style-tests/fuzz/README.md says more.
+# Runs coverage-guided fuzzing: fuzz.sh SECONDS [TARGET...]. See jepsen-style-tests/fuzz/README.md.
 #
-# cargo-fuzz is taken from the machine, else compiled once into the tools. Without it nothing is run, and that is said.
+# If cargo-fuzz is missing, it is installed into the tools directory. If that fails, fuzzing is skipped with a message.
 set -euo pipefail
 cd "$(dirname "$0")/../../jepsen-style-tests/fuzz"
 
@@ -10,8 +10,20 @@ shift
 VERSION=0.13.2
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}
 export PATH="$TOOLS/bin:$PATH"
-# Its instrumentation would compile everything anew in the other target directory.
-export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$HOME/.cache/raftsman/target}-fuzz"
+# The instrumentation would invalidate everything in the shared target directory.
+export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PWD/../../target}/fuzz"
+
+# Writes each seed of target $1 to its own file in directory $2, as libFuzzer requires.
+unpack_seeds() {
+    local line number=0
+    rm -rf "$2"
+    mkdir -p "$2"
+    while IFS= read -r line || [[ -n $line ]]; do
+        number=$((number + 1))
+        [[ $line == '#'* ]] || printf '%b' "$line" >"$2/line-$number"
+    done <"corpus/$1.seeds"
+    [[ ! -d regressions/$1 ]] || cp "regressions/$1"/* "$2"
+}
 
 install_cargo_fuzz() {
     echo "compiling cargo-fuzz $VERSION"
@@ -23,24 +35,27 @@ if ! command -v cargo-fuzz >/dev/null && ! install_cargo_fuzz; then
     exit 0
 fi
 
-# Without a sanitizer it is the stable compiler's own: the product has no unsafe code that one would watch.
+# Sanitizers need a nightly compiler, and the product has no unsafe code for them to check.
 cargo fuzz build --fuzz-dir . --sanitizer none any
 program=$CARGO_TARGET_DIR/$(rustc -vV | sed -n 's/^host: //p')/release/any
 
 if [[ $# == 0 ]]; then
-    targets=(corpus/*)
+    targets=(corpus/*.seeds)
+    targets=("${targets[@]%.seeds}")
     set -- "${targets[@]#corpus/}"
 fi
 failed=()
 for target; do
     mkdir -p "found/$target" "artifacts/$target"
+    seeds=$CARGO_TARGET_DIR/seeds
+    unpack_seeds "$target" "$seeds"
     log=artifacts/$target.log
     if FUZZ_TARGET=$target "$program" -max_total_time="$SECONDS_EACH" -timeout=10 -malloc_limit_mb=64 -max_len=4096 \
-        -use_value_profile=1 -artifact_prefix="artifacts/$target/" "found/$target" "corpus/$target" >"$log" 2>&1; then
+        -use_value_profile=1 -artifact_prefix="artifacts/$target/" "found/$target" "$seeds" >"$log" 2>&1; then
         echo "$target: $(tail -1 "$log")"
     else
         failed+=("$target")
         echo "$target FAILED: $(grep -m1 -A1 -E 'panicked|ERROR' "$log" | tr '\n' ' ')(see $log)"
     fi
 done
-[[ ${#failed[@]} -eq 0 ]] || { echo "found something: ${failed[*]}"; exit 1; }
+[[ ${#failed[@]} -eq 0 ]] || { echo "these targets failed: ${failed[*]}"; exit 1; }

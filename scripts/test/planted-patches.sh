@@ -1,15 +1,100 @@
 #!/usr/bin/env bash
 # Checks that the tests detect the planted bugs in jepsen-style-tests/planted/. Each patch is applied, tested and reverted.
 #
-#     planted-patches.sh [NAME...]            requires each patch's test to fail with the expected text; all patches by default
-#     planted-patches.sh --check [NAME...]    only verifies that each patch applies and that its test exists
+#     planted-patches.sh [NAME|SUITE...]            requires each patch's commands to fail with the expected text; all by default
+#     planted-patches.sh --check [NAME|SUITE...]    only verifies that each patch applies, is documented and names an existing test
+#
+# docs/internals/planted-bugs.md describes the headers of a patch and the variables SOUND and PROFILE.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 PATCHES=jepsen-style-tests/planted
+PAGE=docs/internals/planted-bugs.md
+TARGET=${CARGO_TARGET_DIR:-$PWD/target}
+PROFILE=${PROFILE:-dev}
+OUTPUT=runs/planted
 
 fail() { echo "planted-patches: $*" >&2; exit 1; }
-header() { sed -n "/^diff /q; s/^$1: //p" "$2"; }
+header() { sed -n "/^diff /q; s/^$1: //p" "$patch"; }
+
+read_headers() {
+    name=$(basename "$patch" .patch)
+    suite=$(header Suite)
+    mapfile -t commands < <(header Command)
+    mapfile -t patterns < <(header Expect)
+    case $suite in
+        unit | world | sdk) seeds=(0) ;; # These tests choose their own seeds.
+        simulation) seeds=({0..49}) ;;
+        process) seeds=(1 2) ;;
+        *) fail "$patch names the unknown suite '$suite'; $PAGE lists the suites" ;;
+    esac
+}
+
+check_patch() {
+    local command entry="\`$name\`"
+    [[ ${#commands[@]} -gt 0 && ${#commands[@]} -eq ${#patterns[@]} ]] || fail "$patch needs pairs of 'Command:' and 'Expect:' lines"
+    git apply --check "$patch" || fail "$patch does not apply; make its change again and save the new diff"
+    for command in "${commands[@]}"; do
+        [[ $command != "cargo test "* ]] || grep -rqF --include='*.rs' "fn ${command##* }()" src ||
+            fail "the test ${command##* } does not exist in src; correct the 'Command:' line of $patch"
+    done
+    [[ $suite == unit ]] || entry="| $entry | $(header Guarantee) | $(header LTS) | $suite | $(header Checker) | $(head -n 1 "$patch") |"
+    grep -qF -- "$entry" "$PAGE" || fail "$PAGE does not list $patch; add: $entry"
+}
+
+# Builds the program of command $1. Binaries are moved out of the target directory, so that nobody runs a planted bug by accident.
+build() {
+    case $suite in
+        process)
+            cargo build --profile "$PROFILE" --bin raftsman --bin jst &&
+                mv "$TARGET/${PROFILE/#dev/debug}"/{raftsman,jst} "$binaries"
+            ;;
+        simulation) make simulation-binary && mv "$TARGET/simulation/release/raftsman-simulation" "$binaries" ;;
+        *) run "${1%% -- *} --no-run" ;;
+    esac
+}
+
+# Runs command $1 with seed $2. A cluster test is stored under the name $3.
+run() {
+    local words
+    read -ra words <<< "$1"
+    case $suite in
+        process)
+            rm -rf "${OUTPUT:?}/$3"
+            words+=(--seed "$2" --binary "$binaries/raftsman" --dir "$OUTPUT/$3")
+            ;;
+        simulation) words+=(--seed "$2") ;;
+        *) words=(cargo test --profile "$PROFILE" "${words[@]:2}") ;;
+    esac
+    [[ ${words[0]} == cargo ]] || words[0]=$binaries/${words[0]}
+    "${words[@]}"
+}
+
+# Succeeds if command $1 fails with output that matches $2. A compiler error does not count.
+detects() {
+    local seed
+    build "$1" > "$log" 2>&1 || return 1
+    for seed in "${seeds[@]}"; do
+        if ! run "$1" "$seed" "$name-$seed" > "$log" 2>&1 && grep -m 1 -E -- "$2" "$log"; then
+            return 0
+        fi
+    done
+    return 1
+}
+
+report_failure() {
+    failed+=("$name")
+    tail -n 40 "$log"
+    echo "$name $1; see $log"
+}
+
+revert() {
+    # An interruption can come before the patch has changed anything.
+    if [[ -n $applied ]] && ! git apply --check "$applied" 2> /dev/null; then
+        git apply --reverse "$applied" || fail "$applied could not be reverted; undo its change manually"
+    fi
+    applied=
+}
 
 check_only=false
 if [[ ${1:-} == --check ]]; then
@@ -21,54 +106,59 @@ fi
 patches=()
 for name; do
     patch=$PATCHES/$(basename -- "$name" .patch).patch
-    [[ -f $patch ]] || fail "$patch does not exist; name a patch in $PATCHES"
+    selected=$patch
+    [[ -f $patch ]] || selected=$(grep -lxF "Suite: $name" "$PATCHES"/*.patch) || fail "$name is neither a suite nor a patch in $PATCHES"
+    mapfile -t -O "${#patches[@]}" patches <<< "$selected"
+done
+for patch in "${patches[@]}"; do
+    read_headers
+    check_patch
     if ! $check_only; then
         mapfile -t files < <(git apply --numstat "$patch" | cut -f3)
         changes=$(git status --porcelain -- "${files[@]}")
         [[ -z $changes ]] || fail "$patch patches files with uncommitted changes; commit or stash them first:"$'\n'"$changes"
     fi
-    test=$(header Test "$patch")
-    [[ -n $test && -n $(header Expect "$patch") ]] || fail "$patch lacks a 'Test:' or an 'Expect:' line; add it above the diff"
-    git apply --check "$patch" || fail "$patch does not apply; make its change again and save the new diff"
-    grep -rqF --include='*.rs' "fn $test()" src || fail "the test $test does not exist in src; correct the 'Test:' line of $patch"
-    patches+=("$patch")
 done
 if $check_only; then
-    echo "planted-patches: ok"
+    for guarantee in {1..9}; do
+        grep -qx "Guarantee: $guarantee" "$PATCHES"/*.patch || fail "no patch violates guarantee $guarantee; add one"
+    done
+    while read -r name; do
+        [[ -f $PATCHES/$name.patch ]] || fail "$PAGE lists $name, which has no patch; remove its row"
+    done < <(sed -nE 's/^\| .([a-z_]+). \| [0-9]+ \|.*/\1/p' "$PAGE")
+    echo "planted-patches: ${#patches[@]} patches apply"
     exit 0
 fi
 
+if grep -qx 'Suite: process' "${patches[@]}"; then
+    scripts/test/setup-faults.sh
+fi
+mkdir -p "$OUTPUT" "$TARGET"
 applied=
-revert() {
-    # An interruption can come before the patch has changed anything.
-    if [[ -n $applied ]] && ! git apply --check "$applied" 2> /dev/null; then
-        git apply --reverse "$applied" || fail "$applied could not be reverted; undo its change by hand"
-    fi
-    applied=
-}
-log=$(mktemp)
-trap 'trap "" HUP INT TERM; rm -f "$log"; revert' EXIT
+binaries=$(mktemp -d "$TARGET/planted.XXXXXX")
+trap 'trap "" HUP INT TERM; rm -rf "$binaries"; revert' EXIT
 trap 'exit 129' HUP
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-missed=()
+failed=()
 for patch in "${patches[@]}"; do
-    name=$(basename "$patch" .patch)
-    test=$(header Test "$patch")
-    expected=$(header Expect "$patch")
-    applied=$patch
-    git apply "$patch"
-    status=0
-    cargo test --no-default-features --features machine --lib "$test" > "$log" 2>&1 || status=$?
-    revert
-    # A compiler error also fails, and it may quote the expected text from the source.
-    if [[ $status != 0 ]] && grep -q 'test result: .*FAILED' "$log" && grep -qF -- "$expected" "$log"; then
-        echo "$name: detected by $test"
-    else
-        missed+=("$name")
-        tail -n 40 "$log"
-        echo "$name MISSED: $test did not fail with \"$expected\""
-    fi
+    read_headers
+    for index in "${!commands[@]}"; do
+        command=${commands[index]}
+        log=$OUTPUT/$name.$index.log
+        if [[ -n ${SOUND:-} ]] && ! { build "$command" && run "$command" "${seeds[0]}" "$name-sound"; } > "$log" 2>&1; then
+            report_failure "NOT SOUND: '$command' fails without the bug"
+            continue
+        fi
+        applied=$patch
+        git apply "$patch"
+        if message=$(detects "$command" "${patterns[index]}"); then
+            echo "$name: detected: ${message:0:170}"
+        else
+            report_failure "MISSED: '$command' did not build, or did not fail with '${patterns[index]}'"
+        fi
+        revert
+    done
 done
-[[ ${#missed[@]} -eq 0 ]] || fail "these bugs were not detected: ${missed[*]}"
+[[ ${#failed[@]} -eq 0 ]] || fail "these bugs were not detected: ${failed[*]}"

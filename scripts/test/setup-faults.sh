@@ -23,5 +23,5 @@ fi
 say "installing: $packages"
 # One word a package, on purpose.
 # shellcheck disable=SC2086
-{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $packages; } >&2 \
+{ flock /var/lib/apt apt-get update -qq && DEBIAN_FRONTEND=noninteractive flock /var/lib/apt apt-get install -y --no-install-recommends $packages; } >&2 \
     || say "not all could be installed: $(missing | sort -u | tr '\n' ' ')"

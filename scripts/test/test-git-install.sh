@@ -2,8 +2,7 @@
 # Raftsman for somebody without a checkout, from the last commit of this one instead of its URL: `test-git-install.sh sdk` compiles a
 # program that has the SDK as a git dependency, `test-git-install.sh binary` runs `cargo install --git`.
 #
-# Cargo hands the environment on to all packages, so a ROCKSDB_LIB_DIR spares RocksDB's C++ there as in the checkout. What a
-# CARGO_TARGET_DIR has of the dependencies is taken too; so the binary is built by the profile of the tests, and only started.
+# The binary is only started, so it is built without optimisation and with the cached RocksDB.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && git rev-parse --show-toplevel)
 url=file://$root
@@ -48,12 +47,12 @@ RUST
 }
 
 binary() {
-    env -u RAFTSMAN_COMMIT "$root/scripts/build/cargo-for-tests.sh" install --quiet --git "$url" --rev "$revision" raftsman --features server --locked --root "$work"
+    env -u RAFTSMAN_COMMIT "$root/scripts/build/with-static-rocksdb.sh" cargo install --debug --quiet --git "$url" --rev "$revision" raftsman --features server --locked --root "$work"
     "$work/bin/raftsman" dev --once --port 0
     "$work/bin/raftsman" version -o json | grep -q "\"commit\": \"${revision:0:7}\"" || { echo "it does not report commit $revision" >&2; return 1; }
 }
 
 case ${1:-} in
-    sdk | binary) "$1" && echo "test-git-install: $1 ok" ;;
+    sdk | binary) "$1"; echo "test-git-install: $1 ok" ;;
     *) echo "say what to install: sdk or binary" >&2; exit 2 ;;
 esac

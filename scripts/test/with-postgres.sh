@@ -37,8 +37,8 @@ install_postgres() (
         as_root chmod 755 "$policy"
     fi
     echo "with-postgres: installing postgresql"
-    as_root apt-get update -qq || true
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y -qq --no-install-recommends postgresql
+    as_root flock /var/lib/apt apt-get update -qq || true
+    as_root flock /var/lib/apt env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y -qq --no-install-recommends postgresql
     if [ -d /run/systemd/system ]; then as_root systemctl disable --now --quiet postgresql || true; fi
 )
 

@@ -5,24 +5,24 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message;
+use raftsman_domain::{ExecutionId, JobId, RunId, Timestamp};
+use raftsman_jobtracker::session_messages::FromTracker;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::session_request::Message as FromTaskTracker;
+use raftsman_state_machine::schema::codec;
+use raftsman_state_machine::schema::command::RequestKey;
+use raftsman_state_machine::{ListCursor, LogCursor};
+use raftsman_storage::types::log_id;
+use raftsman_storage::{AppliedEntry, AppliedOutcome};
 use tonic::{Code, Status};
 
 use super::common::{handler_support, pagination};
 use super::services::cluster::log_entry_json as log_export;
 use super::services::job::{listing, logs, service};
 use super::streams::session_messages;
-use crate::domain::{ExecutionId, JobId, RunId, Timestamp};
-use crate::jobtracker::session_messages::FromTracker;
-use crate::protocol::pb;
-use crate::protocol::pb::session_request::Message as FromTaskTracker;
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::command::RequestKey;
-use crate::state_machine::{ListCursor, LogCursor};
-use crate::storage::types::log_id;
-use crate::storage::{AppliedEntry, AppliedOutcome};
 
 /// The first byte selects the request type, and the rest is the encoded request.
-pub(crate) fn request(data: &[u8]) {
+pub fn request(data: &[u8]) {
     let Some((which, rest)) = data.split_first() else { return };
     match which % 8 {
         0 => submit(rest),
@@ -90,7 +90,7 @@ fn submit(data: &[u8]) {
 }
 
 /// Parses a message from a TaskTracker.
-pub(crate) fn session(data: &[u8]) {
+pub fn session(data: &[u8]) {
     let Ok(pb::SessionRequest { message: Some(message) }) = pb::SessionRequest::decode(data) else { return };
     if let FromTaskTracker::Hello(hello) = message {
         if let Err(violations) = session_messages::hello(hello) {
@@ -112,7 +112,7 @@ pub(crate) fn session(data: &[u8]) {
 
 /// Exports an entry as `log export` does. The input is the entry followed by its replies, each with a
 /// two-byte length prefix.
-pub(crate) fn export(data: &[u8]) {
+pub fn export(data: &[u8]) {
     let mut parts = Parts(data);
     let entry = parts.next().and_then(|bytes| codec::decode_entry(bytes).ok()).map(Arc::new);
     let replies = parts.filter_map(|bytes| codec::decode_reply(bytes).ok()).collect();
@@ -137,7 +137,7 @@ impl Iterator for Parts<'_> {
 }
 
 /// Parses a page token as each cursor type.
-pub(crate) fn page(data: &[u8]) {
+pub fn page(data: &[u8]) {
     let Ok(token) = std::str::from_utf8(data) else { return };
     check_page_token::<JobId>(token);
     check_page_token::<RunId>(token);

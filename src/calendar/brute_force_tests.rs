@@ -3,7 +3,7 @@
 //! The scan shares only the time zone data with the calendar. It gets the local time of every minute from
 //! jiff and matches it with its own parser. It is deliberately slow and simple.
 //!
-//! `RAFTSMAN_SEED=7 cargo test brute_force` replays one seed. Each run counts the rare cases that it covered
+//! `RAFTSMAN_SEED=7 make test-slow ONLY=brute_force` replays one seed. Each run counts the rare cases that it covered
 //! and fails if there are too few.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp as Instant;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
+use raftsman_domain::{CronSchedule, DstRule, Millis, Timestamp};
 
 use super::PreparedCron;
-use crate::domain::{CronSchedule, DstRule, Millis, Timestamp};
 
 /// The time zone and start of each scan. They cover gaps of an hour, half an hour and a day, gaps and
 /// overlaps at midnight, and zones without transitions.
@@ -472,6 +472,7 @@ fn seed() -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_expressions_match_a_four_year_scan() {
     let seed = seed();
     println!("RAFTSMAN_SEED={seed}");

@@ -8,12 +8,13 @@ mod chinese;
 
 use std::borrow::Cow;
 
+use raftsman_domain::{CronSchedule, FieldError, Millis, Timestamp};
+
 use super::cron_crates::CronFields;
 use super::expression::Form;
 use super::field::{Dialect, SpecialDay};
 use super::local_pattern::{LocalPattern, Years};
 use super::prepared::PreparedCron;
-use crate::domain::{CronSchedule, FieldError, Millis, Timestamp};
 
 /// Times of day are listed individually if there are at most this many.
 const TIMES_SPELLED_MAX: u32 = 6;
@@ -309,8 +310,9 @@ fn list(parts: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::DstRule;
+
     use super::*;
-    use crate::domain::DstRule;
 
     fn schedule(expression: &str, zone: &str) -> CronSchedule {
         CronSchedule { expression: expression.into(), time_zone: zone.into(), dst: DstRule::Auto }

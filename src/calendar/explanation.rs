@@ -1,9 +1,9 @@
 //! Explains what a business calendar does to a cron expression: the dates that it excludes, and likely mistakes.
 
 use jiff::civil::Date;
+use raftsman_domain::{Timestamp, WorkCalendar};
 
 use super::PreparedCron;
-use crate::domain::{Timestamp, WorkCalendar};
 
 /// The most dates that one explanation examines, about 100 years of a daily job.
 const DATES_EXAMINED_MAX: usize = 36_600;

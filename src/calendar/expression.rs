@@ -7,11 +7,12 @@
 use std::fmt;
 use std::str::FromStr;
 
+use raftsman_domain::limits::{EXPRESSION_BYTES_MAX, SPAN_MS_MAX};
+use raftsman_domain::{FieldError, Millis};
+
 use super::cron_crates::CronFields;
 use super::field::{Dialect, Field, Unit};
 use super::local_pattern::LocalPattern;
-use crate::domain::limits::{EXPRESSION_BYTES_MAX, SPAN_MS_MAX};
-use crate::domain::{FieldError, Millis};
 
 /// The shortest interval of `@every`.
 pub const EVERY_MIN: Millis = Millis::from_secs(1);

@@ -1,8 +1,9 @@
 //! Fuzz target for cron expressions. Any input must either be rejected or yield a schedule whose occurrences
 //! ascend, are counted correctly and are cheap to compute.
 
+use raftsman_domain::{CronSchedule, DstRule, Millis, Timestamp};
+
 use super::PreparedCron;
-use crate::domain::{CronSchedule, DstRule, Millis, Timestamp};
 
 /// The number of occurrences computed per expression.
 const OCCURRENCES: usize = 64;
@@ -10,7 +11,7 @@ const OCCURRENCES: usize = 64;
 const COUNTED_DAYS: u64 = 1000;
 
 /// The input is one byte for the DST rule, eight bytes for the start time, and then `zone|expression`.
-pub(crate) fn cron(data: &[u8]) {
+pub fn cron(data: &[u8]) {
     let Some((head, text)) = data.split_first_chunk::<9>() else { return };
     let Ok(text) = std::str::from_utf8(text) else { return };
     let (zone, expression) = text.split_once('|').unwrap_or(("UTC", text));

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{CronSchedule, FieldError, JobSpec, Millis, Schedule, Timestamp, WorkCalendar};
+
 use super::PreparedCron;
-use crate::domain::{CronSchedule, FieldError, JobSpec, Millis, Schedule, Timestamp, WorkCalendar};
 
 /// The most occurrences that a spread may span. All of them can be delayed at once, so a plan must hold them.
 pub const SPREAD_OCCURRENCES_MAX: usize = 60;

@@ -22,12 +22,12 @@
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
+use raftsman_domain::{CronSchedule, DstRule, FieldError, Millis, Timestamp, WorkCalendar};
 
 use super::expression::{CronExpression, Form};
 use super::local_pattern::LocalPattern;
 use super::working_days::{FiringTimes, WorkingDays};
 use super::zone::{self, OFFSET_SECONDS_MAX, OffsetPeriod};
-use crate::domain::{CronSchedule, DstRule, FieldError, Millis, Timestamp, WorkCalendar};
 
 /// The search limit. A pattern that matches only skipped times in this many offset periods (about 500 years)
 /// is considered finished.

@@ -4,10 +4,10 @@
 //! had their turn. Those dates never run again, and a pending date that has moved into the past is reported as overdue.
 
 use jiff::civil::Date;
+use raftsman_domain::{Day, ShiftProgress, Timestamp};
 
 use super::PreparedCron;
 use super::working_days::Completed;
-use crate::domain::{Day, ShiftProgress, Timestamp};
 
 impl PreparedCron {
     /// Leaves out the dates that have already run.

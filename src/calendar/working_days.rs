@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use jiff::civil::Date;
+use raftsman_domain::{Day, WorkCalendar};
 
 use super::local_pattern::{DAY_SECONDS, LocalPattern, midnight, split};
-use crate::domain::{Day, WorkCalendar};
 
 /// How often a search may land on a weekend before it tries only the make-up working days. A date recurs on every day of
 /// the week within 40 years, and a search lands on a weekend at most three times a week.

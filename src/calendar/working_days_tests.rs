@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use jiff::ToSpan as _;
 use jiff::civil::{Date, date};
-
-use super::{PreparedCron, check_schedule};
-use crate::domain::{
+use raftsman_domain::{
     CalendarDay, CronSchedule, Day, DstRule, JobSpec, Kind, Millis, NodeGroup, Schedule, TaskId, Timestamp,
     WorkCalendar,
 };
+
+use super::{PreparedCron, check_schedule};
 
 fn at(text: &str) -> Timestamp {
     text.parse().unwrap()

@@ -6,8 +6,7 @@
 
 use jiff::Timestamp as Instant;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
-
-use crate::domain::{FieldError, edit_distance};
+use raftsman_domain::{FieldError, edit_distance};
 
 /// An upper bound for UTC offsets. jiff allows up to 25:59:59.
 pub(super) const OFFSET_SECONDS_MAX: i64 = 26 * 3600;

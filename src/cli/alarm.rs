@@ -3,16 +3,16 @@
 mod set_target;
 
 use clap::Subcommand;
+use raftsman_client::ClientError;
+use raftsman_domain::Millis;
+use raftsman_protocol::pb::alarm_service_client::AlarmServiceClient;
+use raftsman_protocol::{duration, pb};
 
 use super::GlobalOptions;
 use super::common::connect::{RESPONSE_BYTES_MAX, new_idempotency};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject, Record};
 use super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide};
-use crate::client::ClientError;
-use crate::domain::Millis;
-use crate::protocol::pb::alarm_service_client::AlarmServiceClient;
-use crate::protocol::{duration, pb};
 
 /// List and silence alarms; manage notification targets
 #[derive(Debug, clap::Args)]

@@ -1,6 +1,9 @@
 //! `raftsman audit`: lists and exports the audit log.
 
 use clap::Subcommand;
+use raftsman_client::CallChannel;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::audit_service_client::AuditServiceClient;
 
 use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
@@ -8,9 +11,6 @@ use super::common::json::{self, JsonObject};
 use super::common::output::{Column, Format, Row, Shape, column, wide};
 use super::common::pagination::{Limit, page_size, wants_more};
 use super::common::time_args::{TimeBound, time_range};
-use crate::client::CallChannel;
-use crate::protocol::pb;
-use crate::protocol::pb::audit_service_client::AuditServiceClient;
 
 /// View the audit log of changes
 #[derive(Debug, clap::Args)]

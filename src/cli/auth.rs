@@ -3,17 +3,17 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use raftsman_client::{CallChannel, ClientError, JobClient};
+use raftsman_domain::{Millis, Role, TokenId};
+use raftsman_jobtracker::ADMIN_TOKEN_FILE;
+use raftsman_protocol::pb::access_service_client::AccessServiceClient;
+use raftsman_protocol::{duration, pb};
 
 use super::GlobalOptions;
 use super::common::connect::new_idempotency;
 use super::common::failure::{CommandResult, Failure};
 use super::common::json;
 use super::common::output::{Column, Row, Shape, column, counted, print_stderr, wide};
-use crate::client::{CallChannel, ClientError, JobClient};
-use crate::domain::{Millis, Role, TokenId};
-use crate::jobtracker::ADMIN_TOKEN_FILE;
-use crate::protocol::pb::access_service_client::AccessServiceClient;
-use crate::protocol::{duration, pb};
 
 /// Manage API tokens and login sessions
 #[derive(Debug, clap::Args)]
@@ -237,7 +237,7 @@ async fn list(global: &GlobalOptions) -> CommandResult {
 }
 
 async fn revoke(global: &GlobalOptions, token: String) -> CommandResult {
-    let token_id = crate::domain::id_of_token(&token).unwrap_or(&token).to_owned();
+    let token_id = raftsman_domain::id_of_token(&token).unwrap_or(&token).to_owned();
     let client = global.connect.client().await?;
     let request = pb::RevokeTokenRequest { token_id: token_id.clone(), idempotency: new_idempotency() };
     let call = async |via, request| service(via).revoke_token(request).await;

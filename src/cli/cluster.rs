@@ -5,6 +5,9 @@ use std::io::{self, BufRead as _, IsTerminal as _};
 use std::time::Duration;
 
 use clap::Subcommand;
+use raftsman_client::ClientError;
+use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman_protocol::{Reason, pb};
 use serde_json::json;
 
 use super::GlobalOptions;
@@ -14,9 +17,6 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject};
 use super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide};
 use super::limits::LimitsCommand;
-use crate::client::ClientError;
-use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
-use crate::protocol::{Reason, pb};
 
 /// The shortest time that `cluster init` without a token waits for its response. The response holds the only copy
 /// of the first admin token, so this is several times the sum of the JobTracker's own time limits.

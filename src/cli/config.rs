@@ -4,14 +4,14 @@ use std::io::Write as _;
 
 use anyhow::Context as _;
 use clap::Subcommand;
+use raftsman_domain::redact_tokens;
+use raftsman_jobtracker::config::default_file;
 use serde_json::json;
 
 use super::GlobalOptions;
 use super::common::failure::CommandResult;
 use super::common::output::{Row, Shape, column, print_stderr};
 use super::jobtracker::{Settings, host_name};
-use crate::domain::redact_tokens;
-use crate::jobtracker::config::default_file;
 
 /// Generate, validate and show JobTracker configuration
 #[derive(Debug, clap::Args)]

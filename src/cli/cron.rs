@@ -1,6 +1,9 @@
 //! `raftsman cron`: previews a cron expression before it is submitted. It needs a cluster only for a calendar.
 
 use clap::{Subcommand, ValueEnum};
+use raftsman_calendar::{PreparedCron, describe, normalize_schedule, preview, weekday_note};
+use raftsman_domain::{Clock, CronSchedule, DstRule, Millis, Schedule, SystemClock, Timestamp};
+use raftsman_protocol::{pb, read_timestamp, timestamp};
 use serde_json::{Value, json};
 
 use super::GlobalOptions;
@@ -8,9 +11,6 @@ use super::calendar::{calendars, connect};
 use super::common::failure::{CommandResult, Failure};
 use super::common::output::{Format, Row, Shape, column, print_stderr, printable, warn};
 use super::common::time_args::TypedTime;
-use crate::calendar::{PreparedCron, describe, normalize_schedule, preview, weekday_note};
-use crate::domain::{Clock, CronSchedule, DstRule, Millis, Schedule, SystemClock, Timestamp};
-use crate::protocol::{pb, read_timestamp, timestamp};
 
 /// The same limit as in `CalendarService`.
 const OCCURRENCES_MAX: usize = 1_000;

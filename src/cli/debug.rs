@@ -12,6 +12,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use clap::Subcommand;
+use raftsman_domain::{Clock, SystemClock};
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::alarm_service_client::AlarmServiceClient;
 use serde_json::{Value, json};
 
 use self::archive::Archive;
@@ -23,9 +26,6 @@ use super::common::json::to_json;
 use super::common::output::{Row, Shape, column};
 use super::common::{http_get, json as released};
 use super::jobtracker::Settings;
-use crate::domain::{Clock, SystemClock};
-use crate::protocol::pb;
-use crate::protocol::pb::alarm_service_client::AlarmServiceClient;
 
 /// Only this many bytes from the end of the log are included.
 const LOG_BYTES_MAX: usize = 4 << 20;
@@ -100,7 +100,7 @@ impl Bundle {
         let mut all = BundleContents { archive: Archive::new(SystemClock.wall()), missing: Vec::new() };
         let about = json!({
             "release": env!("CARGO_PKG_VERSION"), "time": SystemClock.wall().to_string(),
-            "host": crate::platform::host(), "processors": std::thread::available_parallelism().map_or(0, usize::from),
+            "host": raftsman_platform::host(), "processors": std::thread::available_parallelism().map_or(0, usize::from),
         });
         all.add_json("about.json", Ok(about));
         all.add("configuration.txt", configuration(self.settings));
@@ -110,7 +110,7 @@ impl Bundle {
         all.archive.add("missing.txt", missing.as_bytes());
         let files = all.archive.files();
         let bytes = all.archive.finish()?;
-        crate::platform::permissions::create(&self.file)?.write_all(&bytes)?;
+        raftsman_platform::permissions::create(&self.file)?.write_all(&bytes)?;
         let path = self.file.display().to_string();
         let json = json!({ "file": path, "bytes": bytes.len(), "files": files, "missing": missing.lines().collect::<Vec<_>>() });
         let cells = vec![path.clone(), files.len().to_string(), bytes.len().to_string()];

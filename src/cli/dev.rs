@@ -10,6 +10,13 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::join_all;
+use raftsman_api::services::cluster::init;
+use raftsman_client::JobClient;
+use raftsman_connection::Access;
+use raftsman_jobtracker::{ClientPort, JobTracker, NodeOptions};
+use raftsman_net::tls::Mode;
+use raftsman_protocol::pb;
+use raftsman_tasktracker::{ShellRunner, TaskTracker, TaskTrackerError};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -20,13 +27,6 @@ use super::common::output::print_stdout;
 use super::common::shutdown::register_shutdown_signal;
 use super::job::NODE_GROUP_DEFAULT;
 use super::jobtracker::RunningNode;
-use crate::api::services::cluster::init;
-use crate::client::JobClient;
-use crate::connection::Access;
-use crate::jobtracker::{ClientPort, JobTracker, NodeOptions};
-use crate::net::tls::Mode;
-use crate::protocol::pb;
-use crate::tasktracker::{ShellRunner, TaskTracker, TaskTrackerError};
 
 /// More nodes in one process would demonstrate nothing more.
 const NODES_MAX: u16 = 5;
@@ -107,6 +107,12 @@ impl Dev {
             ));
         }
         logging::start(LogStyle::Text, &self.log)?;
+        if cfg!(debug_assertions) {
+            super::common::output::print_stderr(format_args!(
+                "note: {}",
+                super::jobtracker::UNOPTIMISED_NOTICE
+            ));
+        }
         let stopped = register_shutdown_signal().await;
         let dev_cluster = self.start().await?;
         let result = tokio::select! {
@@ -193,8 +199,8 @@ impl DevCluster {
         self.stop_tasktracker.cancel();
         match self.tasktracker.await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(%error, "the tasktracker failed"),
-            Err(error) => tracing::error!(%error, "the tasktracker panicked"),
+            Ok(Err(error)) => raftsman_log::error!(%error, "the tasktracker failed"),
+            Err(error) => raftsman_log::error!(%error, "the tasktracker panicked"),
         }
         // Stop all nodes at once. Otherwise the last ones would try to transfer leadership with no peer left.
         join_all(self.nodes.iter().map(RunningNode::stop)).await;

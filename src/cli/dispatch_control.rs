@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use raftsman_client::JobClient;
+use raftsman_protocol::pb;
+
 use super::GlobalOptions;
 use super::common::connect::{new_idempotency, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, Record};
 use super::common::output::{Row, Shape, column, print_stderr};
 use super::group::warn_if_unknown;
-use crate::client::JobClient;
-use crate::protocol::pb;
 
 /// The polling interval of `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

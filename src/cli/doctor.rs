@@ -6,6 +6,10 @@ mod single_sign_on;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use raftsman_jobtracker::backup::{DataDirCheckError, DataDirReport, check_data_dir};
+use raftsman_protocol::pb::access_service_client::AccessServiceClient;
+use raftsman_protocol::pb::alarm_service_client::AlarmServiceClient;
+use raftsman_protocol::{pb, read_timestamp};
 use serde_json::json;
 
 use super::GlobalOptions;
@@ -14,10 +18,6 @@ use super::common::connect::{cluster, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::http_get;
 use super::common::output::{Column, Row, Shape, column, counted};
-use crate::jobtracker::backup::{DataDirCheckError, DataDirReport, check_data_dir};
-use crate::protocol::pb::access_service_client::AccessServiceClient;
-use crate::protocol::pb::alarm_service_client::AlarmServiceClient;
-use crate::protocol::{pb, read_timestamp};
 
 /// The maximum healthy replication lag in entries. A follower further behind would be slow to take over.
 const LAG_MAX: u64 = 10_000;

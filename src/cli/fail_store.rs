@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
+use raftsman_client::{DeadLetter, FailStoreContents, JobClient, SavedJob};
+use raftsman_domain::{Millis, Timestamp};
 use serde_json::json;
 
 use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
 use super::common::output::{Column, Row, Shape, column, counted, print_stderr, wide};
-use crate::client::{DeadLetter, FailStoreContents, JobClient, SavedJob};
-use crate::domain::{Millis, Timestamp};
 
 /// Manage jobs that a JobClient saved locally while the cluster was unreachable
 #[derive(Debug, clap::Args)]

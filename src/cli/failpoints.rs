@@ -4,11 +4,11 @@ use std::io::{self, Write};
 use std::process;
 
 use fail::FailScenario;
+use raftsman_fault_injection::failpoint::FAILPOINTS;
 use serde_json::json;
 
 use super::common::failure::CommandResult;
 use super::common::output::print_stderr;
-use crate::fault_injection::failpoint::FAILPOINTS;
 
 /// Enables failpoints from the environment. From then on, a panic in any task aborts the process.
 pub(super) fn arm() -> FailScenario<'static> {

@@ -6,6 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::{Subcommand, ValueEnum};
+use pb::feedback_selection::Which;
+use raftsman_client::{Feedback, JobClient};
+use raftsman_protocol::pb;
+use raftsman_tasktracker::shutdown_signal;
 use tokio::sync::Notify;
 
 use super::GlobalOptions;
@@ -14,10 +18,6 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject, Record, enum_name};
 use super::common::output::{Column, Row, Shape, column, wide};
 use super::interruptible;
-use crate::client::{Feedback, JobClient};
-use crate::protocol::pb;
-use crate::tasktracker::shutdown_signal;
-use pb::feedback_selection::Which;
 
 /// The maximum page size that the cluster allows.
 const PAGE_SIZE: i32 = 1_000;

@@ -1,15 +1,15 @@
 //! `raftsman group`: lists and deletes node groups. Pausing and resuming are in `dispatch_control`.
 
 use clap::Subcommand;
+use raftsman_client::JobClient;
+use raftsman_domain::nearest_name;
+use raftsman_protocol::pb;
 
 use super::common::connect::{new_idempotency, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject};
 use super::common::output::{Column, Row, Shape, column, print_stderr, warn, wide};
 use super::{GlobalOptions, dispatch_control};
-use crate::client::JobClient;
-use crate::domain::nearest_name;
-use crate::protocol::pb;
 
 /// List, pause, resume and delete node groups
 #[derive(Debug, clap::Args)]

@@ -1,14 +1,14 @@
 //! `raftsman node check`: reports the liveness or readiness of one JobTracker as an exit code, for containers
 //! and scripts that have no curl.
 
+use raftsman_client::ClientError;
+use raftsman_protocol::{Reason, RpcError};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
-use crate::client::ClientError;
-use crate::protocol::{Reason, RpcError};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Check {

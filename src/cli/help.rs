@@ -7,9 +7,9 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Command;
+use raftsman_protocol::Reason;
 
 use super::common::failure::{CommandResult, Failure};
-use crate::protocol::Reason;
 
 /// An embedded page of the manual.
 struct Page {

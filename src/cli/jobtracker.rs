@@ -3,16 +3,19 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use raftsman_jobtracker::config::{ConfigSources, Flag, LoadedConfig, LogFormat, load};
+use raftsman_jobtracker::{ClientPort, JobTracker, NodeError, NodeOptions};
+use raftsman_platform::FileShares;
+use raftsman_tasktracker::shutdown_signal;
 use tokio::task::JoinHandle;
 
 use super::common::failure::{CommandResult, Failure};
 use super::common::logging::{self, LogStyle};
 use super::common::shutdown::register_shutdown_signal;
-use crate::api;
-use crate::jobtracker::config::{ConfigSources, Flag, LoadedConfig, LogFormat, load};
-use crate::jobtracker::{ClientPort, JobTracker, NodeError, NodeOptions};
-use crate::platform::FileShares;
-use crate::tasktracker::shutdown_signal;
+
+/// Shown when a server starts, so that a development build is not benchmarked or deployed by mistake.
+pub(super) const UNOPTIMISED_NOTICE: &str =
+    "this binary is unoptimised and slow; `make build` builds an optimised one";
 
 /// The configuration file that is read if it exists and `--config` is not given.
 const FILE_DEFAULT: &str = "/etc/raftsman/raftsman.toml";
@@ -118,14 +121,17 @@ impl Run {
             LogFormat::Json => LogStyle::Json,
         };
         logging::start(style, &config.telemetry.log_filter)?;
+        if cfg!(debug_assertions) {
+            raftsman_log::warn!("{UNOPTIMISED_NOTICE}");
+        }
         let options = config.node_options(&host_name());
-        options.open_ports().into_iter().for_each(|why| tracing::warn!("{why}"));
+        options.open_ports().into_iter().for_each(|why| raftsman_log::warn!("{why}"));
         let mut stop = register_shutdown_signal().await;
         let node = tokio::select! {
             node = RunningNode::start(options) => node?,
             () = &mut stop => return Ok(()),
         };
-        tracing::info!(
+        raftsman_log::info!(
             name = node.tracker.name(), client = %node.tracker.client_addr(), peer = %node.tracker.peer_addr(), "started"
         );
         node.run_until(stop).await
@@ -140,13 +146,13 @@ fn raise_open_files(connections_max: u64) {
     if limit.current != limit.maximum {
         let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
         if let Err(error) = setrlimit(Resource::Nofile, raised) {
-            tracing::warn!(%error, "cannot raise the open file limit");
+            raftsman_log::warn!(%error, "cannot raise the open file limit");
         }
     }
     let takes = FileShares::now().clients;
     if takes < connections_max {
         let files = getrlimit(Resource::Nofile).current;
-        tracing::warn!(
+        raftsman_log::warn!(
             files,
             takes,
             connections_max,
@@ -189,7 +195,7 @@ impl RunningNode {
     }
 
     pub(super) fn serve(tracker: JobTracker, port: ClientPort) -> RunningNode {
-        let client_port = tokio::spawn(api::serve(tracker.clone(), port));
+        let client_port = tokio::spawn(raftsman_api::serve(tracker.clone(), port));
         RunningNode { tracker, client_port }
     }
 
@@ -198,7 +204,7 @@ impl RunningNode {
         tokio::select! {
             () = shutdown => {}
             error = self.tracker.raft().repair_timed_out() => {
-                tracing::error!(%error, "stopping without a repair");
+                raftsman_log::error!(%error, "stopping without a repair");
                 self.stop().await;
                 return Err(Failure::Failed(error.into()));
             }
@@ -215,7 +221,7 @@ impl RunningNode {
 
     /// Transfers leadership, finishes in-flight requests and closes the storage.
     pub(super) async fn stop(&self) {
-        tracing::info!(name = self.tracker.name(), "stopping");
+        raftsman_log::info!(name = self.tracker.name(), "stopping");
         self.tracker.shutdown().await;
     }
 }

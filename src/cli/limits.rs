@@ -1,13 +1,14 @@
 //! `raftsman cluster limits`: shows and changes the cluster-wide limits, such as retention periods.
 
+use raftsman_client::JobClient;
+use raftsman_domain::Millis;
+use raftsman_protocol::{display_limit_meaning, is_limit_name, limit_display_name, pb};
+
 use super::GlobalOptions;
 use super::common::connect::{cluster, new_idempotency};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{JsonObject, to_json};
 use super::common::output::{Row, Shape, column, wide};
-use crate::client::JobClient;
-use crate::domain::Millis;
-use crate::protocol::{display_limit_meaning, is_limit_name, limit_display_name, pb};
 
 /// The size suffixes. A number without a suffix is in bytes.
 const SIZE_UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];

@@ -1,15 +1,15 @@
 //! `raftsman node log-level`: shows or temporarily overrides the log filter of JobTrackers.
 
+use raftsman_client::ClientError;
+use raftsman_domain::Millis;
+use raftsman_protocol::pb::monitor_service_client::MonitorServiceClient;
+use raftsman_protocol::{duration, pb};
 use tonic::Status;
 
 use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, millis};
 use super::common::output::{Column, Row, Shape, column};
-use crate::client::ClientError;
-use crate::domain::Millis;
-use crate::protocol::pb::monitor_service_client::MonitorServiceClient;
-use crate::protocol::{duration, pb};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct LogLevel {

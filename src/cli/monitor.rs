@@ -1,6 +1,8 @@
 //! `raftsman monitor`: shows current queue statistics, per-minute time series and the slowest log entries.
 
 use clap::{Subcommand, ValueEnum};
+use raftsman_domain::{Millis, Timestamp};
+use raftsman_protocol::{duration, pb, timestamp};
 
 use super::GlobalOptions;
 use super::common::connect::monitor;
@@ -8,8 +10,6 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject};
 use super::common::output::{Column, Row, Shape, column};
 use super::common::time_args::parse_timestamp;
-use crate::domain::{Millis, Timestamp};
-use crate::protocol::{duration, pb, timestamp};
 
 /// The maximum number of bars in a sparkline.
 const SPARKLINE_BARS_MAX: usize = 60;
@@ -242,7 +242,7 @@ impl Series {
         // local clock.
         let to = self.to;
         let from = self.from.or(to.map(|to| to - self.last));
-        let now = || crate::domain::Clock::wall(&crate::domain::SystemClock);
+        let now = || raftsman_domain::Clock::wall(&raftsman_domain::SystemClock);
         let from = from.unwrap_or_else(|| now() - self.last);
         pb::QuerySeriesRequest {
             scope: scope.into(),

@@ -1,6 +1,8 @@
 //! `raftsman node`: lists nodes of every type, their connection history and their resource usage.
 
 use clap::{Subcommand, ValueEnum};
+use raftsman_protocol::json::Json;
+use raftsman_protocol::pb;
 
 use super::GlobalOptions;
 use super::common::connect::{monitor, nodes};
@@ -12,8 +14,6 @@ use super::common::time_args::{TimeBound, time_range};
 #[cfg(feature = "server")]
 use super::health_check::Check;
 use super::log_level::LogLevel;
-use crate::protocol::json::Json;
-use crate::protocol::pb;
 
 /// The maximum page size that the cluster allows.
 const PAGE_SIZE: i32 = 1_000;

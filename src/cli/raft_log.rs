@@ -3,15 +3,15 @@
 use std::io::{self, Write};
 
 use clap::Subcommand;
+use raftsman_client::ClientError;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
 use serde_json::value::RawValue;
 
 use super::GlobalOptions;
 use super::common::connect::RESPONSE_BYTES_MAX;
 use super::common::failure::{CommandResult, Failure};
 use super::common::json;
-use crate::client::ClientError;
-use crate::protocol::pb;
-use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
 
 /// Inspect the replicated Raft log
 #[derive(Debug, clap::Args)]

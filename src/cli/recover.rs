@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use anyhow::Context as _;
+use raftsman_domain::{Clock, SystemClock};
+use raftsman_jobtracker::backup::{RecoverError, Recovery, RecoveryImpact};
 use serde_json::json;
 
 use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
 use super::common::fencing_floor::FencingFloor;
 use super::common::output::{Row, Shape, column, print_stderr};
-use crate::domain::{Clock, SystemClock};
-use crate::jobtracker::backup::{RecoverError, Recovery, RecoveryImpact};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Recover {

@@ -9,7 +9,7 @@ use super::{Cli, EXIT_CODES_HELP};
 fn page() -> String {
     let mut page = String::from(
         "# Command-line reference\n\n\
-         <!-- made from src/cli: UPDATE_EXPECT=1 cargo test --features server cli -->\n\n\
+         <!-- made from src/cli: UPDATE_EXPECT=1 cargo test --lib reference -->\n\n\
          Data goes to stdout and everything else to stderr. The format does not depend on the terminal: `-o table`\n\
          is human-readable, `-o json` and `-o jsonl` are for programs, and `-o id` is for xargs. `RAFTSMAN_ADDR` sets the\n\
          JobTracker addresses.\n\n\

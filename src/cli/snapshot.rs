@@ -8,6 +8,13 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{Subcommand, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
+use raftsman_client::ClientError;
+use raftsman_domain::{Clock, SystemClock};
+use raftsman_jobtracker::backup::{
+    self, MissedPolicy, OverdueCounts, OverdueItem, SnapshotFileError, SnapshotState, SnapshotSummary,
+};
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
 use serde_json::json;
 use tempfile::NamedTempFile;
 
@@ -16,13 +23,6 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::fencing_floor::FencingFloor;
 use super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, write_raw};
 use super::jobtracker::Settings;
-use crate::client::ClientError;
-use crate::domain::{Clock, SystemClock};
-use crate::jobtracker::backup::{
-    self, MissedPolicy, OverdueCounts, OverdueItem, SnapshotFileError, SnapshotState, SnapshotSummary,
-};
-use crate::protocol::pb;
-use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
 
 /// Back up and restore a cluster
 #[derive(Debug, clap::Args)]

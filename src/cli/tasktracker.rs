@@ -5,6 +5,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::{Subcommand, ValueEnum};
+use raftsman_domain::{FieldError, Millis};
+use raftsman_net::tls::Mode;
+use raftsman_tasktracker::{
+    ExitCodes, HttpRunner, RawRunner, ShellRunner, TaskTracker, TaskTrackerBuilder, Thresholds,
+};
 
 use super::common::connect::ConnectOptions;
 use super::common::failure::{CommandResult, Failure};
@@ -13,12 +18,6 @@ use super::common::logging::{self, LogStyle};
 use super::common::shutdown::register_shutdown_signal;
 use super::job_files::parse_steps;
 use super::{GlobalOptions, dispatch_control, node};
-use crate::domain::{FieldError, Millis};
-use crate::net::tls::Mode;
-use crate::tasktracker;
-use crate::tasktracker::{
-    ExitCodes, HttpRunner, RawRunner, ShellRunner, TaskTracker, TaskTrackerBuilder, Thresholds,
-};
 
 /// Run and manage TaskTrackers, the workers that execute jobs
 #[derive(Debug, clap::Args)]
@@ -256,7 +255,7 @@ impl Run {
     ) -> Result<TaskTrackerBuilder, Failure> {
         if self.kinds.is_empty() {
             if self.script_from_payload {
-                tracing::warn!(
+                raftsman_log::warn!(
                     "the payload of every job in this node group will run as a script; use \
                      --kind sh to accept only script jobs"
                 );
@@ -267,7 +266,7 @@ impl Run {
         kinds.sort();
         kinds.dedup();
         for kind in &kinds {
-            crate::domain::Kind::new(kind)?;
+            raftsman_domain::Kind::new(kind)?;
         }
         Ok(kinds.into_iter().fold(builder, |builder, kind| builder.register_raw(kind, runner.clone())))
     }
@@ -295,8 +294,8 @@ impl Run {
             failed: self.exit_failed.clone(),
         };
         let background = match self.background {
-            Background::Stay => tasktracker::Background::Stay,
-            Background::Stop => tasktracker::Background::Stop,
+            Background::Stay => raftsman_tasktracker::Background::Stay,
+            Background::Stop => raftsman_tasktracker::Background::Stop,
         };
         Ok(runner
             .exit_codes(exit_codes)

@@ -4,12 +4,12 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use raftsman_net::tls::ca::{self, CertificatePaths};
 use serde_json::json;
 
 use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
 use super::common::output::{Row, Shape, column};
-use crate::net::tls::ca::{self, CertificatePaths};
 
 /// The base name of the CA's files.
 const CA: &str = "ca";

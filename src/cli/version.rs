@@ -1,11 +1,11 @@
 //! `raftsman version`: prints the version and commit of this binary.
 
+use raftsman_domain::build_commit;
 use serde_json::json;
 
 use super::GlobalOptions;
 use super::common::failure::CommandResult;
 use super::common::output::{Row, Shape, column, wide};
-use crate::domain::build_commit;
 
 /// Print the version of this binary; -o wide adds its commit
 ///

@@ -1,8 +1,9 @@
 //! Manual actions on a job: suspend, resume, trigger and delete.
 
+use raftsman_domain::RunOverrides;
+use raftsman_protocol::pb;
+
 use super::{ClientError, JobClient, JobRef, jobs};
-use crate::domain::RunOverrides;
-use crate::protocol::pb;
 
 /// The job that a manual action applies to, with an optional expected revision and reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +31,20 @@ impl JobAction {
     pub fn reason(mut self, reason: impl Into<String>) -> JobAction {
         self.reason = reason.into();
         self
+    }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn because(self, reason: impl Into<String>) -> JobAction {
+        self.reason(reason)
+    }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_revision(self, revision: u64) -> JobAction {
+        self.expect_revision(revision)
     }
 }
 

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use pb::job_service_client::JobServiceClient;
 use prost::Message as _;
+use raftsman_protocol::{Reason, RpcError, pb};
 
 use super::ClientError;
 use super::counters::AtomicCounters;
@@ -13,8 +15,6 @@ use super::fail_store::{FailStoreHandle, PendingResult};
 use super::feature_level::level_of_jobs;
 use super::retry::RetryingCaller;
 use super::session::{Sequences, is_busy, mutate, mutate_unless_busy};
-use crate::protocol::{Reason, RpcError, pb};
-use pb::job_service_client::JobServiceClient;
 
 /// The maximum number of jobs in a batch.
 pub(super) const BATCH_JOBS_MAX: usize = 1000;

@@ -4,6 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use raftsman_connection::{Access, ClusterConnection, load_identity};
+use raftsman_domain::{FieldError, Identity};
+use raftsman_protocol::{Reason, pb};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::batches::BatchSender;
@@ -15,9 +18,6 @@ use super::retry::RetryingCaller;
 use super::session::Sequences;
 use super::submitter::Submitter;
 use super::{ClientError, FailStoreOptions, Inner, JobClient, JobHandle, NextSubmit};
-use crate::connection::{self, Access, ClusterConnection, load_identity};
-use crate::domain::{FieldError, Identity};
-use crate::protocol::{Reason, pb};
 
 /// The default time limit of a call, including retries. It is longer than any election.
 const REQUEST_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
@@ -138,7 +138,7 @@ impl JobClientBuilder {
     /// # Errors
     /// If the configuration is invalid.
     pub fn open(self) -> Result<JobClient, ClientError> {
-        let config = connection::connect_config(self.addresses.as_deref(), self.access)?;
+        let config = raftsman_connection::connect_config(self.addresses.as_deref(), self.access)?;
         let start_number = fastrand::u64(1..);
         let limiter = limiter(self.submit_limit)?;
         let directory = self.fail_store.as_ref().map(|options| options.directory.clone());
@@ -185,6 +185,12 @@ impl JobClientBuilder {
             task_ids: AtomicU64::new(0),
             known_level: Default::default(),
         })))
+    }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    pub fn patience(self, request_timeout: Duration) -> JobClientBuilder {
+        self.request_timeout(request_timeout)
     }
 }
 

@@ -1,10 +1,11 @@
 //! The calls that manage business calendars.
 
+use pb::calendar_service_client::CalendarServiceClient;
+use raftsman_connection::MESSAGE_BYTES_MAX;
+use raftsman_protocol::pb;
+
 use super::feature_level::GATES;
 use super::{CallChannel, ClientError, JobClient};
-use crate::connection::MESSAGE_BYTES_MAX;
-use crate::protocol::pb;
-use pb::calendar_service_client::CalendarServiceClient;
 
 fn calendars(via: CallChannel) -> CalendarServiceClient<CallChannel> {
     CalendarServiceClient::new(via).max_decoding_message_size(MESSAGE_BYTES_MAX)

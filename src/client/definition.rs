@@ -6,13 +6,13 @@ use std::ops::Deref;
 use std::pin::Pin;
 
 use futures_util::{StreamExt as _, stream};
+use raftsman_connection::Backoff;
+use raftsman_domain::{FieldError, OnConflict};
+use raftsman_protocol::{Payload, RpcError, pb};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{ClientError, JobClient, JobHandle, JobRef, Submit};
-use crate::connection::Backoff;
-use crate::domain::{FieldError, OnConflict};
-use crate::protocol::{Payload, RpcError, pb};
 
 /// How many schedules are registered at a time.
 const REGISTRATIONS_MAX: usize = 16;
@@ -98,7 +98,7 @@ async fn register(schedule: Submit) -> Result<JobHandle, ClientError> {
         let request_id = format!("schedule-{:032x}", fastrand::u128(..));
         match schedule.clone().request_id(request_id).await {
             Err(error) if error.reason().is_some_and(|reason| reason.is_retryable()) => {
-                tracing::warn!(%error, task_id = schedule.job().task_id, "failed to register a schedule; retrying");
+                raftsman_log::warn!(%error, task_id = schedule.job().task_id, "failed to register a schedule; retrying");
                 tokio::time::sleep(backoff.next_delay()).await;
             }
             result => return result.map_err(|error| name_schedule(error, &schedule.job().task_id)),

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::connection::FailStoreError;
-use crate::domain::FieldError;
-use crate::protocol::{Reason, RpcError, pb};
+use raftsman_connection::FailStoreError;
+use raftsman_domain::FieldError;
+use raftsman_protocol::{Reason, RpcError, pb};
 
 /// The reason why a JobClient call failed.
 #[derive(Clone, Debug, thiserror::Error)]

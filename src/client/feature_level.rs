@@ -3,14 +3,14 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
+use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
+use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman_protocol::pb::schedule_service_client::ScheduleServiceClient;
+use raftsman_protocol::workflow::uses_workflow_fields;
+use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::time::Instant;
 
 use super::{ClientError, JobClient};
-use crate::protocol::gate::{GATE_FIELDS, uses_gate_fields};
-use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
-use crate::protocol::pb::schedule_service_client::ScheduleServiceClient;
-use crate::protocol::workflow::uses_workflow_fields;
-use crate::protocol::{Reason, RpcError, pb};
 
 /// The feature level of job sets, run overrides, and a job's description, owner, tags and notification policy.
 const JOB_SETS: u32 = 8;
@@ -92,7 +92,8 @@ impl JobClient {
     }
 
     /// Checks that the cluster would not drop the description, owner, tags or notification policy of these jobs.
-    pub(crate) async fn require_metadata_support(&self, jobs: &[pb::Job]) -> Result<(), ClientError> {
+    #[doc(hidden)]
+    pub async fn require_metadata_support(&self, jobs: &[pb::Job]) -> Result<(), ClientError> {
         if !jobs.iter().any(pb::Job::has_metadata) {
             return Ok(());
         }
@@ -100,12 +101,14 @@ impl JobClient {
     }
 
     /// Checks that the cluster would not ignore overrides and run the job with its usual input.
-    pub(crate) async fn require_overrides_support(&self) -> Result<(), ClientError> {
+    #[doc(hidden)]
+    pub async fn require_overrides_support(&self) -> Result<(), ClientError> {
         self.require_feature_level(JOB_SETS, "run overrides").await
     }
 
     /// Fails with NODE_BEHIND if the cluster has not reached the level that `feature` needs.
-    pub(crate) async fn require_feature_level(&self, needed: u32, feature: &str) -> Result<(), ClientError> {
+    #[doc(hidden)]
+    pub async fn require_feature_level(&self, needed: u32, feature: &str) -> Result<(), ClientError> {
         match self.supports(needed).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(ClientError::Refused(level_too_low(feature))),

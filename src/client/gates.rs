@@ -1,11 +1,12 @@
 //! The builders for the limits of gates and keys, and the calls that manage gates. The cluster validates the limits.
 
+use pb::gate_service_client::GateServiceClient;
+use raftsman_connection::MESSAGE_BYTES_MAX;
+use raftsman_protocol::pb;
+
 use super::feature_level::GATES;
 use super::step::wire_count;
 use super::{CallChannel, ClientError, JobClient};
-use crate::connection::MESSAGE_BYTES_MAX;
-use crate::protocol::pb;
-use pb::gate_service_client::GateServiceClient;
 
 /// The rules of a gate. A limit that is not set does not restrict runs.
 ///

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use raftsman_domain::FieldError;
+use raftsman_protocol::{Reason, RpcError, pb};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout_at};
 
 use super::batches::BatchItem;
 use super::fail_store::PendingResult;
 use super::{ClientError, JobClient};
-use crate::domain::FieldError;
-use crate::protocol::{Reason, RpcError, pb};
 
 /// The effect of a successful submit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftsman_protocol::{Reason, RpcError};
 use tokio::time::Instant;
 
 use super::ClientError;
-use crate::protocol::{Reason, RpcError};
 
 /// The burst size: after an idle period, one second's worth of jobs may be sent at once.
 const BURST: Duration = Duration::from_secs(1);

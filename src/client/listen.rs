@@ -17,6 +17,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use pb::job_client_service_client::JobClientServiceClient;
+use pb::listen_request::Message as ToCluster;
+use pb::listen_response::Message as FromCluster;
+use raftsman_connection::{Backoff, ClusterConnection, MESSAGE_BYTES_MAX, Target};
+use raftsman_domain::FieldError;
+use raftsman_protocol::{Reason, RpcError, is_connection_lost, pb};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -25,13 +31,6 @@ use tonic::{Status, Streaming};
 
 use super::counters::AtomicCounters;
 use super::{ClientError, JobClient};
-use crate::connection::{Backoff, ClusterConnection, MESSAGE_BYTES_MAX, Target};
-use crate::domain::FieldError;
-use crate::fault_injection::planted::{self, Bug};
-use crate::protocol::{Reason, RpcError, is_connection_lost, pb};
-use pb::job_client_service_client::JobClientServiceClient;
-use pb::listen_request::Message as ToCluster;
-use pb::listen_response::Message as FromCluster;
 
 /// The default number of concurrent handlers.
 const CONCURRENCY_DEFAULT: u32 = 16;
@@ -280,9 +279,9 @@ impl Listener {
                         return Err(ClientError::Refused(rpc_error));
                     }
                     if is_denial(&rpc_error) && !std::mem::replace(&mut self.denial_logged, true) {
-                        tracing::warn!(fault = %rpc_error, "permission to listen for feedback was denied; retrying");
+                        raftsman_log::warn!(fault = %rpc_error, "permission to listen for feedback was denied; retrying");
                     }
-                    tracing::debug!(fault = %rpc_error, "the feedback stream ended");
+                    raftsman_log::debug!(fault = %rpc_error, "the feedback stream ended");
                     self.pause().await;
                 }
             }
@@ -325,7 +324,11 @@ impl Listener {
             Some(FromCluster::Welcome(welcome)) => {
                 self.backoff.reset();
                 self.denial_logged = false;
-                tracing::debug!(term = welcome.term, group = self.listen.group, "listening for feedback");
+                raftsman_log::debug!(
+                    term = welcome.term,
+                    group = self.listen.group,
+                    "listening for feedback"
+                );
             }
             Some(FromCluster::Feedback(batch)) => {
                 batch.feedback.into_iter().for_each(|one| self.on_feedback(one))
@@ -396,10 +399,8 @@ fn split_outcomes(ended: Vec<HandlerOutcome>) -> (Vec<String>, Vec<pb::FeedbackF
     let (mut acknowledged, mut failures) = (Vec::new(), Vec::new());
     for HandlerOutcome { run_id, attempt, outcome } in ended {
         match outcome {
-            Err(error) if !planted::is(Bug::FailedHandlerIsAcknowledged) => {
-                failures.push(pb::FeedbackFailure { run_id, attempt, error });
-            }
-            Ok(()) | Err(_) => acknowledged.push(run_id),
+            Ok(()) => acknowledged.push(run_id),
+            Err(error) => failures.push(pb::FeedbackFailure { run_id, attempt, error }),
         }
     }
     (acknowledged, failures)
@@ -449,7 +450,7 @@ async fn open(listen: &Listen) -> Result<Stream, Status> {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
 
     fn handled(run_id: &str, outcome: Result<(), String>) -> HandlerOutcome {
@@ -457,7 +458,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    pub(crate) fn failed_handler_is_not_acknowledged() {
+    fn failed_handler_is_not_acknowledged() {
         let ended = vec![handled("1.0/0", Ok(())), handled("2.0/0", Err("down".into()))];
         let (acknowledged, failures) = split_outcomes(ended);
         assert_eq!(acknowledged, ["1.0/0"]);

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use raftsman_connection::{Backoff, MESSAGE_BYTES_MAX, Target};
+use raftsman_protocol::pb::job_service_client::JobServiceClient;
+use raftsman_protocol::{Reason, RpcError, is_connection_lost, pb};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Streaming;
 
 use super::{ClientError, JobClient};
-use crate::connection::{Backoff, MESSAGE_BYTES_MAX, Target};
-use crate::protocol::pb::job_service_client::JobServiceClient;
-use crate::protocol::{Reason, RpcError, is_connection_lost, pb};
 
 /// The stream is reopened after this long without a message. A healthy JobTracker sends one every three
 /// seconds.

@@ -3,9 +3,9 @@
 use std::fmt;
 
 use futures_util::future::BoxFuture;
+use raftsman_protocol::pb;
 
 use super::{ClientError, JobClient, JobHandle};
-use crate::protocol::pb;
 
 type Middleware =
     dyn Fn(pb::Job, NextSubmit) -> BoxFuture<'static, Result<JobHandle, ClientError>> + Send + Sync;

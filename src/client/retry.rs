@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
+use raftsman_connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, Target};
+use raftsman_protocol::{Certainty, Reason, RpcError, is_connection_lost, pb};
 use tokio::time::{Instant, timeout_at};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Response, Status};
 
 use super::ClientError;
-use crate::connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, Target};
-use crate::protocol::{Certainty, Reason, RpcError, is_connection_lost, pb};
 
 /// The gRPC channel for one call. It passes the call's deadline to the JobTracker.
 pub type CallChannel = InterceptedService<GrpcChannel, DeadlineInterceptor>;

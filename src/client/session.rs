@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
+use pb::job_service_client::JobServiceClient;
+use raftsman_connection::Backoff;
+use raftsman_domain::Identity;
+use raftsman_protocol::{Reason, pb};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tonic::{Response, Status};
 
 use super::ClientError;
 use super::retry::{CallChannel, RetryingCaller, Route};
-use crate::connection::Backoff;
-use crate::domain::Identity;
-use crate::protocol::{Reason, pb};
-use pb::job_service_client::JobServiceClient;
 
 /// The maximum number of calls in flight, even if the cluster's window is larger. Further calls would only
 /// queue at the server.

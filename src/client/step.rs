@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use pb::step::FanOut;
+use raftsman_domain::{FieldError, OnFailure, RetryPolicy, When};
+use raftsman_protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
+use raftsman_protocol::{JSON, Payload, duration, pb};
 use serde::Serialize;
 
 use super::GateLimits;
-use crate::domain::{FieldError, OnFailure, RetryPolicy, When};
-use crate::protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
-use crate::protocol::{JSON, Payload, duration, pb};
-use pb::step::FanOut;
 
 /// A step of a workflow: a template for one or more child jobs. The node group, payload, params and priority default
 /// to those of the workflow.

@@ -4,16 +4,16 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-
-use super::step::wire_count;
-use super::{ClientError, GateLimits, JobClient, JobHandle, NextSubmit, Step};
-use crate::connection::current_trace;
-use crate::domain::{
+use raftsman_connection::current_trace;
+use raftsman_domain::{
     Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
     RepeatSchedule, RetryPolicy, Schedule, Timestamp,
 };
-use crate::protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
-use crate::protocol::{JSON, Payload, duration, pb, timestamp};
+use raftsman_protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
+use raftsman_protocol::{JSON, Payload, duration, pb, timestamp};
+
+use super::step::wire_count;
+use super::{ClientError, GateLimits, JobClient, JobHandle, NextSubmit, Step};
 
 /// Constructors for common retry policies. Pass the result to [`Submit::retry`].
 #[derive(Debug)]

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use prost::Message as _;
+use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::ClientError;
 use super::batches::{BATCH_BYTES_MAX, BATCH_JOBS_MAX, BatchItem, BatchSender};
-use crate::protocol::{Reason, RpcError, pb};
 
 /// Batches in flight per node group: enough to hide the round trip, and few enough that batches grow under
 /// load.

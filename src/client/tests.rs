@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use parking_lot::Mutex;
+use pb::job_service_server::{JobService, JobServiceServer};
+use pb::leadership_service_server::LeadershipServiceServer;
+use raftsman_connection::ClusterView;
+use raftsman_connection::testing::{FakeLeadership, FakeServer};
+use raftsman_protocol::JSON;
+use raftsman_test_kit::wait;
 use tokio::net::TcpSocket;
 use tonic::Request;
 use tonic::transport::Server;
 
 use super::*;
-use crate::connection::ClusterView;
-use crate::connection::tests::{FakeLeadership, FakeServer};
-use crate::protocol::JSON;
-use pb::job_service_server::{JobService, JobServiceServer};
-use pb::leadership_service_server::LeadershipServiceServer;
 
 /// A fault that the fake injects into the next submit.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -87,7 +88,6 @@ impl Cluster {
 #[derive(Clone, Debug, Default)]
 pub(super) struct FakeJobs(pub(super) Arc<Mutex<Cluster>>);
 
-#[tonic::async_trait]
 impl JobService for FakeJobs {
     async fn open_client(
         &self,
@@ -378,9 +378,7 @@ async fn call_fails_over_when_the_leader_hangs_or_dies() {
     let at_the_leader = |view: &ClusterView| view.target.as_ref().is_some_and(|target| target.leads);
     view.wait_for(at_the_leader).await.expect("the client is alive");
     let submitting = tokio::spawn(client.submit_raw("k", "1").node_group("g").into_future());
-    while jobs.0.lock().submits == 0 {
-        tokio::task::yield_now().await;
-    }
+    wait::until_async("the submit", async || jobs.0.lock().submits > 0).await;
     n2.leadership.announce(n2.server.address, 2);
     let job = submitting.await.expect("no panic").expect("the new leader responds");
     assert!(job.replayed(), "the hung leader had applied the submit");
@@ -437,9 +435,7 @@ async fn rejection_relayed_by_a_follower_is_definite() {
     let (leader, follower) = (FakeNode::start(&jobs).await, FakeNode::start(&jobs).await);
     let client = JobClient::connect(follower.server.address.to_string()).await.expect("the client connects");
     let submitting = tokio::spawn(client.submit_raw("k", "1").node_group("g").into_future());
-    while jobs.0.lock().submits == 0 {
-        tokio::task::yield_now().await;
-    }
+    wait::until_async("the submit", async || jobs.0.lock().submits > 0).await;
     follower.leadership.announce(leader.server.address, 1);
     leader.leadership.announce(leader.server.address, 1);
     let at_the_leader = |view: &ClusterView| view.target.as_ref().is_some_and(|target| target.leads);

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raftsman_domain::{Millis, NotifyPolicy, Timestamp};
+use raftsman_protocol::{duration, pb, timestamp};
 
 use super::GateLimits;
-use crate::domain::{Millis, NotifyPolicy, Timestamp};
-use crate::protocol::{duration, pb, timestamp};
 
 /// A partial update of a job. Fields that are not set keep their values.
 ///
@@ -270,8 +270,9 @@ pub(super) fn update_result(response: pb::UpdateResponse) -> UpdateResult {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use pb::job::Schedule;
+
+    use super::*;
 
     /// Losing the count would make the job repeat indefinitely.
     #[test]

@@ -1,11 +1,12 @@
 //! The calls that submit, inspect and retry workflows, explain runs and start backfills.
 
+use pb::workflow_service_client::WorkflowServiceClient;
+use raftsman_connection::MESSAGE_BYTES_MAX;
+use raftsman_protocol::pb;
+
 use super::feature_level::WORKFLOWS;
 use super::retry::Route;
 use super::{CallChannel, ClientError, JobClient, JobRef, Step, Submit};
-use crate::connection::MESSAGE_BYTES_MAX;
-use crate::protocol::pb;
-use pb::workflow_service_client::WorkflowServiceClient;
 
 /// The changes to a workflow's steps in [`JobClient::retry_steps`]. Both kinds of change name top-level steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use raftsman_net::tls::Connector;
+use raftsman_protocol::FRAME_BYTES;
 use tonic::codegen::StdError;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
 use super::security::Bearer;
 use super::{Address, ConnectConfig};
-use crate::net::tls::Connector;
-use crate::protocol::FRAME_BYTES;
 
 /// How long a connect may take, after the DNS lookup.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

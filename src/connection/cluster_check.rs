@@ -6,8 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_protocol::pb;
+
 use super::Address;
-use crate::protocol::pb;
 
 /// Node ids remembered per cluster: far more than years of node replacements produce.
 const MEMBERS_MAX: usize = 1_024;

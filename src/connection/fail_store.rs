@@ -14,9 +14,8 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-
-use crate::domain::Identity;
-use crate::platform::{DirectoryLock, permissions};
+use raftsman_domain::Identity;
+use raftsman_platform::{DirectoryLock, permissions};
 
 /// Length (u32), checksum (u32), tag (u8), number (u64).
 const HEADER_BYTES: usize = 17;
@@ -246,6 +245,24 @@ impl FailStore {
         (segment.file, segment.bytes) = (file, frames.len() as u64);
         (segment.unsynced, segment.broken) = (true, false);
         sync_directory(&segment.path)
+    }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    pub fn forget(&mut self, numbers: impl IntoIterator<Item = u64>) -> Result<(), FailStoreError> {
+        self.remove(numbers)
+    }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    pub fn forget_through(&mut self, number: u64) -> Result<(), FailStoreError> {
+        self.remove_through(number)
+    }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    pub fn look(directory: &Path) -> Result<BTreeMap<u64, Bytes>, FailStoreError> {
+        FailStore::read_records(directory)
     }
 }
 

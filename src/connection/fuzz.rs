@@ -3,7 +3,8 @@
 use super::fail_store::{frames, replay};
 
 /// Decodes arbitrary bytes, and checks that truncating or rewriting the file preserves the decoded records.
-pub(crate) fn fail_store(data: &[u8]) {
+#[doc(hidden)]
+pub fn fail_store(data: &[u8]) {
     let (live, valid_length) = replay(data);
     let prefix = &data[..usize::try_from(valid_length).expect("the valid prefix is within the input")];
     assert_eq!(

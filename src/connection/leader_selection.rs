@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::protocol::pb;
+use raftsman_protocol::pb;
 
 /// The maximum number of addresses that are followed. No cluster is this large.
 const ADDRESSES_MAX: usize = 32;

@@ -6,12 +6,11 @@
 
 use std::path::{Path, PathBuf};
 
+use raftsman_domain::{FieldError, redact_tokens};
+use raftsman_net::tls::{Dialer, Files, Mode};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
-
-use crate::domain::{FieldError, redact_tokens};
-use crate::net::tls::{Dialer, Files, Mode};
 
 /// The TLS options and API token for connecting to JobTrackers. Options that are not set are read from
 /// RAFTSMAN_TLS, RAFTSMAN_CA_FILE, RAFTSMAN_CERT_FILE, RAFTSMAN_KEY_FILE, and RAFTSMAN_TOKEN_FILE or
@@ -109,7 +108,8 @@ const SCHEME: &[u8] = b"Bearer ";
 
 /// The source of the API token.
 #[derive(Clone, Default)]
-pub(crate) enum Token {
+#[doc(hidden)]
+pub enum Token {
     #[default]
     None,
     Value(String),
@@ -130,7 +130,8 @@ impl Token {
     ///
     /// # Errors
     /// If the file cannot be read, or the token is not a valid header value.
-    pub(crate) fn bearer(&self) -> Result<Bearer, TokenError> {
+    #[doc(hidden)]
+    pub fn bearer(&self) -> Result<Bearer, TokenError> {
         let text = match self {
             Token::None => return Ok(Bearer(None)),
             Token::Value(text) => text.clone(),
@@ -146,7 +147,8 @@ impl Token {
 impl Token {
     /// Returns whether an `authorization` header carries this token. If no token is configured, every header
     /// matches.
-    pub(crate) fn matches_header(&self, authorization: Option<&[u8]>) -> bool {
+    #[doc(hidden)]
+    pub fn matches_header(&self, authorization: Option<&[u8]>) -> bool {
         let Ok(Bearer(own)) = self.bearer() else { return false };
         let Some(own) = own else { return true };
         let shown = authorization.unwrap_or_default().split_at_checked(SCHEME.len());
@@ -169,7 +171,8 @@ fn unreadable(token_file: &Path, error: &std::io::Error) -> TokenError {
 /// The reason why the token could not be loaded.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct TokenError(String);
+#[doc(hidden)]
+pub struct TokenError(String);
 
 /// An interceptor that adds the bearer token to each call.
 #[derive(Clone, Debug)]

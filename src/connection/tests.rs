@@ -1,102 +1,13 @@
 //! Tests the cluster connection against fake JobTrackers that implement only the leadership service.
 
-use std::net::SocketAddr;
+use pb::leadership_service_server::LeadershipServiceServer;
 
-use tokio::net::TcpSocket;
-use tokio_stream::StreamExt;
-use tokio_stream::wrappers::WatchStream;
-use tonic::transport::server::{Router, TcpIncoming};
-use tonic::{Request, Response, Status};
-
+use super::testing::{FakeLeadership, FakeServer};
 use super::*;
-use pb::leadership_service_server::{LeadershipService, LeadershipServiceServer};
-
-/// The leadership that a fake JobTracker publishes to its subscribers, and its number of subscriptions.
-#[derive(Clone, Debug)]
-pub(crate) struct FakeLeadership(pub(crate) watch::Sender<pb::SubscribeResponse>, watch::Sender<u64>);
-
-impl FakeLeadership {
-    pub(crate) fn new() -> FakeLeadership {
-        FakeLeadership(watch::Sender::new(pb::SubscribeResponse::default()), watch::Sender::new(0))
-    }
-
-    pub(crate) fn announce(&self, leader: SocketAddr, term: u64) {
-        let leader = pb::JobTrackerAddress { client_address: leader.to_string(), ..Default::default() };
-        let leadership =
-            pb::subscribe_response::Leadership::Available(pb::Available { leader: Some(leader), term });
-        self.0.send_replace(pb::SubscribeResponse { leadership: Some(leadership), ..Default::default() });
-    }
-}
 
 /// Returns a configuration without TLS or a token.
 fn plain_config(addresses: impl IntoIterator<Item = Address>) -> ConnectConfig {
     ConnectConfig { addresses: addresses.into_iter().collect(), dialer: Dialer::plain(), token: Token::None }
-}
-
-#[tonic::async_trait]
-impl LeadershipService for FakeLeadership {
-    type SubscribeStream = std::pin::Pin<
-        Box<dyn tokio_stream::Stream<Item = Result<pb::SubscribeResponse, Status>> + Send + 'static>,
-    >;
-    async fn subscribe(
-        &self,
-        _: Request<pb::SubscribeRequest>,
-    ) -> Result<Response<Self::SubscribeStream>, Status> {
-        self.1.send_modify(|subscriptions| *subscriptions += 1);
-        Ok(Response::new(Box::pin(WatchStream::new(self.0.subscribe()).map(Ok))))
-    }
-}
-
-/// A server on a free loopback port. It has its own runtime, so dropping it is like killing a process.
-#[derive(Debug)]
-pub(crate) struct FakeServer {
-    pub(crate) address: SocketAddr,
-    threads: Option<tokio::runtime::Runtime>,
-}
-
-impl FakeServer {
-    pub(crate) async fn start(make: impl FnOnce(SocketAddr) -> Router + Send + 'static) -> FakeServer {
-        let socket = TcpSocket::new_v4().expect("a socket");
-        socket.bind("127.0.0.1:0".parse().expect("an address")).expect("a free port");
-        FakeServer::start_on(socket, make).await
-    }
-
-    /// Starts listening on a socket that is already bound.
-    pub(crate) async fn start_on(
-        socket: TcpSocket,
-        make: impl FnOnce(SocketAddr) -> Router + Send + 'static,
-    ) -> FakeServer {
-        let mut builder = tokio::runtime::Builder::new_multi_thread();
-        let threads = builder.worker_threads(1).enable_all().build().expect("the runtime starts");
-        let bound = threads.spawn(async move {
-            let listener = socket.listen(1024).expect("the socket is bound");
-            let address = listener.local_addr().expect("the socket is bound");
-            let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-            tokio::spawn(make(address).serve_with_incoming(incoming));
-            address
-        });
-        FakeServer { address: bound.await.expect("the server starts"), threads: Some(threads) }
-    }
-
-    /// Makes the server unresponsive, with its connections still open, until the returned sender is dropped.
-    fn freeze(&self) -> std::sync::mpsc::Sender<()> {
-        let (thaw, frozen) = std::sync::mpsc::channel();
-        let threads = self.threads.as_ref().expect("the runtime exists until drop");
-        threads.spawn(async move { frozen.recv() });
-        thaw
-    }
-
-    pub(crate) fn address(&self) -> Address {
-        Address::parse(&self.address.to_string()).expect("a socket address is valid")
-    }
-}
-
-impl Drop for FakeServer {
-    fn drop(&mut self) {
-        if let Some(threads) = self.threads.take() {
-            threads.shutdown_background();
-        }
-    }
 }
 
 struct FakeNode {
@@ -191,7 +102,7 @@ async fn unresponsive_connection_fails_its_callers_and_is_replaced() {
     let _thaw = n1.server.freeze();
     let waited = tokio::time::timeout(Duration::from_secs(60), target.monitor(std::future::pending::<()>()));
     let lost = waited.await.expect("the unresponsive server is detected").expect_err("the wait fails");
-    assert!(crate::protocol::is_connection_lost(&lost), "{lost}");
+    assert!(raftsman_protocol::is_connection_lost(&lost), "{lost}");
     assert_eq!(connection.target().await.address, n2.address());
 }
 

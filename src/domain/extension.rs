@@ -4,10 +4,12 @@
 //! `extension`, declared with [`extension!`]. A field of an extension is stored and hashed only when it differs from its
 //! default, so an unused field changes neither the bytes nor the digest that released versions compute.
 //! `state_machine::schema::codec` turns the fields into bytes.
+//!
+//! The extension fields of a job are declared once, in `job_fields!` at the end of this file.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::ops::{Deref, DerefMut};
+use std::ops::{Deref, DerefMut, RangeBounds};
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -144,7 +146,9 @@ pub trait FieldReader {
 /// ```
 ///
 /// Once released, a field keeps its tag, its type and its default.
-macro_rules! extension {
+#[doc(hidden)]
+#[macro_export]
+macro_rules! declare_extension {
     (
         $(#[$attribute:meta])*
         $visibility:vis struct $name:ident {
@@ -169,7 +173,7 @@ macro_rules! extension {
         }
 
         #[allow(unused, reason = "an extension may have no fields yet")]
-        impl $crate::domain::extension::Extension for $name {
+        impl $crate::extension::Extension for $name {
             const EMPTY: &'static $name = &$name { $($field: $default,)* };
 
             #[inline]
@@ -179,13 +183,13 @@ macro_rules! extension {
                 level
             }
 
-            fn write_fields(&self, writer: &mut impl $crate::domain::extension::FieldWriter) {
+            fn write_fields(&self, writer: &mut impl $crate::extension::FieldWriter) {
                 let default = Self::EMPTY;
                 $(if self.$field != default.$field { writer.write($tag, &self.$field); })*
             }
 
             #[deny(unreachable_patterns, reason = "two fields must not share a tag")]
-            fn read_field<R: $crate::domain::extension::FieldReader>(
+            fn read_field<R: $crate::extension::FieldReader>(
                 &mut self,
                 tag: u8,
                 reader: &mut R,
@@ -200,7 +204,7 @@ macro_rules! extension {
         #[allow(unused, reason = "an extension may have no fields yet")]
         impl std::hash::Hash for $name {
             fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
-                let default = <$name as $crate::domain::extension::Extension>::EMPTY;
+                let default = <$name as $crate::extension::Extension>::EMPTY;
                 $(if self.$field != default.$field {
                     state.write_u8($tag);
                     std::hash::Hash::hash(&self.$field, state);
@@ -212,7 +216,7 @@ macro_rules! extension {
         #[allow(unused, reason = "an extension may have no fields yet")]
         impl std::fmt::Debug for $name {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                let default = <$name as $crate::domain::extension::Extension>::EMPTY;
+                let default = <$name as $crate::extension::Extension>::EMPTY;
                 let mut fields = f.debug_map();
                 $(if self.$field != default.$field {
                     fields.entry(&format_args!(stringify!($field)), &self.$field);
@@ -223,76 +227,228 @@ macro_rules! extension {
     };
 }
 
-#[cfg(feature = "machine")]
-pub(crate) use extension;
+#[doc(hidden)]
+pub use declare_extension as extension;
 
-extension! {
-    /// Fields of a [`JobSpec`](super::JobSpec) from feature level 7 on.
-    pub struct JobExtension {
-        /// The caller of a submit that may replace a job, for the audit log. It is not stored with the job.
-        [tag 1, level 7] actor: Option<Box<super::Actor>> = None,
-        /// What the job does, at most [`DESCRIPTION_BYTES_MAX`](super::limits::DESCRIPTION_BYTES_MAX) bytes.
-        [tag 2, level 8] description: String = String::new(),
-        /// The person or team that is responsible for the job.
-        [tag 3, level 8] owner: Option<Owner> = None,
-        /// Sorted and unique, at most [`TAGS_MAX`](super::limits::TAGS_MAX).
-        [tag 4, level 8] tags: Vec<Tag> = Vec::new(),
-        /// The conditions that raise an alarm for the job.
-        [tag 5, level 8] notify: NotifyPolicy = NotifyPolicy::DEFAULT,
-        /// The steps that each run executes. Only the child of a step that just waits has a workflow without steps.
-        [tag 6, level 9] workflow: Option<Arc<Workflow>> = None,
-        /// Splits each run into shards or a broadcast. It excludes `workflow`.
-        [tag 7, level 9] sharding: Option<Box<FanOut>> = None,
-        /// Restricts the TaskTrackers that may execute the job. It is never an empty route.
-        [tag 8, level 9] route: Option<Box<Route>> = None,
-        /// The steps that an execution of the job may return. Sorted and unique.
-        [tag 9, level 9] may_spawn: Vec<SpawnTarget> = Vec::new(),
-        /// Set if a step created the job. Only the state machine sets it.
-        [tag 10, level 9] parent: Option<Box<Parent>> = None,
-        /// The gate that decides when the job's runs may start.
-        [tag 11, level 10] gate: Option<Box<JobGate>> = None,
-        /// Merges the submits of a real-time job into one run.
-        [tag 12, level 10] debounce: Option<Debounce> = None,
-        /// The business calendar of a cron job.
-        [tag 13, level 10] calendar: Option<CalendarName> = None,
-        /// Moves each occurrence to the Nth working day from its date. With 0, non-working days have no occurrences.
-        [tag 14, level 10] shift: i32 = 0,
-        /// A periodic job has no occurrence before this time.
-        [tag 15, level 10] start: Option<Timestamp> = None,
-        /// A periodic job has no occurrence at or after this time.
-        [tag 16, level 10] end: Option<Timestamp> = None,
-        /// The bound of the fixed offset by which the occurrences of a periodic job are delayed.
-        [tag 17, level 10] spread: Option<Millis> = None,
-    }
+/// Receives the job fields of type `T` with their names. A visitor must implement this for the type of every field.
+#[doc(hidden)]
+pub trait FieldVisitor<T> {
+    fn visit(&mut self, name: &'static str, value: &T);
 }
 
-extension! {
-    /// Fields of a [`JobPatch`](super::JobPatch) from feature level 7 on.
-    pub struct PatchExtension {
-        /// An empty text removes the description.
-        [tag 1, level 8] description: Option<String> = None,
-        /// `Some(None)` removes the owner.
-        [tag 2, level 8] owner: Option<Option<Owner>> = None,
-        /// Replaces all tags. The list must be sorted and unique.
-        [tag 3, level 8] tags: Option<Vec<Tag>> = None,
-        /// Replaces the whole notification policy.
-        [tag 4, level 8] notify: Option<NotifyPolicy> = None,
-        /// Replaces all steps and `on_failure`. `Some(None)` makes the job a plain one.
-        [tag 5, level 9] workflow: Option<Option<Arc<Workflow>>> = None,
-        /// `Some(None)` removes the sharding.
-        [tag 6, level 9] sharding: Option<Option<Box<FanOut>>> = None,
-        /// Replaces all required labels.
-        [tag 7, level 9] labels: Option<Labels> = None,
-        /// `Some(None)` removes the sticky key.
-        [tag 8, level 9] sticky_key: Option<Option<String>> = None,
-        /// Replaces the whole list.
-        [tag 9, level 9] may_spawn: Option<Vec<SpawnTarget>> = None,
-        /// `Some(None)` removes the gate, and likewise for the following fields.
-        [tag 10, level 10] gate: Option<Option<Box<JobGate>>> = None,
-        [tag 11, level 10] calendar: Option<Option<CalendarName>> = None,
-        [tag 12, level 10] shift: Option<i32> = None,
-        [tag 13, level 10] start: Option<Option<Timestamp>> = None,
-        [tag 14, level 10] end: Option<Option<Timestamp>> = None,
-        [tag 15, level 10] spread: Option<Option<Millis>> = None,
-    }
+/// The jobs that start with a copy of a field from the job that they are created for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Inherit {
+    None,
+    /// A backfill of the job, but no children.
+    Backfills,
+    /// A backfill of the job, and the children of workflows, shards and backfills.
+    All,
+}
+
+/// Declares [`JobExtension`], and derives [`PatchExtension`] and the code that copies fields between jobs and patches.
+///
+/// | Property | Value |
+/// |---|---|
+/// | `tag`, `level` | As in [`extension!`]. |
+/// | `patch` | The field's tag in a patch, or `none` if it cannot be updated. `parts(...)` lists the members of an optional struct that are updated separately, each with its tag. |
+/// | `inherit` | A variant of [`Inherit`]. |
+/// | `metadata` | `true` if the field affects neither what runs nor when. The stored hash of a job's definition omits it. |
+///
+/// Fields are stored and hashed in the order of their declaration, so only append new ones.
+macro_rules! job_fields {
+    ($(
+        $(#[doc = $doc:literal])*
+        [
+            tag $tag:literal, level $level:literal,
+            patch $(none)? $($patch_tag:literal)? $(parts($($part_tag:literal $part:ident: $part_type:ty),*))?,
+            inherit $inherit:ident, metadata $is_metadata:literal
+        ]
+        $field:ident: $type:ty = $default:expr,
+    )*) => {
+        extension! {
+            /// Fields of a [`JobSpec`](super::JobSpec) from feature level 7 on.
+            pub struct JobExtension {
+                $($(#[doc = $doc])* [tag $tag, level $level] $field: $type = $default,)*
+            }
+        }
+
+        extension! {
+            /// Fields of a [`JobPatch`](super::JobPatch) from feature level 7 on. `None` leaves a field of the
+            /// [`JobExtension`] unchanged, and `Some` replaces its whole value.
+            pub struct PatchExtension {
+                $(
+                    $([tag $patch_tag, level $level] $field: Option<$type> = None,)?
+                    $($([tag $part_tag, level $level] $part: Option<$part_type> = None,)*)?
+                )*
+            }
+        }
+
+        impl JobExtension {
+            /// Visits the fields that differ from their defaults.
+            #[doc(hidden)]
+            pub fn visit_fields<V>(&self, visitor: &mut V)
+            where
+                $(V: FieldVisitor<$type>,)*
+            {
+                $(if self.$field != Self::EMPTY.$field {
+                    FieldVisitor::<$type>::visit(visitor, stringify!($field), &self.$field);
+                })*
+            }
+
+            /// Resets the fields that affect neither what runs nor when.
+            #[doc(hidden)]
+            pub fn clear_metadata(&mut self) {
+                $(if $is_metadata { self.$field = $default; })*
+            }
+
+            /// The fields with which a backfill of this job starts.
+            #[doc(hidden)]
+            pub fn inherited_by_backfill(&self) -> JobExtension {
+                self.inherited(&[Inherit::Backfills, Inherit::All])
+            }
+
+            /// The fields with which a child of this job starts, before its step overrides them.
+            pub(crate) fn inherited_by_child(&self) -> JobExtension {
+                self.inherited(&[Inherit::All])
+            }
+
+            fn inherited(&self, wanted: &[Inherit]) -> JobExtension {
+                let mut fields = JobExtension::default();
+                $(if wanted.contains(&Inherit::$inherit) { fields.$field.clone_from(&self.$field); })*
+                fields
+            }
+        }
+
+        // `let _ = $patch_tag` restricts a repetition to the fields that have a patch tag.
+        impl PatchExtension {
+            /// Visits the new values of the fields that the patch changes.
+            #[doc(hidden)]
+            pub fn visit_fields<V>(&self, visitor: &mut V)
+            where
+                $(V: FieldVisitor<$type>, $($(V: FieldVisitor<$part_type>,)*)?)*
+            {
+                $(
+                    $(if let Some(value) = &self.$field {
+                        let _ = $patch_tag;
+                        FieldVisitor::<$type>::visit(visitor, stringify!($field), value);
+                    })?
+                    $($(if let Some(value) = &self.$part {
+                        FieldVisitor::<$part_type>::visit(visitor, stringify!($part), value);
+                    })*)?
+                )*
+            }
+
+            /// Returns the patch that sets every updatable field to its value in `job`.
+            pub(crate) fn restoring(job: &JobExtension) -> PatchExtension {
+                let (job, mut patch) = (job.clone(), PatchExtension::default());
+                $(
+                    $(
+                        let _ = $patch_tag;
+                        patch.$field = Some(job.$field);
+                    )?
+                    $(
+                        let whole = *job.$field.unwrap_or_default();
+                        $(patch.$part = Some(whole.$part);)*
+                    )?
+                )*
+                patch
+            }
+
+            pub(crate) fn apply_to(&self, job: &mut JobExtension) {
+                $(
+                    $(if let Some(value) = &self.$field {
+                        let _ = $patch_tag;
+                        job.$field.clone_from(value);
+                    })?
+                    $(
+                        let mut whole = job.$field.take().map(|whole| *whole).unwrap_or_default();
+                        $(if let Some(value) = &self.$part { whole.$part.clone_from(value); })*
+                        job.$field = whole.unless_empty();
+                    )?
+                )*
+            }
+
+            /// Unsets the fields that these feature levels introduced.
+            pub(crate) fn clear_levels(&mut self, levels: impl RangeBounds<u32>) {
+                $(
+                    $(if levels.contains(&$level) {
+                        let _ = $patch_tag;
+                        self.$field = None;
+                    })?
+                    $($(if levels.contains(&$level) { self.$part = None; })*)?
+                )*
+            }
+        }
+    };
+}
+
+job_fields! {
+    /// The caller of a submit that may replace a job, for the audit log. It is not stored with the job.
+    [tag 1, level 7, patch none, inherit None, metadata true]
+    actor: Option<Box<super::Actor>> = None,
+
+    /// What the job does, at most [`DESCRIPTION_BYTES_MAX`](super::limits::DESCRIPTION_BYTES_MAX) bytes.
+    [tag 2, level 8, patch 1, inherit None, metadata true]
+    description: String = String::new(),
+
+    /// The person or team that is responsible for the job.
+    [tag 3, level 8, patch 2, inherit Backfills, metadata true]
+    owner: Option<Owner> = None,
+
+    /// Sorted and unique, at most [`TAGS_MAX`](super::limits::TAGS_MAX).
+    [tag 4, level 8, patch 3, inherit Backfills, metadata true]
+    tags: Vec<Tag> = Vec::new(),
+
+    /// The conditions that raise an alarm for the job.
+    [tag 5, level 8, patch 4, inherit None, metadata true]
+    notify: NotifyPolicy = NotifyPolicy::DEFAULT,
+
+    /// The steps that each run executes. Only the child of a step that just waits has a workflow without steps.
+    [tag 6, level 9, patch 5, inherit None, metadata false]
+    workflow: Option<Arc<Workflow>> = None,
+
+    /// Splits each run into shards or a broadcast. It excludes `workflow`.
+    [tag 7, level 9, patch 6, inherit None, metadata false]
+    sharding: Option<Box<FanOut>> = None,
+
+    /// Restricts the TaskTrackers that may execute the job. It is never an empty route.
+    [tag 8, level 9, patch parts(7 labels: Labels, 8 sticky_key: Option<String>), inherit All, metadata false]
+    route: Option<Box<Route>> = None,
+
+    /// The steps that an execution of the job may return. Sorted and unique.
+    [tag 9, level 9, patch 9, inherit All, metadata false]
+    may_spawn: Vec<SpawnTarget> = Vec::new(),
+
+    /// Set if a step created the job. Only the state machine sets it.
+    [tag 10, level 9, patch none, inherit None, metadata false]
+    parent: Option<Box<Parent>> = None,
+
+    /// The gate that decides when the job's runs may start.
+    [tag 11, level 10, patch 10, inherit None, metadata false]
+    gate: Option<Box<JobGate>> = None,
+
+    /// Merges the submits of a real-time job into one run.
+    [tag 12, level 10, patch none, inherit None, metadata false]
+    debounce: Option<Debounce> = None,
+
+    /// The business calendar of a cron job.
+    [tag 13, level 10, patch 11, inherit None, metadata false]
+    calendar: Option<CalendarName> = None,
+
+    /// Moves each occurrence to the Nth working day from its date. With 0, non-working days have no occurrences.
+    [tag 14, level 10, patch 12, inherit None, metadata false]
+    shift: i32 = 0,
+
+    /// A periodic job has no occurrence before this time.
+    [tag 15, level 10, patch 13, inherit None, metadata false]
+    start: Option<Timestamp> = None,
+
+    /// A periodic job has no occurrence at or after this time.
+    [tag 16, level 10, patch 14, inherit None, metadata false]
+    end: Option<Timestamp> = None,
+
+    /// The bound of the fixed offset by which the occurrences of a periodic job are delayed.
+    [tag 17, level 10, patch 15, inherit None, metadata false]
+    spread: Option<Millis> = None,
 }

@@ -124,8 +124,8 @@ position_id!(
 );
 impl JobId {
     /// Returns the next greater id, for use as the exclusive end of a range that includes this one.
-    #[cfg(feature = "machine")]
-    pub(crate) const fn next(self) -> JobId {
+    #[doc(hidden)]
+    pub const fn next(self) -> JobId {
         JobId::from_u64(self.as_u64().saturating_add(1))
     }
 }

@@ -287,6 +287,12 @@ impl JobSpec {
             || self.extension.owner.as_ref().is_some_and(|owner| matches(owner.as_str()))
             || self.extension.tags.iter().any(|tag| matches(tag.as_str()))
     }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    pub fn has_grown(&self) -> bool {
+        self.uses_level_4_fields()
+    }
 }
 
 impl fmt::Display for JobType {
@@ -303,7 +309,7 @@ impl fmt::Display for JobType {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{Owner, RepeatSchedule, Tag};
+    use crate::{Owner, RepeatSchedule, Tag};
 
     fn job() -> JobSpec {
         let name = "a name within the limits";

@@ -68,7 +68,6 @@ impl JobPatch {
     /// Returns the patch that sets every updatable field to its value in `spec`. The secret params stay unchanged,
     /// because the revision history does not retain their values.
     pub fn restoring(spec: &JobSpec) -> JobPatch {
-        let route = spec.extension.route.as_deref().cloned().unwrap_or_default();
         JobPatch {
             node_group: Some(spec.node_group.clone()),
             kind: Some(spec.kind.clone()),
@@ -87,39 +86,25 @@ impl JobPatch {
             need_feedback: Some(spec.need_feedback),
             submit_node_group: Some(spec.submit_node_group.clone()),
             secret_params: None,
-            extension: PatchExtension {
-                description: Some(spec.extension.description.clone()),
-                owner: Some(spec.extension.owner.clone()),
-                tags: Some(spec.extension.tags.clone()),
-                notify: Some(spec.extension.notify),
-                workflow: Some(spec.extension.workflow.clone()),
-                sharding: Some(spec.extension.sharding.clone()),
-                labels: Some(route.labels),
-                sticky_key: Some(route.sticky_key),
-                may_spawn: Some(spec.extension.may_spawn.clone()),
-                gate: Some(spec.extension.gate.clone()),
-                calendar: Some(spec.extension.calendar.clone()),
-                shift: Some(spec.extension.shift),
-                start: Some(spec.extension.start),
-                end: Some(spec.extension.end),
-                spread: Some(spec.extension.spread),
-            },
+            extension: PatchExtension::restoring(&spec.extension),
         }
     }
 
+    /// Returns the patch without the extension fields that need a later feature level than `level`.
+    #[doc(hidden)]
+    pub fn limited_to_level(mut self, level: u32) -> JobPatch {
+        self.extension.clear_levels(level + 1..);
+        self
+    }
+
     /// Returns the patch without the fields that need feature level 9 or a later one.
-    pub fn without_workflow_fields(mut self) -> JobPatch {
-        let extension = &mut self.extension;
-        (extension.workflow, extension.sharding, extension.may_spawn) = (None, None, None);
-        (extension.labels, extension.sticky_key) = (None, None);
-        self.without_gate_fields()
+    pub fn without_workflow_fields(self) -> JobPatch {
+        self.limited_to_level(8)
     }
 
     /// Returns the patch without the fields that need feature level 10.
     pub fn without_gate_fields(mut self) -> JobPatch {
-        let extension = &mut self.extension;
-        (extension.gate, extension.calendar, extension.shift) = (None, None, None);
-        (extension.start, extension.end, extension.spread) = (None, None, None);
+        self.extension.clear_levels(10..=10);
         self
     }
 
@@ -154,23 +139,7 @@ impl JobPatch {
         set(&mut job.misfire_after, self.misfire_after.as_ref());
         set(&mut job.need_feedback, self.need_feedback.as_ref());
         set(&mut job.submit_node_group, self.submit_node_group.as_ref());
-        set(&mut job.extension.description, self.extension.description.as_ref());
-        set(&mut job.extension.owner, self.extension.owner.as_ref());
-        set(&mut job.extension.tags, self.extension.tags.as_ref());
-        set(&mut job.extension.notify, self.extension.notify.as_ref());
-        set(&mut job.extension.workflow, self.extension.workflow.as_ref());
-        set(&mut job.extension.sharding, self.extension.sharding.as_ref());
-        set(&mut job.extension.may_spawn, self.extension.may_spawn.as_ref());
-        set(&mut job.extension.gate, self.extension.gate.as_ref());
-        set(&mut job.extension.calendar, self.extension.calendar.as_ref());
-        set(&mut job.extension.shift, self.extension.shift.as_ref());
-        set(&mut job.extension.start, self.extension.start.as_ref());
-        set(&mut job.extension.end, self.extension.end.as_ref());
-        set(&mut job.extension.spread, self.extension.spread.as_ref());
-        let mut route = job.extension.route.take().map(|route| *route).unwrap_or_default();
-        set(&mut route.labels, self.extension.labels.as_ref());
-        set(&mut route.sticky_key, self.extension.sticky_key.as_ref());
-        job.extension.route = route.unless_empty();
+        self.extension.apply_to(&mut job.extension);
         job.check().map_err(PatchError::Wrong)?;
         Ok(job)
     }
@@ -229,7 +198,7 @@ impl SchedulePatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{Children, CronSchedule, FanOut, Identity, Owner, Route, SpawnTarget, Tag, TaskId};
+    use crate::{Children, CronSchedule, FanOut, Identity, Owner, Route, SpawnTarget, Tag, TaskId};
 
     fn cron() -> JobSpec {
         let name = "any";

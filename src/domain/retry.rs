@@ -101,7 +101,7 @@ fn jitter_hash(run: RunId, retry: u32) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{JobId, Position};
+    use crate::{JobId, Position};
 
     fn run(number: u64) -> RunId {
         RunId { job: JobId(Position::new(42, 0)), number }

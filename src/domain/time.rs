@@ -43,6 +43,12 @@ impl Timestamp {
     pub const fn since(self, earlier: Timestamp) -> Millis {
         Millis(self.0.saturating_sub(earlier.0))
     }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    pub const fn has_after(self, duration: Millis) -> bool {
+        self.can_add(duration)
+    }
 }
 
 impl Millis {
@@ -232,7 +238,6 @@ mod tests {
     }
 
     #[test]
-    #[cfg(feature = "sdk")]
     fn deserialized_timestamp_is_clamped() {
         let read: Timestamp = serde_json::from_str("18446744073709551615").unwrap();
         assert_eq!(read, Timestamp::MAX);

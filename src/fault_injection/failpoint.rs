@@ -1,21 +1,19 @@
 //! Failpoints: named points at which a test can make the process panic or sleep. Each lies between two steps
 //! where a crash must not violate a guarantee.
 //!
-//! They exist only with the `failpoints` feature; otherwise [`failpoint!`] expands to nothing. The
+//! They exist only with the `failpoints` feature; otherwise [`failpoint`] does nothing. The
 //! `FAILPOINTS` environment variable configures them in the syntax of the `fail` crate:
 //! `log::after_sync=1%panic;leader::before_push=20*off->panic`. With the feature, any panic ends the process
 //! like a crash, and `raftsman failpoints` lists the failpoints.
 
 /// Declares a failpoint. See the module documentation.
-#[cfg(feature = "sdk")]
-macro_rules! failpoint {
-    ($name:literal) => {
-        #[cfg(feature = "failpoints")]
-        ::fail::fail_point!($name);
-    };
+#[inline]
+pub fn failpoint(name: &str) {
+    #[cfg(feature = "failpoints")]
+    fail::fail_point!(name);
+    #[cfg(not(feature = "failpoints"))]
+    let _ = name;
 }
-#[cfg(feature = "sdk")]
-pub(crate) use failpoint;
 
 /// The name of every failpoint, with a description of the state at that point.
 #[cfg(any(test, feature = "failpoints"))]
@@ -90,11 +88,11 @@ mod tests {
     /// Returns the sorted names of the failpoints in the source files.
     fn names() -> Vec<String> {
         let mut found = Vec::new();
-        collect_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut found);
+        collect_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), &mut found);
         let texts = found.iter().map(|path| fs::read_to_string(path).expect("a source is UTF-8"));
         let mut names: Vec<String> = texts
             .flat_map(|text| {
-                let uses = text.split("failpoint!(\"").skip(1);
+                let uses = text.split("failpoint(\"").skip(1);
                 uses.filter_map(|rest| rest.split('"').next().map(str::to_owned)).collect::<Vec<_>>()
             })
             .filter(|name| name.contains("::"))

@@ -2,11 +2,12 @@
 //! use.
 //!
 //! `RAFTSMAN_SEED=7` replays a seed and `RAFTSMAN_SEEDS=100` tries more mutations. A failure prints the
-//! minimized input as the bytes of a corpus file.
+//! minimized input as the bytes of a regression file.
 
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
@@ -27,21 +28,48 @@ const MEMORY_PER_ROW_BYTE: u64 = 8;
 /// snapshot receiver and clap's commands have fixed costs.
 const MEMORY_BASELINE: u64 = 2 << 20;
 
-fn corpus(target: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("jepsen-style-tests/fuzz/corpus").join(target)
+/// Returns the corpus and the regression inputs of a target, each with its location.
+fn seeds(target: &str) -> Vec<(String, Vec<u8>)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../jepsen-style-tests/fuzz");
+    let corpus = root.join(format!("corpus/{target}.seeds"));
+    let text = fs::read_to_string(&corpus).unwrap_or_else(|error| panic!("{}: {error}", corpus.display()));
+    let lines = text.lines().zip(1..).filter(|(line, _)| !line.starts_with('#'));
+    let seeds = lines.map(|(line, number)| (format!("{}:{number}", corpus.display()), unescape(line)));
+
+    let directory = root.join("regressions").join(target);
+    let mut regressions = Vec::new();
+    if directory.exists() {
+        let files = fs::read_dir(directory).expect("the regressions can be listed");
+        regressions.extend(files.map(|file| file.expect("the regressions can be listed").path()));
+        regressions.sort();
+    }
+    let read =
+        |path: PathBuf| (path.display().to_string(), fs::read(&path).expect("a regression can be read"));
+    seeds.chain(regressions.into_iter().map(read)).collect()
 }
 
-fn seeds(target: &str) -> Vec<(String, Vec<u8>)> {
-    let directory = corpus(target);
-    let files = fs::read_dir(&directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
-    let mut files: Vec<PathBuf> = files.map(|file| file.expect("a corpus can be listed").path()).collect();
-    files.sort();
-    let read = |path: PathBuf| (path.display().to_string(), fs::read(&path).expect("a corpus can be read"));
-    files.into_iter().map(read).collect()
+/// Decodes a line of a corpus file, in which `\xNN` is the only escape sequence.
+fn unescape(line: &str) -> Vec<u8> {
+    let mut parts = line.split('\\');
+    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        let byte = part.strip_prefix('x').and_then(|rest| u8::from_str_radix(rest.get(..2)?, 16).ok());
+        bytes.push(byte.unwrap_or_else(|| panic!("invalid escape sequence in {line}; write \\xNN")));
+        bytes.extend_from_slice(&part.as_bytes()[3..]);
+    }
+    bytes
+}
+
+#[test]
+fn corpus_lines_are_unescaped() {
+    assert_eq!(unescape(r"a \x00\xff1\x5cx41"), b"a \x00\xff1\\x41");
 }
 
 /// Runs `target` on `data` and describes the failure, if there is one.
 fn find_failure(target: Target, data: &[u8]) -> Option<String> {
+    // The protocol's descriptors are decoded once per process, which is not a cost of the input.
+    static WARM_UP: Once = Once::new();
+    WARM_UP.call_once(|| crate::run("job_file", b"jobs: [{task_id: a, node_group: g, kind: sh}]"));
     let mut caught = Ok(0);
     let memory =
         allocation_counter::measure(|| caught = catch_unwind(AssertUnwindSafe(|| (target.run)(data))));

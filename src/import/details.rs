@@ -1,8 +1,9 @@
 //! The description, owner and tags of an imported job.
 
+use raftsman_domain::{Owner, Tag, limits};
+use raftsman_protocol::pb;
+
 use super::reason::{Note, Reason};
-use crate::domain::{Owner, Tag, limits};
-use crate::protocol::pb;
 
 /// What the old scheduler knows about a job besides how it runs. Only job files get these fields, so that submitting
 /// works with clusters that do not have them.

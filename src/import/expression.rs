@@ -1,9 +1,10 @@
 //! Converts another scheduler's cron expression into a Raftsman `CronSchedule`.
 
+use raftsman_calendar::{PreparedCron, normalize_schedule};
+use raftsman_domain::{CronSchedule, DstRule, FieldError, Timestamp};
+
 use super::quartz::effective_expression;
 use super::reason::{Note, Reason};
-use crate::calendar::{PreparedCron, normalize_schedule};
-use crate::domain::{CronSchedule, DstRule, FieldError, Timestamp};
 
 /// The time zone and DST rule with which the old scheduler evaluated its expressions.
 #[derive(Clone, Debug, PartialEq, Eq)]

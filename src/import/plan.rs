@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use raftsman_domain::{Millis, Timestamp};
+use raftsman_protocol::{parse_job, pb};
+
 use super::details::Details;
 use super::reason::{Note, Reason};
-use crate::domain::{Millis, Timestamp};
-use crate::protocol::{parse_job, pb};
 
 /// A repeat job's first run is at least this far in the future, so that it is not already overdue when the
 /// submission completes.
@@ -62,7 +63,7 @@ impl ImportedJob {
     pub fn job_at(&self, now: Timestamp) -> pb::Job {
         let mut job = self.job.clone();
         if let (Some(grid), Some(pb::job::Schedule::Repeat(repeat))) = (self.grid, &mut job.schedule) {
-            repeat.first_time = Some(crate::protocol::timestamp(grid.next_after(now + GRID_MARGIN)));
+            repeat.first_time = Some(raftsman_protocol::timestamp(grid.next_after(now + GRID_MARGIN)));
         }
         job
     }

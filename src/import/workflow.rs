@@ -6,11 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::Timestamp;
+use raftsman_domain::workflow::limits::STEPS_MAX;
+use raftsman_protocol::{parse_job, pb};
+
 use super::plan::{Disposition, Entry, Plan};
 use super::reason::{Note, Reason};
-use crate::domain::Timestamp;
-use crate::domain::workflow::limits::STEPS_MAX;
-use crate::protocol::{parse_job, pb};
 
 /// A step's name has at most 64 characters, and this leaves room for the number of a copy.
 const NAME_CHARS_MAX: usize = 60;

@@ -6,11 +6,10 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use raftsman_domain::{Actor, Principal, Scope};
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::guard::Guard;
 use tokio_util::sync::CancellationToken;
-
-use crate::domain::{Actor, Principal, Scope};
-use crate::state_machine::Command;
-use crate::state_machine::schema::guard::Guard;
 
 tokio::task_local! {
     static CALLER_CONTEXT: CallerContext;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use crate::domain::NodeGroup;
-use crate::state_machine::schema::row::{GroupRow, Row};
-use crate::state_machine::schema::stats::{GroupStats, MINUTE, minute_of};
-use crate::state_machine::{BaseError, Key, QueueDepth, QueueHeads, Rows};
+use raftsman_domain::NodeGroup;
+use raftsman_state_machine::schema::row::{GroupRow, Row};
+use raftsman_state_machine::schema::stats::{GroupStats, MINUTE, minute_of};
+use raftsman_state_machine::{BaseError, Key, QueueDepth, QueueHeads, Rows};
 
 /// The current status of one node group.
 #[derive(Clone, Debug, Default)]

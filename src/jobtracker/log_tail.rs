@@ -3,11 +3,10 @@
 
 use std::collections::VecDeque;
 
+use raftsman_state_machine::BaseError;
+use raftsman_storage::{AppliedEntry, LogError, LogStore, StateStore};
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
-
-use crate::state_machine::BaseError;
-use crate::storage::{AppliedEntry, LogError, LogStore, StateStore};
 
 /// The reason why the next entry cannot be read.
 #[derive(Debug, thiserror::Error)]

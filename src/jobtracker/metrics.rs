@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
+use raftsman_domain::{Millis, NodeGroup, Timestamp};
+use raftsman_raft::Role;
+use raftsman_state_machine::schema::stats::Histogram;
+use raftsman_state_machine::{LoadSnapshot, Rows, StateMachine};
 
 use super::JobTracker;
 use super::group_status::{NodeGroupStatus, group_statuses};
 use super::leader::AdmissionQueue;
 use super::node_state::gate_labels::{GateSample, sample_gates, with_bounded_labels};
 use super::node_state::group_labels::GroupLabels;
-use crate::domain::{Millis, NodeGroup, Timestamp};
-use crate::raft::Role;
-use crate::state_machine::schema::stats::Histogram;
-use crate::state_machine::{LoadSnapshot, Rows, StateMachine};
 
 /// The maximum number of node groups that get their own label value.
 const GROUPS_MAX: usize = 256;
@@ -552,8 +552,9 @@ fn record_quantiles(metric: &'static str, group: &str, durations: &Histogram) {
 mod tests {
     use std::fmt::Write as _;
 
+    use raftsman_state_machine::query::time_series::{SERIES, SeriesSubject};
+
     use super::*;
-    use crate::state_machine::query::time_series::{SERIES, SeriesSubject};
 
     #[test]
     fn names_follow_the_conventions() {
@@ -578,7 +579,7 @@ mod tests {
                 .expect("writing to a String cannot fail");
         }
         page += TASKTRACKER_PAGE;
-        for (name, meaning) in crate::tasktracker::GAUGES {
+        for (name, meaning) in raftsman_tasktracker::GAUGES {
             writeln!(page, "| `{name}` | {meaning}. |").expect("writing to a String cannot fail");
         }
         page += SERIES_PAGE;
@@ -599,7 +600,7 @@ mod tests {
 
     const PAGE: &str = "# Metrics and series
 
-<!-- made from src/jobtracker/metrics.rs: UPDATE_EXPECT=1 cargo test --features server metrics -->
+<!-- made from src/jobtracker/metrics.rs: UPDATE_EXPECT=1 cargo test --lib metrics -->
 
 ## Prometheus
 

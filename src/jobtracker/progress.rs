@@ -7,9 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-
-use crate::domain::{ExecutionId, Identity};
-use crate::state_machine::schema::limits::CAPACITY_MAX;
+use raftsman_domain::{ExecutionId, Identity};
+use raftsman_state_machine::schema::limits::CAPACITY_MAX;
 
 /// The completed units and the total units. The total is 0 if it is unknown.
 pub type ProgressUnits = (u64, u64);

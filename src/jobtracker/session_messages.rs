@@ -4,15 +4,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tokio::sync::mpsc;
-
-use crate::domain::{
+use raftsman_domain::{
     BizLogLine, ExecutionId, Identity, Kind, Labels, Millis, NodeGroup, Outcome, RunId, SessionId, Timestamp,
 };
-use crate::state_machine::schema::command::FeedbackFailure;
-use crate::state_machine::schema::reply::{CompleteReply, Push};
-use crate::state_machine::schema::row::FeedbackRow;
-use crate::state_machine::schema::stats::TrackerStats;
+use raftsman_state_machine::schema::command::FeedbackFailure;
+use raftsman_state_machine::schema::reply::{CompleteReply, Push};
+use raftsman_state_machine::schema::row::FeedbackRow;
+use raftsman_state_machine::schema::stats::TrackerStats;
+use tokio::sync::mpsc;
 
 /// The maximum number of messages queued for a session's stream. A TaskTracker that does not read is
 /// disconnected. When it reconnects, the executions that it did not receive are pushed again.

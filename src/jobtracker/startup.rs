@@ -4,6 +4,13 @@
 use std::net::SocketAddr;
 
 #[cfg(feature = "server")]
+use futures_util::future::BoxFuture;
+#[cfg(feature = "server")]
+use raftsman_platform::FileShares;
+#[cfg(feature = "server")]
+use raftsman_raft::transport::server;
+use raftsman_storage::OnFatal;
+#[cfg(feature = "server")]
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -17,11 +24,6 @@ use super::node::{
 };
 #[cfg(feature = "server")]
 use super::{auth, traces};
-#[cfg(feature = "server")]
-use crate::platform::FileShares;
-#[cfg(feature = "server")]
-use crate::raft::transport::server;
-use crate::storage::OnFatal;
 
 impl JobTracker {
     /// Opens the data directory and starts Raft. The client port is bound, but the caller must serve it.
@@ -29,7 +31,13 @@ impl JobTracker {
     /// # Errors
     /// Fails if a port is in use, the data directory cannot be used, or Raft cannot start.
     #[cfg(feature = "server")]
-    pub async fn start(mut options: NodeOptions) -> Result<(JobTracker, ClientPort), NodeError> {
+    pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<(JobTracker, ClientPort), NodeError>> {
+        // Without the box, every calling crate would compile the whole node again; see docs/decisions/build.md.
+        Box::pin(JobTracker::bind_and_start(options))
+    }
+
+    #[cfg(feature = "server")]
+    async fn bind_and_start(mut options: NodeOptions) -> Result<(JobTracker, ClientPort), NodeError> {
         let may_connect = usize::try_from(FileShares::now().clients).unwrap_or(usize::MAX);
         options.connections.max = options.connections.max.min(may_connect);
         let (client_port, client_addr) = bind(&options.listen_client).await?;
@@ -45,7 +53,7 @@ impl JobTracker {
             if let Err(error) =
                 server::serve(peer_port, peer_tls, limiter, port.raft, port.target, port.stop).await
             {
-                tracing::error!(%error, "the peer port closed");
+                raftsman_log::error!(%error, "the peer port closed");
             }
         });
         Ok((tracker, ClientPort { listener: client_port, tls: client_tls }))

@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-
-use crate::domain::{Identity, NodeGroup};
+use raftsman_domain::{Identity, NodeGroup};
 
 /// The process details that a TaskTracker reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
+use raftsman_domain::JobId;
+use raftsman_state_machine::{Applied, Effect};
 use tokio::sync::oneshot;
-
-use crate::domain::JobId;
-use crate::state_machine::{Applied, Effect};
 
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
@@ -89,9 +88,9 @@ impl Waiters {
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
+    use raftsman_domain::RunId;
 
     use super::*;
-    use crate::domain::RunId;
 
     #[test]
     fn watcher_wakes_only_for_its_job_and_is_removed_on_drop() {

@@ -47,7 +47,7 @@ impl RejectionLog {
         let cause = if reason == HANDSHAKE { detail.to_string() } else { String::new() };
         if let Some(suppressed) = self.0.lock().record((from, reason, cause), Instant::now()) {
             let from = from.map_or_else(|| "this process".into(), |from| from.to_string());
-            tracing::warn!(from, reason, %detail, folded = suppressed, "refused");
+            raftsman_log::warn!(from, reason, %detail, folded = suppressed, "refused");
         }
     }
 

@@ -125,7 +125,7 @@ impl LogFilter {
         changed.to = None;
         (self.reload)(EnvFilter::new(translate_log_filter(&self.configured)));
         drop(changed);
-        tracing::info!(filter = self.configured, "restored the configured log filter");
+        raftsman_log::info!(filter = self.configured, "restored the configured log filter");
     }
 }
 
@@ -165,7 +165,7 @@ mod tests {
         (LogFilter::new("info".into(), reload), seen)
     }
 
-    /// tests/logs.rs checks the actual expiry against the binary.
+    /// tests/cli/logs.rs checks the actual expiry against the binary.
     #[tokio::test]
     async fn expiry_of_an_override_does_not_end_a_later_one() {
         let (log, seen) = log();

@@ -57,7 +57,7 @@ const MOVED: &[(&str, &str)] = &[
 /// As in `EnvFilter`, a target selects every path that starts with it, and the longest target wins. Of two
 /// directives with the same target, `EnvFilter` uses the later one. The additions are therefore ordered by the
 /// length of the target that they come from, and `filter` itself comes last.
-pub(crate) fn translate_log_filter(filter: &str) -> String {
+pub fn translate_log_filter(filter: &str) -> String {
     let mut directives: Vec<(&str, &str)> = filter
         .split(',')
         .map(|directive| directive.split_at(directive.find(['[', '=']).unwrap_or(directive.len())))
@@ -134,9 +134,13 @@ mod tests {
 
     #[test]
     fn every_current_path_is_a_module() {
-        let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+        let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         for (_, new) in MOVED {
-            let path = sources.join(new.trim_start_matches("raftsman::").replace("::", "/"));
+            let path = sources.join(
+                new.replace("jobtracker::dispatch", "dispatch")
+                    .trim_start_matches("raftsman::")
+                    .replace("::", "/"),
+            );
             assert!(path.is_dir() || path.with_extension("rs").is_file(), "{new} has moved; update MOVED");
         }
     }

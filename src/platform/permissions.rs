@@ -19,22 +19,19 @@ const NOT_OWNER: u32 = 0o077;
 static ORIGINAL_UMASK: Mutex<Option<Mode>> = Mutex::new(None);
 
 /// Makes this process create files with mode 0600 and directories with mode 0700 from now on.
-#[cfg(feature = "server")]
-pub(crate) fn tighten_umask() {
+pub fn tighten_umask() {
     ORIGINAL_UMASK.lock().get_or_insert_with(|| umask(Mode::RWXG | Mode::RWXO));
 }
 
 /// Returns the umask for jobs, if it differs from that of this process.
 #[cfg(target_os = "linux")]
-#[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only the shell runner starts processes"))]
-pub(crate) fn original_umask() -> Option<u32> {
+pub fn original_umask() -> Option<u32> {
     ORIGINAL_UMASK.lock().map(|mask| mask.bits())
 }
 
 /// Starts a child process with the original umask. A file that another thread creates meanwhile gets that umask too; the
 /// mode of its directory still protects it.
-#[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only the shell runner starts processes"))]
-pub(crate) fn with_original_umask<T>(spawn: impl FnOnce() -> T) -> T {
+pub fn with_original_umask<T>(spawn: impl FnOnce() -> T) -> T {
     let guard = ORIGINAL_UMASK.lock();
     let Some(original) = *guard else {
         drop(guard);
@@ -47,13 +44,13 @@ pub(crate) fn with_original_umask<T>(spawn: impl FnOnce() -> T) -> T {
 }
 
 /// Creates a missing directory with mode 0700. Its parents get the usual mode, and an existing directory keeps its own.
-pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
+pub fn create_directory(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
 /// Opens a file so that it has mode 0600, whether it is new or not.
-pub(crate) fn open(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
+pub fn open(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
     let file = options.mode(0o600).open(path)?;
     let metadata = file.metadata()?;
     // The path may name a device or a pipe, such as /dev/stdout.
@@ -64,15 +61,14 @@ pub(crate) fn open(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
 }
 
 /// Like [`File::create`], with mode 0600.
-pub(crate) fn create(path: &Path) -> io::Result<File> {
+pub fn create(path: &Path) -> io::Result<File> {
     open(OpenOptions::new().write(true).create(true).truncate(true), path)
 }
 
 /// Removes the permissions of other users from `path` and everything below it. Symbolic links below it are not followed.
 ///
 /// A failure is only logged: the root of a mounted volume often belongs to another user, and the node must still start.
-#[cfg(feature = "node")]
-pub(crate) fn restrict_tree(path: &Path) {
+pub fn restrict_tree(path: &Path) {
     let Ok(metadata) = fs::metadata(path) else { return };
     warn_if_failed(path, restrict(path, &metadata));
     for entry in fs::read_dir(path).into_iter().flatten().flatten() {
@@ -92,7 +88,7 @@ fn restrict(path: &Path, metadata: &Metadata) -> io::Result<()> {
 
 fn warn_if_failed(path: &Path, result: io::Result<()>) {
     if let Err(error) = result {
-        tracing::warn!(
+        raftsman_log::warn!(
             path = %path.display(), %error,
             "cannot remove other users' permissions; run `chmod go-rwx` on it as its owner"
         );

@@ -3,11 +3,12 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use super::{duration, pb, read_duration};
-use crate::domain::{
+use raftsman_domain::{
     Action, BizLogLevel, BizLogLine, ContentType, DstRule, ExecutionId, FieldError, JobType, OnConflict,
     Outcome, Right, Role, limits,
 };
+
+use super::{duration, pb, read_duration};
 
 /// Parses an id such as `42.0`.
 ///
@@ -172,7 +173,7 @@ mod tests {
             action: Action::ExecuteLater,
             result: vec![7; limits::RESULT_BYTES_MAX + 1].into(),
             error: "é".repeat(limits::ERROR_BYTES_MAX),
-            retry_after: Some(crate::domain::Millis::new(1500)),
+            retry_after: Some(raftsman_domain::Millis::new(1500)),
         };
         let execution = ExecutionId::from_u64(42 << 20);
         let (read, result) =
@@ -199,7 +200,7 @@ mod tests {
     #[test]
     fn invalid_id_error_names_the_field() {
         let invalid =
-            parse_id::<crate::domain::RunId>("run_id", "42.0").expect_err("a job id is not a run id");
+            parse_id::<raftsman_domain::RunId>("run_id", "42.0").expect_err("a job id is not a run id");
         assert_eq!(invalid.to_string(), "run_id: \"42.0\" is not an id such as 42.0/3");
     }
 

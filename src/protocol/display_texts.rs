@@ -54,7 +54,8 @@ const LIMITS: &[(&str, &str)] = &[
 
 /// Returns a wait reason, a run's error or a job log message for display. A message consists of clauses that
 /// are separated by `": "`, and only the beginning of a clause is replaced.
-pub(crate) fn display_message(message: &str) -> String {
+#[doc(hidden)]
+pub fn display_message(message: &str) -> String {
     let reword = |clause: &str| {
         let reworded =
             MESSAGES.iter().find_map(|(old, new)| Some(format!("{new}{}", clause.strip_prefix(old)?)));
@@ -64,7 +65,8 @@ pub(crate) fn display_message(message: &str) -> String {
 }
 
 /// Returns the description to display for the limit `name`, for which the API returned `meaning`.
-pub(crate) fn display_limit_meaning<'a>(name: &str, meaning: &'a str) -> &'a str {
+#[doc(hidden)]
+pub fn display_limit_meaning<'a>(name: &str, meaning: &'a str) -> &'a str {
     LIMITS.iter().find(|(limit, _)| *limit == name).map_or(meaning, |(_, description)| *description)
 }
 
@@ -89,7 +91,7 @@ mod tests {
 
     #[test]
     fn the_console_has_the_same_tables() {
-        let console = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/console/locales/en.js"));
+        let console = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../console/locales/en.js"));
         for (key, text) in MESSAGES.iter().chain(LIMITS) {
             assert!(console.contains(&format!("'{key}': '{text}',")), "{key}");
         }

@@ -1,12 +1,13 @@
 //! Fuzz targets for the conversion of public protocol requests into domain values.
 
 use prost::Message;
+use raftsman_domain::{ExecutionId, JobId, JobSpec, Millis, RunId, SecretParams, SessionId, Timestamp};
 
 use super::{parse_id, parse_job, parse_result, pb, result_to_wire};
-use crate::domain::{ExecutionId, JobId, JobSpec, Millis, RunId, SecretParams, SessionId, Timestamp};
 
 /// Checks that a job is either rejected with violations, or is valid and survives a round trip.
-pub(crate) fn job(data: &[u8]) {
+#[doc(hidden)]
+pub fn job(data: &[u8]) {
     let Ok(job) = pb::Job::decode(data) else { return };
     let now = Timestamp::from_millis(1_900_000_000_000);
     match parse_job(job, now) {
@@ -24,7 +25,8 @@ pub(crate) fn job(data: &[u8]) {
 }
 
 /// Checks that an execution result is either rejected with violations or survives a round trip.
-pub(crate) fn result(data: &[u8]) {
+#[doc(hidden)]
+pub fn result(data: &[u8]) {
     let Ok(result) = pb::ExecutionResult::decode(data) else { return };
     match parse_result(result) {
         Err(violations) => assert!(!violations.is_empty(), "the result was rejected without a violation"),
@@ -36,7 +38,8 @@ pub(crate) fn result(data: &[u8]) {
 }
 
 /// Parses the input as each kind of id, as a timestamp and as a duration.
-pub(crate) fn ids_and_times(data: &[u8]) {
+#[doc(hidden)]
+pub fn ids_and_times(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     assert_round_trip::<JobId>(text);
     assert_round_trip::<RunId>(text);

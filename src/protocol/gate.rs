@@ -3,17 +3,19 @@
 //! Fields at their defaults stay unset on the wire, so that an exported job shows only what its author chose, and
 //! parsing the result gives the same value again.
 
-use super::convert::read_enum;
-use super::job::Violations;
-use super::{duration, pb, timestamp};
-use crate::domain::extension::JobExtension;
-use crate::domain::gate::limits::{COUNT_MAX, WEIGHT_MAX};
-use crate::domain::{
+use raftsman_domain::extension::JobExtension;
+use raftsman_domain::gate::limits::{COUNT_MAX, WEIGHT_MAX};
+use raftsman_domain::{
     CalendarName, Debounce, FieldError, GateHold, GateKey, GateLimits, GateName, JobGate, KeyLimits, Rate,
 };
 
+use super::convert::read_enum;
+use super::job::Violations;
+use super::{duration, pb, timestamp};
+
 /// How errors name the fields that need feature level 10.
-pub(crate) const GATE_FIELDS: &str = "gates, debounce, calendars, start and end times, and spread";
+#[doc(hidden)]
+pub const GATE_FIELDS: &str = "gates, debounce, calendars, start and end times, and spread";
 
 /// Returns whether the job or one of its steps sets a field that needs feature level 10.
 pub fn uses_gate_fields(job: &pb::Job) -> bool {
@@ -255,9 +257,10 @@ impl From<Debounce> for pb::Debounce {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{JobSpec, Millis, OnConflict, Timestamp};
+
     use super::*;
-    use crate::domain::{JobSpec, Millis, OnConflict, Timestamp};
-    use crate::protocol::parse_job;
+    use crate::parse_job;
 
     const NOW: Timestamp = Timestamp::from_millis(1_000_000);
 

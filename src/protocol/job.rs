@@ -6,16 +6,17 @@
 
 use std::collections::BTreeSet;
 
-use super::convert::{octet_stream, read_enum};
-use super::workflow::{extension_to_pb, take_extension, uses_workflow_fields};
-use super::{duration, gate, pb, read_duration, read_timestamp, timestamp};
-use crate::domain::extension::{JobExtension, Sparse};
-use crate::domain::workflow::WORKFLOW_KIND;
-use crate::domain::{
+use raftsman_domain::extension::{JobExtension, Sparse};
+use raftsman_domain::workflow::WORKFLOW_KIND;
+use raftsman_domain::{
     Backoff, ContentType, CronSchedule, DstRule, FieldError, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup,
     NotifyPolicy, OnConflict, Owner, PRIORITY_DEFAULT, RepeatSchedule, RetryPolicy, Schedule, SecretParams,
     Tag, TaskId, Timestamp, TraceContext, limits,
 };
+
+use super::convert::{octet_stream, read_enum};
+use super::workflow::{extension_to_pb, take_extension, uses_workflow_fields};
+use super::{duration, gate, pb, read_duration, read_timestamp, timestamp};
 
 /// The default cap of an exponential backoff: one hour.
 const BACKOFF_CAP_DEFAULT: Millis = Millis::from_secs(3600);
@@ -25,6 +26,7 @@ const BACKOFF_CAP_DEFAULT: Millis = Millis::from_secs(3600);
 ///
 /// # Errors
 /// One violation for each invalid field, named by its path in the protocol.
+#[deny(unused_variables, reason = "every field must be converted")]
 pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Vec<FieldError>> {
     let mut violations = Violations(Vec::new());
     if job.kind.is_empty() && !job.steps.is_empty() {
@@ -38,10 +40,49 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         gate::read_fields(&mut job, &mut extension, &mut violations);
     }
     let has_level_8_fields = uses_level_8_fields(&job);
+    let pb::Job {
+        task_id,
+        node_group,
+        kind,
+        content_type,
+        payload,
+        params,
+        priority,
+        retry,
+        run_timeout,
+        start_deadline,
+        rely_on_previous_cycle,
+        misfire,
+        misfire_after,
+        on_conflict,
+        need_feedback,
+        submit_node_group,
+        trace,
+        secret_params,
+        description,
+        owner,
+        tags,
+        notify,
+        schedule,
+        // `take_extension` and `gate::read_fields` have read the remaining fields.
+        steps: _,
+        on_failure: _,
+        parallel: _,
+        tolerate: _,
+        labels: _,
+        sticky_key: _,
+        may_spawn: _,
+        gate: _,
+        debounce: _,
+        start_time: _,
+        end_time: _,
+        spread: _,
+        sharding: _,
+    } = job;
     let content_type =
-        if job.content_type.is_empty() { Ok(octet_stream()) } else { ContentType::new(job.content_type) };
+        if content_type.is_empty() { Ok(octet_stream()) } else { ContentType::new(content_type) };
     let placeholder = "placeholder for an invalid name";
-    let submit_node_group = Some(job.submit_node_group).filter(|group| !group.is_empty());
+    let submit_node_group = Some(submit_node_group).filter(|group| !group.is_empty());
     let submit_node_group = submit_node_group.map(|group| {
         let parsed = NodeGroup::new(group)
             .map_err(|violations| FieldError { field: "submit_node_group".into(), ..violations });
@@ -50,44 +91,44 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         })
     });
     let spec = JobSpec {
-        task_id: violations.unwrap_or_record(TaskId::new(job.task_id), || {
+        task_id: violations.unwrap_or_record(TaskId::new(task_id), || {
             TaskId::new(placeholder).expect("the placeholder is a valid name")
         }),
-        node_group: violations.unwrap_or_record(NodeGroup::new(job.node_group), || {
+        node_group: violations.unwrap_or_record(NodeGroup::new(node_group), || {
             NodeGroup::new(placeholder).expect("the placeholder is a valid name")
         }),
-        kind: violations.unwrap_or_record(Kind::new(job.kind), || {
+        kind: violations.unwrap_or_record(Kind::new(kind), || {
             Kind::new(placeholder).expect("the placeholder is a valid name")
         }),
         content_type: violations.unwrap_or_record(content_type, octet_stream),
-        payload: job.payload,
-        params: job.params,
-        secret_params: SecretParams::new(job.secret_params),
+        payload,
+        params,
+        secret_params: SecretParams::new(secret_params),
         submitted_by: String::new(),
         extension: {
             if has_level_8_fields {
-                extension.description = job.description;
-                extension.owner = owner(job.owner, &mut violations);
-                extension.tags = tags(&job.tags, &mut violations);
+                extension.description = description;
+                extension.owner = self::owner(owner, &mut violations);
+                extension.tags = self::tags(&tags, &mut violations);
                 extension.notify =
-                    job.notify.map(|notify| notify_policy(notify, &mut violations)).unwrap_or_default();
+                    notify.map(|notify| notify_policy(notify, &mut violations)).unwrap_or_default();
             }
             extension
         },
-        priority: job.priority.unwrap_or(PRIORITY_DEFAULT),
-        schedule: schedule(job.schedule, received_at, &mut violations),
-        retry: job.retry.map(|retry| retry_policy(retry, &mut violations)).unwrap_or_default(),
-        run_timeout: violations.parse_duration("run_timeout", job.run_timeout),
-        start_deadline: violations.parse_duration("start_deadline", job.start_deadline),
-        rely_on_previous_cycle: job.rely_on_previous_cycle.unwrap_or(true),
-        misfire: misfire(job.misfire, &mut violations),
+        priority: priority.unwrap_or(PRIORITY_DEFAULT),
+        schedule: self::schedule(schedule, received_at, &mut violations),
+        retry: retry.map(|retry| retry_policy(retry, &mut violations)).unwrap_or_default(),
+        run_timeout: violations.parse_duration("run_timeout", run_timeout),
+        start_deadline: violations.parse_duration("start_deadline", start_deadline),
+        rely_on_previous_cycle: rely_on_previous_cycle.unwrap_or(true),
+        misfire: self::misfire(misfire, &mut violations),
         misfire_after: violations
-            .parse_duration("misfire_after", job.misfire_after)
+            .parse_duration("misfire_after", misfire_after)
             .unwrap_or(Millis::from_secs(60)),
-        on_conflict: on_conflict(job.on_conflict, &mut violations),
+        on_conflict: self::on_conflict(on_conflict, &mut violations),
         submit_node_group,
-        need_feedback: job.need_feedback,
-        trace: job.trace.map(|t| TraceContext { traceparent: t.traceparent, tracestate: t.tracestate }),
+        need_feedback,
+        trace: trace.map(|t| TraceContext { traceparent: t.traceparent, tracestate: t.tracestate }),
     };
     violations.0.extend(spec.check().err().unwrap_or_default().into_iter().map(with_protocol_path));
     if violations.0.is_empty() { Ok(spec) } else { Err(violations.0) }
@@ -286,7 +327,29 @@ fn notify_policy(notify: pb::NotifyPolicy, violations: &mut Violations) -> Notif
 
 /// Converts a job for display, so its secret params are omitted.
 impl From<JobSpec> for pb::Job {
+    #[deny(unused_variables, reason = "every field must be converted")]
     fn from(spec: JobSpec) -> pb::Job {
+        let JobExtension {
+            description,
+            owner,
+            tags,
+            notify,
+            // `extension_to_pb` and `gate::write_fields` convert these fields.
+            workflow: _,
+            sharding: _,
+            route: _,
+            may_spawn: _,
+            gate: _,
+            debounce: _,
+            calendar: _,
+            shift: _,
+            start: _,
+            end: _,
+            spread: _,
+            // These fields are not part of the `Job` message.
+            actor: _,
+            parent: _,
+        } = &*spec.extension;
         let workflow_fields = extension_to_pb(&spec.extension);
         let mut job = pb::Job {
             task_id: spec.task_id.as_str().into(),
@@ -308,10 +371,10 @@ impl From<JobSpec> for pb::Job {
             need_feedback: spec.need_feedback,
             submit_node_group: spec.submit_node_group.map_or(String::new(), |group| group.as_str().into()),
             trace: spec.trace.map(pb::TraceContext::from),
-            description: spec.extension.description.clone(),
-            owner: spec.extension.owner.as_ref().map_or(String::new(), |owner| owner.as_str().into()),
-            tags: spec.extension.tags.iter().map(ToString::to_string).collect(),
-            notify: (spec.extension.notify != NotifyPolicy::default()).then(|| spec.extension.notify.into()),
+            description: description.clone(),
+            owner: owner.as_ref().map_or(String::new(), |owner| owner.as_str().into()),
+            tags: tags.iter().map(ToString::to_string).collect(),
+            notify: (*notify != NotifyPolicy::default()).then(|| (*notify).into()),
             ..workflow_fields
         };
         if let Some(extension) = spec.extension.allocated() {

@@ -5,7 +5,8 @@ use super::pb;
 
 impl pb::Job {
     /// Returns whether the job has a description, an owner, tags or a notification policy.
-    pub(crate) fn has_metadata(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_metadata(&self) -> bool {
         !self.description.is_empty()
             || !self.owner.is_empty()
             || !self.tags.is_empty()
@@ -15,12 +16,14 @@ impl pb::Job {
 
 impl pb::ListJobsRequest {
     /// Returns whether the request filters by search text, owner or tags.
-    pub(crate) fn filters_by_metadata(&self) -> bool {
+    #[doc(hidden)]
+    pub fn filters_by_metadata(&self) -> bool {
         !self.search.is_empty() || !self.owner.is_empty() || !self.tags.is_empty()
     }
 
     /// Returns whether a job passes the filters by search text, owner and tags.
-    pub(crate) fn matches_metadata(&self, job: &pb::Job) -> bool {
+    #[doc(hidden)]
+    pub fn matches_metadata(&self, job: &pb::Job) -> bool {
         let search = self.search.to_lowercase();
         let mut texts = [&job.task_id, &job.description, &job.owner].into_iter().chain(&job.tags);
         (self.owner.is_empty() || self.owner == job.owner)

@@ -11,20 +11,23 @@ use std::sync::LazyLock;
 use prost::DecodeError;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
+use raftsman_domain::{FieldError, Workflow};
 
 use super::json::PROTOCOL;
 use super::{Reason, RpcError};
-use crate::domain::{FieldError, Workflow};
 
 /// The largest request message.
-pub(crate) const REQUEST_BYTES_MAX: usize = 4 << 20;
+#[doc(hidden)]
+pub const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// The largest message of a TaskTracker, which may report the results of all its slots at once.
-pub(crate) const SESSION_BYTES_MAX: usize = 64 << 20;
+#[doc(hidden)]
+pub const SESSION_BYTES_MAX: usize = 64 << 20;
 /// Health checks and reflection requests hold only a name, and health checks need no token.
 const OTHER_BYTES_MAX: usize = 4 << 10;
 
 /// The maximum number of jobs in one submit request.
-pub(crate) const JOBS_MAX: usize = 10_000;
+#[doc(hidden)]
+pub const JOBS_MAX: usize = 10_000;
 /// The maximum number of log lines in one message, across all executions. It is several times the largest
 /// batch of any SDK.
 const LINES_MAX: usize = 65_536;
@@ -43,10 +46,13 @@ pub(super) const DEPTH_MAX: usize = RECURSION_DEPTH_MAX + 4;
 
 /// The limits of one call's request messages.
 #[derive(Debug)]
-pub(crate) struct CallLimits {
-    pub(crate) bytes_max: usize,
+#[doc(hidden)]
+pub struct CallLimits {
+    #[doc(hidden)]
+    pub bytes_max: usize,
     /// Whether the request is a stream, whose body stays open between messages.
-    pub(crate) is_stream: bool,
+    #[doc(hidden)]
+    pub is_stream: bool,
     fields: Vec<Field>,
     counters: usize,
 }
@@ -91,7 +97,8 @@ static REFLECTION: CallLimits =
 
 impl CallLimits {
     /// The limits of the gRPC call at this path.
-    pub(crate) fn of(path: &str) -> &'static CallLimits {
+    #[doc(hidden)]
+    pub fn of(path: &str) -> &'static CallLimits {
         let other = || if path.starts_with("/grpc.reflection.") { &REFLECTION } else { &OTHER };
         CALLS.get(path).unwrap_or_else(other)
     }
@@ -100,12 +107,14 @@ impl CallLimits {
     ///
     /// # Errors
     /// If a list or map is too long, or the bytes are not protobuf.
-    pub(crate) fn check(&self, message: &[u8]) -> Result<(), RpcError> {
+    #[doc(hidden)]
+    pub fn check(&self, message: &[u8]) -> Result<(), RpcError> {
         scan(&self.fields, message, &mut vec![0; self.counters])
     }
 }
 
-pub(crate) fn bytes_max(call: &MethodDescriptor) -> usize {
+#[doc(hidden)]
+pub fn bytes_max(call: &MethodDescriptor) -> usize {
     if call.parent_service().name() == "TaskTrackerService" { SESSION_BYTES_MAX } else { REQUEST_BYTES_MAX }
 }
 
@@ -120,7 +129,8 @@ pub(super) fn items_max(field: &FieldDescriptor) -> usize {
     }
 }
 
-pub(crate) fn too_many_bytes(max: usize) -> RpcError {
+#[doc(hidden)]
+pub fn too_many_bytes(max: usize) -> RpcError {
     let text = format!("the request is larger than {max} bytes; send several smaller requests");
     RpcError::not_applied(Reason::RequestTooLarge, text)
 }
@@ -216,7 +226,7 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
-    use crate::protocol::pb;
+    use crate::pb;
 
     fn check(steps: Vec<pb::Step>) -> Result<(), Reason> {
         let job = Some(pb::Job { steps, ..Default::default() });
@@ -232,7 +242,7 @@ mod tests {
     #[test]
     fn nesting_of_steps_is_bounded() {
         let deep = |levels: u32| (0..levels).fold(Vec::new(), |steps, _| vec![nested(steps)]);
-        assert_eq!(check(deep(crate::domain::workflow::limits::DEPTH_MAX)), Ok(()));
+        assert_eq!(check(deep(raftsman_domain::workflow::limits::DEPTH_MAX)), Ok(()));
         assert_eq!(check(deep(50)), Err(Reason::InvalidArgument));
     }
 

@@ -9,12 +9,12 @@ use std::error::Error as _;
 use std::fmt;
 use std::time::Duration;
 
+use raftsman_domain::{FieldError, redact_tokens};
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 use super::{Reason, pb, truncate_utf8};
-use crate::domain::{FieldError, redact_tokens};
 
 /// The `domain` of every `google.rpc.ErrorInfo` that Raftsman returns.
 pub const ERROR_DOMAIN: &str = "raftsman";
@@ -96,6 +96,12 @@ impl RpcError {
             message: self.message,
             violations: self.violations.into_iter().map(violation).collect(),
         }
+    }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    pub fn wrong_fields(violations: Vec<FieldError>) -> RpcError {
+        RpcError::invalid_fields(violations)
     }
 }
 

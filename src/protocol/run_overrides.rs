@@ -1,7 +1,8 @@
 //! Converts the input of a manually triggered run to and from its wire form.
 
+use raftsman_domain::{ContentType, FieldError, RunOverrides};
+
 use super::pb;
-use crate::domain::{ContentType, FieldError, RunOverrides};
 
 impl From<&RunOverrides> for pb::RunOverrides {
     fn from(overrides: &RunOverrides) -> pb::RunOverrides {

@@ -1,7 +1,7 @@
 //! Converts timestamps and durations to and from their wire form. The domain uses whole milliseconds and
 //! truncates the rest.
 
-use crate::domain::{Millis, Timestamp};
+use raftsman_domain::{Millis, Timestamp};
 
 const NANOS_PER_MS: i32 = 1_000_000;
 

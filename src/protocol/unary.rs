@@ -13,9 +13,9 @@ use tonic::codegen::{Body as HttpBody, StdError};
 use tonic::{Request, Response, Status};
 
 /// A type-erased message that can only be encoded.
-pub(crate) type ErasedMessage = Box<dyn EncodeMessage + Send + Sync>;
+pub type ErasedMessage = Box<dyn EncodeMessage + Send + Sync>;
 
-pub(crate) trait EncodeMessage {
+pub trait EncodeMessage {
     fn write(&self, to: &mut EncodeBuf<'_>);
 }
 
@@ -28,7 +28,8 @@ impl<M: Message> EncodeMessage for M {
 
 /// A codec that encodes [`ErasedMessage`] values and passes received messages on as bytes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Untyped;
+#[doc(hidden)]
+pub struct Untyped;
 
 impl Codec for Untyped {
     type Encode = ErasedMessage;
@@ -69,7 +70,8 @@ fn decode_message<M: Message + Default>(bytes: Bytes) -> Result<M, Status> {
 }
 
 /// Makes a unary call. The service must be ready.
-pub(crate) async fn ask<T, Req, Resp>(
+#[doc(hidden)]
+pub async fn ask<T, Req, Resp>(
     grpc: &mut Grpc<T>,
     request: Request<Req>,
     path: PathAndQuery,
@@ -87,7 +89,8 @@ where
 }
 
 #[cfg(any(test, feature = "node"))]
-pub(crate) use server::Method;
+#[doc(hidden)]
+pub use server::Method;
 
 #[cfg(any(test, feature = "node"))]
 mod server {
@@ -100,10 +103,12 @@ mod server {
     type ResponseFuture<A> = Pin<Box<dyn Future<Output = Result<Response<A>, Status>> + Send>>;
 
     /// A service method with its request and response types erased.
-    pub(crate) struct Method(Box<dyn FnMut(Request<Bytes>) -> ResponseFuture<ErasedMessage> + Send>);
+    #[expect(missing_debug_implementations, reason = "it holds only a closure")]
+    pub struct Method(Box<dyn FnMut(Request<Bytes>) -> ResponseFuture<ErasedMessage> + Send>);
 
     impl Method {
-        pub(crate) fn new<S, Req>(mut service: S) -> Method
+        #[doc(hidden)]
+        pub fn new<S, Req>(mut service: S) -> Method
         where
             S: UnaryService<Req, Future = ResponseFuture<<S as UnaryService<Req>>::Response>>
                 + Send

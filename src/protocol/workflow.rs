@@ -6,16 +6,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use raftsman_domain::extension::JobExtension;
+use raftsman_domain::workflow::limits::{CHILDREN_MAX, DEPTH_MAX, PARALLEL_DEFAULT, PARALLEL_MAX, STEPS_MAX};
+use raftsman_domain::{
+    Children, ContentType, FanOut, FieldError, Item, Kind, NodeGroup, OnFailure, Parent, RetryPolicy, Route,
+    SpawnTarget, Step, StepName, Timestamp, When, Workflow,
+};
+
 use super::convert::read_enum;
 use super::gate::job_gate;
 use super::job::{Violations, retry_policy};
 use super::{duration, pb, timestamp};
-use crate::domain::extension::JobExtension;
-use crate::domain::workflow::limits::{CHILDREN_MAX, DEPTH_MAX, PARALLEL_DEFAULT, PARALLEL_MAX, STEPS_MAX};
-use crate::domain::{
-    Children, ContentType, FanOut, FieldError, Item, Kind, NodeGroup, OnFailure, Parent, RetryPolicy, Route,
-    SpawnTarget, Step, StepName, Timestamp, When, Workflow,
-};
 
 /// The value of `tolerate` that lets every child fail.
 pub const TOLERATE_ALL: i32 = -1;
@@ -397,10 +398,10 @@ impl From<Item> for pb::Item {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use raftsman_domain::Millis;
 
     use super::*;
-    use crate::domain::Millis;
-    use crate::protocol::parse_job;
+    use crate::parse_job;
 
     fn named(name: &str) -> pb::Step {
         pb::Step { name: name.into(), kind: "k".into(), ..Default::default() }

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::{ChangeMembers, ServerState};
+use raftsman_storage::{Membership, Node, NodeId};
 use tokio_util::sync::CancellationToken;
 
 use super::core::RaftCore;
@@ -25,7 +26,6 @@ use super::node::RaftNode;
 use super::pb;
 use super::transport::convert;
 use super::transport::peers::{ConnectionKind, Peers};
-use crate::storage::{Membership, Node, NodeId};
 
 /// How often this node compares its address with the membership, and announces it if they differ.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
@@ -113,7 +113,7 @@ pub(super) async fn handle_announcement(node: &RaftNode, member: Member, is_dire
         return;
     }
     if let Some(original) = find_original(peers, membership, &member).await {
-        tracing::warn!(
+        raftsman_log::warn!(
             %member, original, copy = member.node.peer_addr,
             "ignoring a second node with the id of a running member; its data directory is a copy, so stop it"
         );
@@ -124,7 +124,7 @@ pub(super) async fn handle_announcement(node: &RaftNode, member: Member, is_dire
     let address = &member.node.peer_addr;
     if peers.address(member.id, "") != *address {
         if let Err(error) = node.handshake(address, Some(member.id), HANDSHAKE_TIMEOUT).await {
-            tracing::warn!(%member, at = address, %error, "member is unreachable at its newly advertised address");
+            raftsman_log::warn!(%member, at = address, %error, "member is unreachable at its newly advertised address");
             return;
         }
         peers.set_address(member.id, address);
@@ -144,8 +144,8 @@ async fn commit_address(core: &dyn RaftCore, member: &Member) {
     let nodes = BTreeMap::from([(member.id, member.node.clone())]);
     match core.change_membership(ChangeMembers::SetNodes(nodes)).await {
         Ok(()) => {
-            tracing::info!(%member, at = member.node.peer_addr, "updated a member's address in the membership")
+            raftsman_log::info!(%member, at = member.node.peer_addr, "updated a member's address in the membership")
         }
-        Err(error) => tracing::info!(%error, %member, "failed to update a member's address; will retry"),
+        Err(error) => raftsman_log::info!(%error, %member, "failed to update a member's address; will retry"),
     }
 }

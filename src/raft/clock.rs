@@ -15,9 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-
-use crate::domain::{Millis, Timestamp};
-use crate::storage::NodeId;
+use raftsman_domain::{Millis, Timestamp};
+use raftsman_storage::NodeId;
 
 /// Older readings are ignored, because the peer's host may have been suspended since.
 const READING_AGE_MAX: Duration = Duration::from_secs(60);
@@ -168,14 +167,14 @@ impl State {
         };
         let ahead = confirmed.since(expected);
         let since = *self.jump_started.get_or_insert_with(|| {
-            tracing::warn!(%ahead, "the clocks of a majority jumped forward; the jump is accepted if it persists for \
+            raftsman_log::warn!(%ahead, "the clocks of a majority jumped forward; the jump is accepted if it persists for \
              a minute");
             now
         });
         if now.saturating_duration_since(since) < JUMP_ACCEPTED_AFTER {
             return expected;
         }
-        tracing::warn!(%ahead, "the forward clock jump persisted; accepting it as the cluster time");
+        raftsman_log::warn!(%ahead, "the forward clock jump persisted; accepting it as the cluster time");
         (self.accepted, self.jump_started) = (Some((confirmed, now)), None);
         confirmed
     }
@@ -204,8 +203,9 @@ fn signed_difference(times: Timestamp, majority: Timestamp) -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{Clock, SystemClock};
+
     use super::*;
-    use crate::domain::{Clock, SystemClock};
 
     /// A test clock on node 1. Times are milliseconds after an arbitrary start.
     struct Scenario {

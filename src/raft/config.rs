@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::domain::{FieldError, Millis};
+use raftsman_domain::{FieldError, Millis};
 
 /// The minimum number of heartbeats per election timeout, so that one lost heartbeat does not trigger an
 /// election.

@@ -22,10 +22,10 @@ use openraft::raft::{
 };
 use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{ChangeMembers, Raft, ReadPolicy};
+use raftsman_storage::{LogId, Node, NodeId, Proposal, SnapshotChunk, SnapshotMeta, Types, Vote};
 use tokio::sync::watch;
 
 use super::transport::snapshot_traits::{SnapshotReceiver, SnapshotSink};
-use crate::storage::{LogId, Node, NodeId, Proposal, SnapshotChunk, SnapshotMeta, Types, Vote};
 
 pub(super) type RaftStopped = Fatal<Types>;
 pub(super) type MembershipChange = ChangeMembers<NodeId, Node>;

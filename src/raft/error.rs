@@ -7,10 +7,10 @@ use openraft::errors::{
     ChangeMembershipError, ClientWriteError, ForwardToLeader, InitializeError, LinearizableReadError,
     RaftError,
 };
+use raftsman_domain::FieldError;
+use raftsman_storage::{Node, NodeId, Types};
 
 use super::core::WriteError;
-use crate::domain::FieldError;
-use crate::storage::{Node, NodeId, Types};
 
 /// A cluster member's id, name and addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,16 +7,16 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use raftsman_domain::{Actor, RequestId};
+use raftsman_state_machine::schema::codec;
+use raftsman_state_machine::schema::command::{Fingerprint, RequestKey};
+use raftsman_state_machine::{Command, Reply};
+use raftsman_storage::NodeId;
 
 use super::error::{ForwardError, NotApplied};
 use super::pb;
 use super::pb::forward_response::Outcome;
 use super::transport::peers::{CallError, ConnectionKind, Peers};
-use crate::domain::{Actor, RequestId};
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::command::{Fingerprint, RequestKey};
-use crate::state_machine::{Command, Reply};
-use crate::storage::NodeId;
 
 /// The result of a forwarded command that was applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -202,9 +202,9 @@ pub(super) async fn send(
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use raftsman_domain::Principal;
 
     use super::*;
-    use crate::domain::Principal;
 
     #[test]
     fn outcomes_round_trip() {

@@ -3,15 +3,15 @@
 
 use bytes::Bytes;
 use prost::Message;
+use raftsman_state_machine::schema::codec;
+use raftsman_storage::encoding;
 
 use super::transport::{convert, snapshot_traits};
 use super::{forward, pb};
-use crate::state_machine::schema::codec;
-use crate::storage::encoding;
 
 /// Fuzzes the peer messages. The first byte selects the message type, and the remaining bytes are its
 /// encoding.
-pub(crate) fn peer(data: &[u8]) {
+pub fn peer(data: &[u8]) {
     let Some((which, rest)) = data.split_first() else { return };
     match which % 9 {
         0 => append(rest),

@@ -7,12 +7,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftsman_storage::NodeId;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::core::RaftCore;
 use super::leadership::Leadership;
-use crate::storage::NodeId;
 
 /// Triggers a heartbeat once per `interval` while node `me` leads, until consensus stops.
 pub(super) async fn send(

@@ -8,10 +8,9 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use raftsman_storage::{Node, NodeId};
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Code, Status};
-
-use crate::storage::{Node, NodeId};
 
 /// The maximum length of a cluster id, which is sent as gRPC metadata.
 const CLUSTER_CHARS_MAX: usize = 64;

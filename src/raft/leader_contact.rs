@@ -62,8 +62,9 @@ impl LeaderContact {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{Clock, SystemClock};
+
     use super::*;
-    use crate::domain::{Clock, SystemClock};
 
     #[test]
     fn silence_of_a_leader_is_known_after_its_successor_has_made_contact() {

@@ -11,12 +11,12 @@ use openraft::ServerState;
 use openraft::alias::StoredMembershipOf;
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
+use raftsman_storage::{LogId, Node, NodeId, Types};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::core::RaftCore;
 use super::transport::peers::Peers;
-use crate::storage::{LogId, Node, NodeId, Types};
 
 /// The leader of a term.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,10 +121,11 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
     use std::sync::Arc;
 
+    use raftsman_domain::{Clock, SystemClock};
+    use raftsman_storage::types::log_id;
+    use raftsman_storage::{Membership, StoredMembership, Vote};
+
     use super::*;
-    use crate::domain::{Clock, SystemClock};
-    use crate::storage::types::log_id;
-    use crate::storage::{Membership, StoredMembership, Vote};
 
     fn metrics(state: ServerState, leader: Option<NodeId>, vote: Vote) -> RaftServerMetrics<Types> {
         let nodes =

@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesOrdered, StreamExt as _};
 use openraft::{ChangeMembers, ServerState};
+use raftsman_domain::Millis;
+use raftsman_state_machine::schema::level;
+use raftsman_storage::{Node, NodeId};
 use tokio_util::sync::CancellationToken;
 
 use super::core::RaftCore;
@@ -19,9 +22,6 @@ use super::pb;
 use super::status::{NodeMetrics, Role, is_joint};
 use super::transport::convert;
 use super::transport::peers::{CallError, Peers};
-use crate::domain::Millis;
-use crate::state_machine::schema::level;
-use crate::storage::{Node, NodeId};
 
 /// The information that a node returns about itself in a handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -202,7 +202,7 @@ impl RaftNode {
         }
         let Some(to) = self.live_successor().await else { return };
         if let Err(error) = self.transfer_leader(to).await {
-            tracing::warn!(%error, "leadership transfer failed; stopping anyway");
+            raftsman_log::warn!(%error, "leadership transfer failed; stopping anyway");
         }
     }
 }
@@ -264,8 +264,10 @@ pub(super) async fn complete_joint_consensus(core: Arc<dyn RaftCore>, stop: Canc
                 () = stop.cancelled() => return,
             };
             match ended {
-                Ok(()) => tracing::info!("completed an unfinished membership change"),
-                Err(error) => tracing::info!(%error, "failed to complete an unfinished membership change"),
+                Ok(()) => raftsman_log::info!("completed an unfinished membership change"),
+                Err(error) => {
+                    raftsman_log::info!(%error, "failed to complete an unfinished membership change")
+                }
             }
         }
         seen = joint_log_id;

@@ -19,6 +19,10 @@ use openraft::Raft;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::storage::RaftStateMachine;
+use raftsman_domain::{Actor, Clock, Timestamp};
+use raftsman_state_machine::schema::command::RequestKey;
+use raftsman_state_machine::{Command, LogEntry};
+use raftsman_storage::{Applied, LogStore, NodeId, Proposal, Types};
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -44,10 +48,6 @@ use super::transport::dial::Dial;
 use super::transport::network::Network;
 use super::transport::peers::{CallError, ConnectionKind, Peers};
 use super::transport::snapshot_traits::{SendableSnapshot, SnapshotSink};
-use crate::domain::{Actor, Clock, Timestamp};
-use crate::state_machine::schema::command::RequestKey;
-use crate::state_machine::{Command, LogEntry};
-use crate::storage::{Applied, LogStore, NodeId, Proposal, Types};
 
 /// Why a call ended that [`RaftNode::unless_replaced`] gave up on.
 pub const LEADER_REPLACED: &str = "the leader stopped responding and was replaced";
@@ -115,7 +115,7 @@ impl Shared {
     /// Logs a warning when a heartbeat names an entry that this node once acknowledged but no longer has.
     pub(super) fn lost_entries_warning(&self, acknowledged: u64) {
         self.lost_entries_warning.call_once(|| {
-            tracing::warn!(
+            raftsman_log::warn!(
                 acknowledged,
                 last = self.core.data_metrics().last_log.map_or(0, |last| last.index),
                 "this node has lost entries that it had acknowledged, because its data \

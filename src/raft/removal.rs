@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use raftsman_storage::{Node, NodeId, StoredMembership};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -17,7 +18,6 @@ use super::core::RaftCore;
 use super::fast_failover::request_election_state;
 use super::pb;
 use super::transport::peers::Peers;
-use crate::storage::{Node, NodeId, StoredMembership};
 
 /// How often each voter is polled for its election state. Polling also keeps connections open and clock
 /// readings fresh, so that both are ready when they are needed.
@@ -62,7 +62,7 @@ impl RemovalTracker {
             state.leader_contacts == leader_contacts && !std::mem::replace(&mut state.is_removed, true)
         });
         if is_newly_removed {
-            tracing::warn!(
+            raftsman_log::warn!(
                 "this node was removed from the cluster and rejects all requests; it can be stopped"
             );
         }

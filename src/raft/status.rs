@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use openraft::metrics::RaftMetrics;
 use openraft::{Instant as _, ServerState};
+use raftsman_domain::{Timestamp, build_commit};
+use raftsman_state_machine::schema::level;
+use raftsman_storage::{LogId, Membership, NodeId, Types};
 
 use super::error::Member;
 use super::forward::Digest;
 use super::pb;
-use crate::domain::{Timestamp, build_commit};
-use crate::state_machine::schema::level;
-use crate::storage::{LogId, Membership, NodeId, Types};
 
 /// A node's current Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::{ClientId, JobId, NodeGroup, RequestId, TaskId};
+use raftsman_state_machine::schema::command::{ClientOpen, Fingerprint, RequestKey};
+use raftsman_state_machine::schema::reply::SubmitReply;
+use raftsman_state_machine::{Command, Reply};
+
 use super::coverage::RareEvent;
 use super::history::CheckFailure;
 use super::world::{SimEvent, World};
-use crate::domain::{ClientId, JobId, NodeGroup, RequestId, TaskId};
-use crate::state_machine::schema::command::{ClientOpen, Fingerprint, RequestKey};
-use crate::state_machine::schema::reply::SubmitReply;
-use crate::state_machine::{Command, Reply};
 
 /// The number of JobClients.
 pub(super) const CLIENTS: usize = 2;
@@ -64,7 +65,7 @@ impl World {
     }
 
     pub(super) fn open_session(&mut self, client: usize) {
-        let identity = crate::domain::Identity::new(format!("c{client}")).expect("a short name");
+        let identity = raftsman_domain::Identity::new(format!("c{client}")).expect("a short name");
         let call = self.schedule_call(1, Command::ClientOpen(ClientOpen { identity }), false);
         self.calls.opening.insert(call, client);
     }

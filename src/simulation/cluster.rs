@@ -4,9 +4,10 @@
 //! It checks that all replicas produce the same replies, effects and digest at the same index, including
 //! during replay. `world` decides when entries are committed, and `leader_term` models the leader.
 
+use raftsman_domain::{Millis, Timestamp};
+use raftsman_state_machine::{Applied, LogEntry};
+
 use super::replica::Replica;
-use crate::domain::{Millis, Timestamp};
-use crate::state_machine::{Applied, LogEntry};
 
 pub(super) const NODES: usize = 3;
 

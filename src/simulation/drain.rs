@@ -1,13 +1,14 @@
 //! The final phase of a simulation. All faults are healed, periodic jobs are cancelled and the remaining work
 //! drains. The whole history is then checked against the guarantees.
 
+use raftsman_domain::{Identity, JobId};
+use raftsman_state_machine::schema::command::{Cancel, JobOperation, JobRef, RequestKey};
+use raftsman_state_machine::{Command, StateMachine};
+
 use super::cluster::NODES;
 use super::history::CheckFailure;
 use super::world::{SimEvent, World};
 use super::{guarantees, workflows};
-use crate::domain::{Identity, JobId};
-use crate::state_machine::schema::command::{Cancel, JobOperation, JobRef, RequestKey};
-use crate::state_machine::{Command, StateMachine};
 
 /// The time in milliseconds within which all work must finish after healing.
 const DRAIN_MAX: u64 = 300_000;

@@ -2,12 +2,13 @@
 //! duplicated or never sent. Feedback is read directly from the leader's tables; `tests/server` and `jst`
 //! cover the streams.
 
+use raftsman_domain::RunId;
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::command::{AckFeedback, FeedbackFailed, FeedbackFailure};
+
 use super::coverage::RareEvent;
 use super::jobs;
 use super::world::World;
-use crate::domain::RunId;
-use crate::state_machine::Command;
-use crate::state_machine::schema::command::{AckFeedback, FeedbackFailed, FeedbackFailure};
 
 /// The maximum number of feedback items per poll.
 const POLL_ITEMS_MAX: usize = 4;

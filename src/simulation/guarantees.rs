@@ -4,14 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::coverage::RareEvent;
-use super::history::{CheckFailure, ExecutionEnd, History, Revision};
-use crate::calendar::PreparedCron;
-use crate::domain::{Action, JobId, JobType, Millis, MisfirePolicy, NodeGroup, RunId, Schedule, Timestamp};
-use crate::state_machine::schema::row::{
+use raftsman_calendar::PreparedCron;
+use raftsman_domain::{Action, JobId, JobType, Millis, MisfirePolicy, NodeGroup, RunId, Schedule, Timestamp};
+use raftsman_state_machine::schema::row::{
     AttemptEnd, FinalState, GroupRow, HistoryRow, JobRow, Row, SkipReason,
 };
-use crate::state_machine::{Key, Order, RunState, StateMachine};
+use raftsman_state_machine::{Key, Order, RunState, StateMachine};
+
+use super::coverage::RareEvent;
+use super::history::{CheckFailure, ExecutionEnd, History, Revision};
 
 /// The additional time in which a calendar job is planned again, even if an edit has made its first plan outdated.
 const REPLANNED_WITHIN: Millis = Millis::from_secs(3);

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::rng::Rng;
-use crate::domain::{
+use raftsman_domain::{
     Backoff, CronSchedule, DstRule, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup, OnConflict,
     RepeatSchedule, RetryPolicy, Schedule, TaskId, Timestamp,
 };
+
+use super::rng::Rng;
 
 pub(super) const GROUPS: [&str; 2] = ["trade", "mail"];
 pub(super) const KINDS: [&str; 3] = ["count", "mail", "poison"];

@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_state_machine::{JobListRequest, ListCursor, ListEntry, Queue, RunState, StateMachine};
+
 use super::history::CheckFailure;
-use crate::state_machine::{JobListRequest, ListCursor, ListEntry, Queue, RunState, StateMachine};
 
 /// The number of log entries between two pages.
 pub(super) const PAGE_EVERY: u64 = 7;

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-
-use crate::state_machine::{BaseError, BaseStore, RawRow, StateMachine, WriteBuffer};
+use raftsman_state_machine::{BaseError, BaseStore, RawRow, StateMachine, WriteBuffer};
 
 /// The flushed rows. Each write buffer is written as one batch, so a crash never leaves a partial one.
 #[derive(Debug, Default)]
@@ -67,6 +66,7 @@ impl Replica {
 
     fn on(disk: Disk) -> Replica {
         let disk = Arc::new(disk);
+        raftsman_state_machine::use_small_thresholds();
         let machine = StateMachine::open(disk.clone()).expect("a disk in memory does not fail");
         Replica { machine, disk, sealed: VecDeque::new(), up: true }
     }

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, NodeGroup, Position, RunId, Schedule, TaskId};
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::command::{
+    Cancel, JobOperation, JobRef, RequestKey, Retry, RetryTarget, SetLimits, Submit, Terminate,
+};
+use raftsman_state_machine::schema::limits::Limits;
+
 use super::cluster::NODES;
 use super::coverage::RareEvent;
 use super::history::CheckFailure;
 use super::jobs;
 use super::tracker::{Ms, RECLAIM_AFTER};
 use super::world::{SKEW, SimEvent, World};
-use crate::domain::{JobId, NodeGroup, Position, RunId, Schedule, TaskId};
-use crate::state_machine::Command;
-use crate::state_machine::schema::command::{
-    Cancel, JobOperation, JobRef, RequestKey, Retry, RetryTarget, SetLimits, Submit, Terminate,
-};
-use crate::state_machine::schema::limits::Limits;
 
 impl World {
     /// Advances time and then performs one random step.
@@ -105,7 +106,7 @@ impl World {
     }
 
     /// Schedules a replacement with another expression, timed to race with the planning of the first.
-    fn race_replace(&mut self, spec: &Arc<crate::domain::JobSpec>) {
+    fn race_replace(&mut self, spec: &Arc<raftsman_domain::JobSpec>) {
         let jobs = vec![jobs::with_another_cron(&mut self.rng, spec)];
         let (request, delay) = (self.request_key(), self.rng.between(5, 1_500));
         let has_key = request != RequestKey::None;
@@ -113,7 +114,7 @@ impl World {
     }
 
     /// Schedules a cancel that arrives at about the job's due time.
-    fn race_cancel(&mut self, spec: &Arc<crate::domain::JobSpec>) {
+    fn race_cancel(&mut self, spec: &Arc<raftsman_domain::JobSpec>) {
         let (group, task) = (spec.node_group.clone(), spec.task_id.clone());
         let due: Ms = match &spec.schedule {
             Schedule::TriggerTime(at) => at.since(self.true_time()).get(),

@@ -3,6 +3,9 @@
 
 use std::time::Duration;
 
+use raftsman_dispatch::{DispatchConfig, cron_planner};
+use raftsman_domain::Millis;
+
 use super::cluster::NODES;
 use super::coverage::RareEvent;
 use super::history::CheckFailure;
@@ -10,8 +13,6 @@ use super::leader_term::{LeaderTerm, Output};
 use super::pagination::PAGE_EVERY;
 use super::tracker::{FromTracker, Ms, RECLAIM_AFTER, ToTracker};
 use super::world::{SKEW, SimEvent, World};
-use crate::domain::Millis;
-use crate::jobtracker::dispatch::{DispatchConfig, cron_planner};
 
 /// After leading for this long, a leader has processed everything that was due at its election.
 const SETTLES_WITHIN: Ms = 2_000;

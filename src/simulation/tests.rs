@@ -5,31 +5,32 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use parking_lot::Mutex;
+use raftsman_domain::{Clock, SystemClock};
 
 use super::coverage::{EventCounts, RareEvent};
 use super::world::World;
 use super::{gates, workflows};
-use crate::domain::{Clock, SystemClock};
 
 const STEPS: usize = 500;
-/// The default number of seeds. An unoptimised build is about ten times slower. `make test` runs both builds,
-/// and `make jepsen` runs more seeds.
+/// The default number of seeds. An unoptimised build is about ten times slower. `make long` runs more seeds.
 const SEEDS_DEFAULT: u64 = if cfg!(debug_assertions) { 40 } else { 400 };
 /// Coverage is required only for runs with at least this many seeds.
 const SEEDS_TO_COUNT: u64 = 40;
 /// The number of entries between table checks. One check costs as much as twenty entries.
-pub(super) const CHECK_EVERY: u64 = 151;
+const CHECK_EVERY: u64 = 151;
 /// The run stops after this many failing seeds.
 const FAILURES_MAX: usize = 3;
+/// A planted bug counts as missed if this many seeds pass.
+const PLANTED_BUG_SEEDS: u64 = 50;
 
 /// The coverage and the final digest of a passing seed.
-pub(super) struct SeedResult {
+struct SeedResult {
     counts: EventCounts,
     digest: u64,
 }
 
 /// Runs the simulation of one seed.
-pub(super) fn simulate(seed: u64, check_every: u64) -> Result<SeedResult, String> {
+fn simulate(seed: u64, check_every: u64) -> Result<SeedResult, String> {
     let mut world = World::new(seed, check_every);
     world.history.trace = std::env::var("RAFTSMAN_TRACE").ok();
     let mut step = 0;
@@ -63,16 +64,17 @@ fn simulate_and_diagnose(seed: u64) -> Result<SeedResult, String> {
         let earlier =
             if first == seen { String::new() } else { format!("  checking every entry: {first}\n") };
         let again =
-            format!("RAFTSMAN_SEED={seed} cargo test --no-default-features --features machine --lib sim");
+            format!("RAFTSMAN_SEED={seed} cargo test -p raftsman-simulation -- --include-ignored upholds");
         format!("seed {seed}, {seen}\n{earlier}  replay: {again}")
     })
 }
 
-pub(super) fn env_number(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().expect("a number"))
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulation_upholds_the_guarantees() {
     if let Some(seed) = env_number("RAFTSMAN_SEED") {
         let result = simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}"));
@@ -113,6 +115,7 @@ fn simulation_upholds_the_guarantees() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulation_upholds_the_guarantees_of_workflows() {
     // `RAFTSMAN_SEED` replays a seed of this test through the one above.
     if env_number("RAFTSMAN_SEED").is_some() {
@@ -143,6 +146,7 @@ fn simulation_upholds_the_guarantees_of_workflows() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulation_upholds_the_guarantees_of_gates_and_calendars() {
     // `RAFTSMAN_SEED` replays a seed of this test through the first one.
     if env_number("RAFTSMAN_SEED").is_some() {
@@ -173,6 +177,17 @@ fn simulation_upholds_the_guarantees_of_gates_and_calendars() {
     ];
     for event in required {
         assert!(covered.of(event) >= seeds / 2, "{event:?} was too rare:\n{}", covered.report());
+    }
+}
+
+/// Detects planted bugs quickly: it stops at the first failing seed and does not diagnose it.
+#[test]
+#[ignore = "run by `make planted`"]
+fn first_seeds_pass() {
+    for seed in 0..PLANTED_BUG_SEEDS {
+        if let Err(failure) = simulate(seed, CHECK_EVERY) {
+            panic!("violation in seed {seed}, {failure}");
+        }
     }
 }
 

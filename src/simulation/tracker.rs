@@ -6,11 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::domain::{
+use raftsman_domain::{
     Action, BizLogLevel, BizLogLine, ExecutionId, Identity, Kind, NodeGroup, Outcome, RunId, Timestamp,
 };
-use crate::state_machine::schema::command::{Completion, ExecutionLines};
-use crate::state_machine::schema::reply::{CompleteReply, Push};
+use raftsman_state_machine::schema::command::{Completion, ExecutionLines};
+use raftsman_state_machine::schema::reply::{CompleteReply, Push};
 
 /// Milliseconds since the start of the simulation.
 pub(super) type Ms = u64;

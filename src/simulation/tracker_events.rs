@@ -3,6 +3,10 @@
 
 use std::collections::VecDeque;
 
+use raftsman_domain::{Action, ExecutionId, Millis, Outcome};
+use raftsman_state_machine::schema::command::ReclaimReason;
+use raftsman_state_machine::schema::reply::Push;
+
 use super::coverage::RareEvent;
 use super::history::{CheckFailure, ExecutionEnd};
 use super::jobs;
@@ -10,9 +14,6 @@ use super::tracker::{
     FromTracker, Ms, RECLAIM_AFTER, STOP_GRACE, Stopping, ToTracker, Tracker, TrackerAction,
 };
 use super::world::{SessionStream, SimEvent, World};
-use crate::domain::{Action, ExecutionId, Millis, Outcome};
-use crate::state_machine::schema::command::ReclaimReason;
-use crate::state_machine::schema::reply::Push;
 
 /// The maximum difference between cluster time and true time.
 const CLOCK_SLACK: Millis = Millis::new(100);

@@ -6,21 +6,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use crate::domain::{
+use raftsman_domain::{
     Action, Children, FanOut, Identity, Item, JobId, JobSpec, NodeGroup, OnFailure, Outcome, RunId,
     SessionId, Step, StepName, TaskId, Timestamp, Workflow,
 };
-use crate::simulation::jobs;
-use crate::simulation::replica::Replica;
-use crate::state_machine::schema::command::{
+use raftsman_state_machine::schema::command::{
     Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, RaiseLevel, RequestKey, Retry,
     RetryTarget, Submit, TrackerOffline, TrackerOnline,
 };
-use crate::state_machine::schema::level::WORKFLOWS;
-use crate::state_machine::schema::reply::{Push, SubmitReply};
-use crate::state_machine::schema::workflow::Emit;
-use crate::state_machine::{Command, LogEntry, Reply, StateMachine};
+use raftsman_state_machine::schema::level::WORKFLOWS;
+use raftsman_state_machine::schema::reply::{Push, SubmitReply};
+use raftsman_state_machine::schema::workflow::Emit;
+use raftsman_state_machine::{Command, LogEntry, Reply, StateMachine};
+
+use crate::jobs;
+use crate::replica::Replica;
 
 const SLOTS: u32 = 8;
 

@@ -6,21 +6,22 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{
+    Action, Children, FanOut, Item, JobId, JobSpec, Millis, NodeGroup, OnFailure, RetryPolicy, RunId,
+    Schedule, SpawnTarget, Step, StepName, TaskId, Timestamp, When, Workflow,
+};
+use raftsman_state_machine::schema::command::{JobRef, RaiseLevel, RequestKey, Retry, RetryTarget, Submit};
+use raftsman_state_machine::schema::level::WORKFLOWS;
+use raftsman_state_machine::schema::reply::Push;
+use raftsman_state_machine::schema::row::FinalState;
+use raftsman_state_machine::schema::workflow::{Emit, RetrySteps, StepChoices};
+use raftsman_state_machine::{Command, StateMachine};
+
 use super::coverage::RareEvent;
 use super::history::{CheckFailure, ExecutionEnd, History};
 use super::rng::Rng;
 use super::world::World;
 use super::{guarantees, jobs};
-use crate::domain::{
-    Action, Children, FanOut, Item, JobId, JobSpec, Millis, NodeGroup, OnFailure, RetryPolicy, RunId,
-    Schedule, SpawnTarget, Step, StepName, TaskId, Timestamp, When, Workflow,
-};
-use crate::state_machine::schema::command::{JobRef, RaiseLevel, RequestKey, Retry, RetryTarget, Submit};
-use crate::state_machine::schema::level::WORKFLOWS;
-use crate::state_machine::schema::reply::Push;
-use crate::state_machine::schema::row::FinalState;
-use crate::state_machine::schema::workflow::{Emit, RetrySteps, StepChoices};
-use crate::state_machine::{Command, StateMachine};
 
 /// This seed and all greater ones simulate workflows.
 pub(super) const FIRST_SEED: u64 = 1 << 32;

@@ -7,6 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use raftsman_domain::{Clock, ExecutionId, Identity, Millis, NodeGroup, SystemClock, Timestamp};
+use raftsman_state_machine::Reply;
+use raftsman_state_machine::schema::command::JobPlan;
+
 use super::calls::Calls;
 use super::cluster::{Cluster, NODES};
 use super::coverage::RareEvent;
@@ -17,9 +21,6 @@ use super::leader_term::{LeaderTerm, Now};
 use super::pagination::PaginationCheck;
 use super::rng::Rng;
 use super::tracker::{FromTracker, Ms, ToTracker, Tracker};
-use crate::domain::{Clock, ExecutionId, Identity, Millis, NodeGroup, SystemClock, Timestamp};
-use crate::state_machine::Reply;
-use crate::state_machine::schema::command::JobPlan;
 
 const TRACKER_WAKE_INTERVAL: Ms = 100;
 /// The maximum error of a correct clock.

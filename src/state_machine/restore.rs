@@ -5,6 +5,8 @@
 //! All of this happens before the cluster's first entry and outside its log. Nodes that join later receive
 //! the resulting tables.
 
+use raftsman_domain::{JobId, Millis, Position, RunId, SessionId, Timestamp};
+
 use super::StateMachine;
 use super::index::active::Waiter;
 use super::lifecycle::end::{self, RunEnd};
@@ -18,7 +20,6 @@ use super::schema::row::{ActiveRun, FinalState, Recurrence, Row, SkipReason};
 use super::tables::base_store::BaseError;
 use super::tables::digest::Digest;
 use super::tables::transaction::{Change, IdGenerator};
-use crate::domain::{JobId, Millis, Position, RunId, SessionId, Timestamp};
 
 /// The time at which the schedule of id indexes starts: 2026-01-01T00:00:00Z, before the first release.
 const SCHEDULE_START: Timestamp = Timestamp::from_millis(1_767_225_600_000);

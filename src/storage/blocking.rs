@@ -43,7 +43,7 @@ pub(super) fn lower_thread_priority() {
 /// unprivileged process cannot raise the priority again.
 fn set_nice(nice: i32) {
     if let Err(error) = rustix::process::setpriority_process(None, nice) {
-        tracing::debug!(%error, "failed to lower the thread priority");
+        raftsman_log::debug!(%error, "failed to lower the thread priority");
     }
 }
 

@@ -9,13 +9,14 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use raftsman_state_machine::{BaseError, BaseStore};
+
 use super::data_dir::DataDir;
 use super::engine::Engines;
 use super::fatal::OnFatal;
 use super::log::{self, LogError, LogStore, SyncedPosition};
 use super::state::{StateError, StateStore};
 use super::{StoreError, files};
-use crate::state_machine::{BaseError, BaseStore};
 
 /// The name of a marker file in `log/` or `state/` that holds the corruption error found by a running node.
 /// Compaction also reads obsolete blocks, which startup does not verify. Without the marker, the node would
@@ -124,7 +125,7 @@ pub(super) fn with_damage_marker(dir: &Path, on_fatal: &OnFatal) -> OnFatal {
         if reports_corruption(why)
             && let Err(error) = files::replace_file(&marker, why.as_bytes())
         {
-            tracing::error!(%error, "failed to write the damage marker for the next startup");
+            raftsman_log::error!(%error, "failed to write the damage marker for the next startup");
         }
         on_fatal(why);
     })

@@ -12,7 +12,7 @@
 //! The node id is generated randomly when the directory is created. A wiped directory is therefore a new node
 //! without a vote or a log, so a node that lost its votes cannot vote twice in a term.
 //!
-//! The format is the cluster's feature level ([`crate::state_machine::schema::level`]). An older release rejects a
+//! The format is the cluster's feature level ([`raftsman_state_machine::schema::level`]). An older release rejects a
 //! directory with an unknown level, because it could apply the log differently from the other nodes.
 
 use std::fs;
@@ -21,14 +21,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use raftsman_platform::{DirectoryLock, permissions};
+use raftsman_state_machine::schema::level::{FIRST, NEWEST};
 use rustix::fs::statvfs;
 
 use super::files;
-pub use super::node_file::Repair;
 use super::node_file::{COPY, NAME as NODE, NodeFile};
 use super::types::NodeId;
-use crate::platform::{DirectoryLock, permissions};
-use crate::state_machine::schema::level::{FIRST, NEWEST};
+
+pub use super::node_file::Repair;
 
 /// Node ids stay below this bound, so that JSON parsers that read numbers as floats do not lose precision.
 const NODE_ID_END: u64 = 1 << 53;
@@ -193,7 +194,7 @@ impl DataDir {
     }
 
     pub(super) fn record_damage(&self, damage: String) {
-        tracing::warn!(damage, data_dir = %self.path.display(), "found damaged files");
+        raftsman_log::warn!(damage, data_dir = %self.path.display(), "found damaged files");
         self.damage_found.lock().push(damage);
     }
 

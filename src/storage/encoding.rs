@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::vote::RaftLeaderId;
+use raftsman_state_machine::schema::codec::CodecError;
 
 use super::types::{
     Entry, LogId, Membership, Node, NodeId, Payload, Proposal, SnapshotMeta, StoredMembership, Types, Vote,
     log_id,
 };
-use crate::state_machine::schema::codec::CodecError;
 
 type LeaderId = openraft::alias::LeaderIdOf<Types>;
 
@@ -325,9 +325,10 @@ fn require_bytes<'a>(
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::Timestamp;
+    use raftsman_state_machine::{Command, LogEntry};
+
     use super::*;
-    use crate::domain::Timestamp;
-    use crate::state_machine::{Command, LogEntry};
 
     fn hex(bytes: &[u8]) -> String {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()

@@ -11,8 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-
-use crate::state_machine::{BaseError, BaseStore, RawRow, WriteBuffer};
+use raftsman_state_machine::{BaseError, BaseStore, RawRow, WriteBuffer};
 
 /// A failure of the log database. It stops the node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -14,7 +14,7 @@ pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
 /// disk again.
 pub fn abort_process() -> OnFatal {
     Arc::new(|why| {
-        tracing::error!(why, "fatal error; stopping this node");
+        raftsman_log::error!(why, "fatal error; stopping this node");
         eprintln!("raftsman: fatal error; stopping this node: {why}");
         std::process::abort()
     })

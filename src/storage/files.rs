@@ -48,7 +48,7 @@ pub(super) fn remove_dir(path: &Path) {
     match fs::remove_dir_all(path) {
         Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => tracing::warn!(path = %path.display(), %error, "failed to remove a directory"),
+        Err(error) => raftsman_log::warn!(path = %path.display(), %error, "failed to remove a directory"),
     }
 }
 

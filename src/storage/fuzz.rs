@@ -13,7 +13,7 @@ use super::snapshot::Manifest;
 use super::snapshot::{CHUNK_BYTES_MAX, SnapshotChunk, SnapshotReceiver};
 
 /// Fuzzes the decoders. The first byte selects the type, and the remaining bytes are its encoding.
-pub(crate) fn encoding(data: &[u8]) {
+pub fn encoding(data: &[u8]) {
     let Some((which, rest)) = data.split_first() else { return };
     let bytes = || Bytes::copy_from_slice(rest);
     match which % 6 {
@@ -45,7 +45,7 @@ fn check_round_trip<T: PartialEq + std::fmt::Debug, E: std::fmt::Debug>(
 
 /// Fuzzes the manifest decoder. A valid checksum is appended, because decoding stops immediately at an
 /// invalid one.
-pub(crate) fn manifest(data: &[u8]) {
+pub fn manifest(data: &[u8]) {
     let mut bytes = data.to_vec();
     bytes.extend_from_slice(&crc32fast::hash(data).to_be_bytes());
     check_round_trip(bytes.into(), Manifest::decode, Manifest::encode);
@@ -54,7 +54,7 @@ pub(crate) fn manifest(data: &[u8]) {
 
 /// Feeds arbitrary chunks to a snapshot receiver, and checks that it leaves no files behind.
 #[cfg(feature = "server")]
-pub(crate) fn snapshot(data: &[u8]) {
+pub fn snapshot(data: &[u8]) {
     let home = tempfile::tempdir().expect("failed to create a temporary directory");
     let path = home.path().join("receiving");
     let engines = Arc::new(super::RocksEngines);

@@ -9,8 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
-
-use crate::state_machine::{BaseError, BaseStore, RawRow};
+use raftsman_state_machine::{BaseError, BaseStore, RawRow};
 
 #[derive(Debug, Default)]
 pub struct MemBase {

@@ -12,6 +12,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use openraft::storage::RaftLogStorage;
+use raftsman_domain::Timestamp;
+use raftsman_state_machine::{BaseError, IdFloor, Inventory, NoIdsLeft, RawRow, StateMachine};
 
 use super::blocking::blocking;
 use super::data_dir::{DataDir, DataDirError, UnfinishedDir};
@@ -22,8 +24,6 @@ use super::salvage::Salvage;
 use super::state::{DurableIndex, StateError, StateStore, load_state};
 use super::types::{LogId, Membership, Node, NodeId, Payload, StoredMembership, Vote, log_id};
 use super::{RocksEngines, StateOptions, StoreError, open_intact, startup_repair};
-use crate::domain::Timestamp;
-use crate::state_machine::{BaseError, IdFloor, Inventory, NoIdsLeft, RawRow, StateMachine};
 
 /// The margin added to the last known term. It is far more terms than a cluster goes through in its lifetime.
 const TERM_MARGIN: u64 = 1_000_000;
@@ -308,7 +308,7 @@ fn engines() -> Arc<dyn Engines> {
 /// Returns a handler that logs a fatal error without aborting the process. The caller receives the error as a
 /// result.
 fn log_fatal_error() -> OnFatal {
-    Arc::new(|why| tracing::error!(why, "the data directory cannot be used"))
+    Arc::new(|why| raftsman_log::error!(why, "the data directory cannot be used"))
 }
 
 fn random_cluster_id() -> String {

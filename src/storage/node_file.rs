@@ -8,13 +8,13 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use raftsman_state_machine::schema::level::{FIRST, NEWEST};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::data_dir::DataDirError;
 use super::files;
 use super::types::NodeId;
-use crate::state_machine::schema::level::{FIRST, NEWEST};
 
 pub(super) const NAME: &str = "node.json";
 pub(super) const COPY: &str = "node.copy";

@@ -102,7 +102,7 @@ fn intact_state(
 fn readable_log(dir: &Path) -> Option<Arc<dyn LogEngine>> {
     let open = || RocksEngines.read_log(dir);
     let opened = open().or_else(|_| rocks::reconstruct_log(dir).and_then(|()| open()));
-    opened.inspect_err(|error| tracing::warn!(%error, "the damaged log is completely unreadable")).ok()
+    opened.inspect_err(|error| raftsman_log::warn!(%error, "the damaged log is completely unreadable")).ok()
 }
 
 /// Copies a directory tree. SST and blob files are immutable, so they are hard-linked. `from` need not exist.

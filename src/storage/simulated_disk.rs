@@ -19,11 +19,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use raftsman_state_machine::{BaseError, BaseStore, RawRow, WriteBuffer};
 use tokio::time::Instant;
 
 use super::engine::{Change, EngineError, Engines, IoMode, LogEngine, Records, StateEngine, SyncTask};
 use super::files::OwnedDir;
-use crate::state_machine::{BaseError, BaseStore, RawRow, WriteBuffer};
 
 /// The name of the only file in a checkpoint.
 const TABLE: &str = "000001.sst";

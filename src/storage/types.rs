@@ -8,11 +8,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftsman_state_machine::LogEntry;
+use raftsman_state_machine::schema::codec::{self, CodecError};
 
-use crate::state_machine::LogEntry;
-use crate::state_machine::schema::codec::{self, CodecError};
-
-pub use crate::state_machine::Applied;
+pub use raftsman_state_machine::Applied;
 
 openraft::declare_raft_types!(
     /// Raftsman's choice of openraft's types.

@@ -8,14 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use raftsman_domain::{ExecutionId, Timestamp, TraceContext};
+use raftsman_protocol::{pb, read_timestamp};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::workflow::{OutputSlot, WorkflowLink};
 use super::{BizLogger, Journal};
-use crate::domain::{ExecutionId, Timestamp, TraceContext};
-use crate::protocol::{pb, read_timestamp};
 
 /// The reason why an execution is asked to stop.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -26,17 +26,17 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::serve::{IncomingStream, Listener};
+use raftsman_connection::Token;
+use raftsman_domain::FieldError;
+use raftsman_net::http_guard::{self, AllowedHosts, OriginAccess};
+use raftsman_net::tls::{Incoming, Port};
+use raftsman_platform::{Probe, ProcessInfo};
+use raftsman_protocol::{ANY_IDENTITY, LtsResponse, Reason, lts_parameters};
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::handle::{TaskTrackerHandle, TaskTrackerState};
-use crate::connection::Token;
-use crate::domain::FieldError;
-use crate::net::http_guard::{self, AllowedHosts, OriginAccess};
-use crate::net::tls::{Incoming, Port};
-use crate::platform::{self, Probe, ProcessInfo};
-use crate::protocol::{ANY_IDENTITY, LtsResponse, Reason, lts_parameters};
 
 /// The maximum size of a request body, which holds only the parameters of one command.
 const BODY_BYTES_MAX: usize = 64 << 10;
@@ -111,7 +111,7 @@ pub(super) async fn serve(
     names: EndpointIdentity,
     shutdown: CancellationToken,
 ) {
-    let host_name = platform::host();
+    let host_name = raftsman_platform::host();
     let extra = names.hosts.iter().map(String::as_str);
     let hosts = AllowedHosts::new([names.identity.as_str(), &host_name], extra, "--http-host");
     let endpoint = Endpoint { handle, probe, identity: names.identity.into(), token: names.token };
@@ -131,7 +131,7 @@ pub(super) async fn serve(
     if let Err(error) =
         axum::serve(listening, router).with_graceful_shutdown(shutdown.cancelled_owned()).await
     {
-        tracing::error!(%error, "the http endpoint failed");
+        raftsman_log::error!(%error, "the http endpoint failed");
     }
 }
 
@@ -312,7 +312,8 @@ async fn metrics(State(endpoint): State<Endpoint>) -> Result<Response, Response>
 }
 
 /// The names and help texts of a TaskTracker's gauges, as listed in `docs/reference/metrics.md`.
-pub(crate) const GAUGES: [(&str, &str); 8] = [
+#[doc(hidden)]
+pub const GAUGES: [(&str, &str); 8] = [
     ("raftsman_tasktracker_slots", "Maximum number of concurrent executions"),
     ("raftsman_tasktracker_slots_free", "Additional executions that the TaskTracker would accept now"),
     ("raftsman_tasktracker_running", "Running executions"),
@@ -401,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn the_names_of_the_metrics_are_pinned() {
+    fn metric_names_match_the_golden_file() {
         let state = TaskTrackerState { slots: 4, paused: Some("busy".into()), ..TaskTrackerState::default() };
         let text = exposition(&state, &ProcessInfo::default());
         let names: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();

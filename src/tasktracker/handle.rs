@@ -1,11 +1,11 @@
 //! [`TaskTrackerHandle`], which controls a running TaskTracker by sending messages to its main loop. No state
 //! is shared with the loop.
 
+use raftsman_domain::FieldError;
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot};
 
 use super::CONCURRENCY_MAX;
-use crate::domain::FieldError;
 
 /// The capacity of the main loop's request queue. Senders wait when it is full.
 pub(super) const CONTROL_REQUESTS_MAX: usize = 64;
@@ -121,5 +121,11 @@ impl TaskTrackerHandle {
         let (reply, response) = oneshot::channel();
         self.0.send(ControlRequest::GetState(reply)).await.map_err(|_| HandleError::Gone)?;
         response.await.map_err(|_| HandleError::Gone)
+    }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    pub async fn set_slots(&self, slots: u32) -> Result<(), HandleError> {
+        self.set_concurrency(slots).await
     }
 }

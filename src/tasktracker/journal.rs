@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use raftsman_domain::{BizLogLevel, BizLogLine, Clock, ExecutionId};
+use raftsman_protocol::{line_to_wire, pb};
 use tokio::sync::Notify;
 
 use super::excerpt::excerpt;
-use crate::domain::{BizLogLevel, BizLogLine, Clock, ExecutionId};
-use crate::protocol::{line_to_wire, pb};
 
 /// The log size limit per execution, unless the session sets another.
 pub(super) const LINES_BYTES_DEFAULT: u64 = 64 << 10;
@@ -196,8 +196,9 @@ fn cost(text: &str) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::SystemClock;
+
     use super::*;
-    use crate::domain::SystemClock;
 
     fn texts(lines: &[pb::BizLogLine]) -> Vec<(u64, &str)> {
         lines.iter().map(|line| (line.number, line.text.as_str())).collect()

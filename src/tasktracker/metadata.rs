@@ -4,8 +4,9 @@
 //! Released names never change. A field that has no value for a job is omitted. Params are not in the table,
 //! because the submitter chooses their names.
 
+use raftsman_domain::Timestamp;
+
 use super::JobContext;
-use crate::domain::Timestamp;
 
 /// One field of an execution's metadata.
 pub(super) struct MetadataField {

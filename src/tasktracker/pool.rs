@@ -13,6 +13,9 @@ use std::sync::Arc;
 use anyhow::anyhow;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
+use raftsman_connection::with_trace;
+use raftsman_domain::{Clock, ExecutionId, Outcome, Timestamp};
+use raftsman_protocol::{pb, read_duration, read_timestamp};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -23,9 +26,6 @@ use super::middleware::{self, Middleware};
 use super::runner::{is_failure, outcome, within_limit};
 use super::workflow::WorkflowLink;
 use super::{JobContext, JobError, JobResult, Journal, RawRunner, StopCause};
-use crate::connection::with_trace;
-use crate::domain::{Clock, ExecutionId, Outcome, Timestamp};
-use crate::protocol::{pb, read_duration, read_timestamp};
 
 /// How an execution ended.
 #[derive(Clone, Debug)]
@@ -127,8 +127,12 @@ impl RunnerPool {
         stop: Arc<StopSignal>,
         now: Timestamp,
     ) -> impl Future<Output = JobResult<Bytes>> + Send + 'static + use<> {
-        let span =
-            tracing::info_span!("job", job = push.job_id, run = push.run_id, execution = push.execution_id);
+        let span = raftsman_log::info_span!(
+            "job",
+            job = push.job_id,
+            run = push.run_id,
+            execution = push.execution_id
+        );
         let timeout = push.run_timeout.and_then(|span| read_duration(span).ok());
         let start_at = push.start_at.and_then(|at| read_timestamp(at).ok()).unwrap_or(now);
         let begin = Instant::now() + start_at.since(now).into();
@@ -197,7 +201,7 @@ async fn until_killed(
     };
     // Destructors in user code can panic too.
     if std::panic::catch_unwind(AssertUnwindSafe(move || drop(running))).is_err() {
-        tracing::error!("an execution panicked while it was dropped");
+        raftsman_log::error!("an execution panicked while it was dropped");
     }
     result
 }
@@ -209,7 +213,7 @@ fn conclude(result: JobResult<Bytes>, logged: Option<&pb::JobPush>) -> Outcome {
             && is_failure(error)
         {
             // The debug format has the causes and, with RUST_BACKTRACE=1, the stack.
-            tracing::error!(
+            raftsman_log::error!(
                 kind = push.kind,
                 run = push.run_id,
                 attempt = push.attempt,
@@ -231,10 +235,11 @@ fn panicked(panic: &(dyn Any + Send)) -> anyhow::Error {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{Action, BizLogLevel, Millis, SystemClock};
+    use raftsman_protocol::{Payload, timestamp};
+
     use super::super::{JobRunner, runner::TypedRunner};
     use super::*;
-    use crate::domain::{Action, BizLogLevel, Millis, SystemClock};
-    use crate::protocol::{Payload, timestamp};
 
     #[derive(serde::Serialize, serde::Deserialize)]
     struct Order {

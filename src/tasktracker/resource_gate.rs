@@ -8,8 +8,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::domain::FieldError;
-use crate::platform::MachineInfo;
+use raftsman_domain::FieldError;
+use raftsman_platform::MachineInfo;
 
 /// The interval between samples of the host.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);

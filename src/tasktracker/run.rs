@@ -6,6 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raftsman_connection::{Backoff, ClusterConnection, ClusterView, FailStore, Leader, Target};
+use raftsman_domain::{Clock, Millis, Timestamp};
+use raftsman_fault_injection::failpoint::failpoint;
+use raftsman_platform::{MachineInfo, Probe};
+use raftsman_protocol::{pb, timestamp};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -17,12 +22,6 @@ use super::stored_results::{self, Recovered};
 use super::stream::{Stream, StreamEvent};
 use super::sync_timer::SyncTimer;
 use super::{Hooks, Journal, TaskTrackerError};
-use crate::connection::{Backoff, ClusterConnection, ClusterView, FailStore, Leader, Target};
-use crate::domain::{Clock, Millis, Timestamp};
-use crate::fault_injection::failpoint::failpoint;
-use crate::fault_injection::planted::{self, Bug};
-use crate::platform::{MachineInfo, Probe};
-use crate::protocol::{pb, timestamp};
 
 /// The capacity of the queue of messages from the cluster.
 const INBOX_MAX: usize = 256;
@@ -137,10 +136,7 @@ pub(super) async fn run(
     let mut ends = parts.ends;
     let (events, mut inbox) = mpsc::channel(INBOX_MAX);
     let drain_timeout = parts.drain_timeout.into();
-    let recovered = match planted::is(Bug::OwedNotReadAtStart) {
-        true => Recovered::default(),
-        false => Recovered::from_store(&parts.store),
-    };
+    let recovered = Recovered::from_store(&parts.store);
     let now = Instant::now();
     let (mut orders, mut gate) = (parts.orders, parts.gate);
     let mut load_checks = tokio::time::interval(resource_gate::PERIOD);
@@ -260,17 +256,17 @@ impl EventLoop {
             }
         }
         if !records.is_empty() {
-            failpoint!("tracker::before_keep");
+            failpoint("tracker::before_keep");
             self.syncs.record_written(records.iter().map(|(number, _)| *number), Instant::now());
             if let Err(error) = self.store.put(records) {
-                tracing::error!(%error, "failed to save a result in the FailStore; it is lost if this process exits now");
+                raftsman_log::error!(%error, "failed to save a result in the FailStore; it is lost if this process exits now");
             }
             // Log lines are written second, so that results take precedence when space is short.
             if let Err(error) = self.store.put(lines) {
-                tracing::warn!(%error, "failed to save job log lines in the FailStore; they are lost if this process \
+                raftsman_log::warn!(%error, "failed to save job log lines in the FailStore; they are lost if this process \
                  exits now");
             }
-            failpoint!("tracker::after_keep");
+            failpoint("tracker::after_keep");
         }
         others
     }
@@ -278,7 +274,7 @@ impl EventLoop {
     fn perform(&mut self, effect: Effect, more: &mut Vec<Effect>) -> Result<(), TaskTrackerError> {
         match effect {
             Effect::Send(message) => {
-                failpoint!("tracker::before_send");
+                failpoint("tracker::before_send");
                 if let Some(Err(why)) = self.stream.as_ref().map(|stream| stream.send(message)) {
                     self.drop_stream(&why, more);
                 }
@@ -288,13 +284,13 @@ impl EventLoop {
             Effect::Kill(execution) => self.pool.kill(execution),
             save @ (Effect::SaveResult(_) | Effect::SaveLines(_)) => drop(self.persist_results(vec![save])),
             Effect::RemoveResults(executions) => {
-                failpoint!("tracker::before_forget");
+                failpoint("tracker::before_forget");
                 if let Err(error) =
                     self.store.remove(executions.into_iter().flat_map(stored_results::record_keys))
                 {
-                    tracing::warn!(%error, "failed to remove results from the FailStore; they will be sent again");
+                    raftsman_log::warn!(%error, "failed to remove results from the FailStore; they will be sent again");
                 }
-                failpoint!("tracker::after_forget");
+                failpoint("tracker::after_forget");
             }
             Effect::LimitLines(bytes) => self.journal.set_bytes_max(bytes),
             Effect::Reopen { why, after } => {
@@ -324,7 +320,7 @@ impl EventLoop {
         let due = self.next_stream().filter(|(at, _)| *at <= Instant::now());
         let Some((_, target)) = due else { return };
         self.streams_opened += 1;
-        tracing::debug!(?target, "opening a session");
+        raftsman_log::debug!(?target, "opening a session");
         self.stream = Some(Stream::open(self.streams_opened, target, self.events.clone()));
         self.on(Event::Opened, effects);
     }
@@ -332,7 +328,7 @@ impl EventLoop {
     /// Drops the current stream and schedules the next one after a backoff delay.
     fn drop_stream(&mut self, why: &str, effects: &mut Vec<Effect>) {
         if let Some(stream) = self.stream.take() {
-            tracing::info!(target = ?stream.target, why, "session stream ended");
+            raftsman_log::info!(target = ?stream.target, why, "session stream ended");
             self.open_at = Instant::now() + self.backoff.next_delay();
             if stream.target.leads {
                 self.relay_at = Instant::now() + RELAY_AFTER;
@@ -404,7 +400,7 @@ impl EventLoop {
         if ended.is_empty() {
             return;
         }
-        failpoint!("tracker::ended");
+        failpoint("tracker::ended");
         self.collect_output(effects);
         for end in ended.drain(..) {
             let lines = self.pool.remove(end.execution);
@@ -429,7 +425,7 @@ impl EventLoop {
         if let Some(file) = self.store.unsynced() {
             tokio::task::spawn_blocking(move || {
                 if let Err(error) = file.sync_data() {
-                    tracing::error!(%error, "failed to sync the FailStore; results may be lost if the host crashes");
+                    raftsman_log::error!(%error, "failed to sync the FailStore; results may be lost if the host crashes");
                 }
             });
         }
@@ -438,12 +434,12 @@ impl EventLoop {
     fn on_request(&mut self, order: ControlRequest, effects: &mut Vec<Effect>) {
         match order {
             ControlRequest::SetConcurrency(slots) => {
-                tracing::info!(slots, "concurrency changed");
+                raftsman_log::info!(slots, "concurrency changed");
                 self.on(Event::Concurrency(slots), effects);
             }
             ControlRequest::Terminate { id, reason, reply } => {
                 let matched = self.session.terminate(&id, &reason, self.now(), effects);
-                tracing::info!(which = id, reason, meant = matched, "termination requested");
+                raftsman_log::info!(which = id, reason, meant = matched, "termination requested");
                 // The requester may have stopped waiting. The termination takes effect regardless.
                 let _ = reply.send(matched);
             }
@@ -459,14 +455,14 @@ impl EventLoop {
         let Some((gate, sample_host)) = gate else { return };
         match gate.observe(&sample_host()) {
             Some(GateChange::Close(why)) => {
-                tracing::warn!(
+                raftsman_log::warn!(
                     why,
                     "paused: host resource usage is above the threshold; not accepting new jobs"
                 );
                 self.on(Event::Pause(Some(why)), effects);
             }
             Some(GateChange::Open) => {
-                tracing::info!("resumed: host resource usage is back below the threshold");
+                raftsman_log::info!("resumed: host resource usage is back below the threshold");
                 self.on(Event::Pause(None), effects);
             }
             None => {}
@@ -478,7 +474,7 @@ impl EventLoop {
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, stream.close()).await;
         }
         if let Err(error) = self.store.sync() {
-            tracing::error!(%error, "failed to sync the FailStore; results may be lost if the host crashes");
+            raftsman_log::error!(%error, "failed to sync the FailStore; results may be lost if the host crashes");
         }
     }
 }

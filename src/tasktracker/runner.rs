@@ -10,12 +10,12 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raftsman_domain::{Action, Millis, Outcome, limits};
+use raftsman_protocol::Payload;
 use serde::Serialize;
 
 use super::JobContext;
 use super::excerpt::excerpt;
-use crate::domain::{Action, Millis, Outcome, limits};
-use crate::protocol::Payload;
 
 /// The return type of a runner. `?` converts any standard error.
 pub type JobResult<T = ()> = Result<T, anyhow::Error>;

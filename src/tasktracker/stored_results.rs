@@ -6,9 +6,8 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-
-use crate::connection::FailStore;
-use crate::protocol::pb;
+use raftsman_connection::FailStore;
+use raftsman_protocol::pb;
 
 /// The flag in the key of a log lines record. Execution ids are log positions and never reach this bit.
 const LINES_FLAG: u64 = 1 << 63;

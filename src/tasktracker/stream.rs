@@ -1,16 +1,15 @@
 //! The gRPC stream of a session: a task that reads the cluster's messages, and a bounded queue of outgoing
 //! messages.
 
+use pb::session_request::Message as ToCluster;
+use pb::session_response::Message as FromCluster;
+use pb::task_tracker_service_client::TaskTrackerServiceClient;
+use raftsman_connection::{MESSAGE_BYTES_MAX, Target};
+use raftsman_protocol::{Reason, RpcError, is_connection_lost, pb};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
-
-use crate::connection::{MESSAGE_BYTES_MAX, Target};
-use crate::protocol::{Reason, RpcError, is_connection_lost, pb};
-use pb::session_request::Message as ToCluster;
-use pb::session_response::Message as FromCluster;
-use pb::task_tracker_service_client::TaskTrackerServiceClient;
 
 /// The capacity of the outgoing queue. A full queue means that the connection is stalled. The stream is then
 /// replaced, and the new one resends all important messages.

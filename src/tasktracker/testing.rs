@@ -24,18 +24,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raftsman_domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
+use raftsman_domain::{Action, BizLogLevel, Clock, ExecutionId, Item, Millis, Outcome, SystemClock};
+use raftsman_protocol::{JSON, Payload, duration, pb};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
-
-pub use super::test_cluster::TestCluster;
 
 use super::pool::{EndedExecution, RunnerPool, Runners};
 use super::runner::TypedRunner;
 use super::workflow::{InMemory, WorkflowLink};
 use super::{JobRunner, Journal, RawRunner, StopCause, TaskTrackerBuilder};
-use crate::domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
-use crate::domain::{Action, BizLogLevel, Clock, ExecutionId, Item, Millis, Outcome, SystemClock};
-use crate::protocol::{JSON, Payload, duration, pb};
+
+pub use super::test_cluster::TestCluster;
 
 /// The id of every test execution.
 const EXECUTION: u64 = 42 << 20;
@@ -118,7 +118,7 @@ impl Tester {
         let (ends, mut ended) = mpsc::channel(1);
         let mut pool = RunnerPool::new(self.runners.clone(), Arc::clone(&journal), clock, link, ends);
         let execution = ExecutionId::from_u64(EXECUTION);
-        let timeout = job.push.run_timeout.and_then(|span| crate::protocol::read_duration(span).ok());
+        let timeout = job.push.run_timeout.and_then(|span| raftsman_protocol::read_duration(span).ok());
         let mut push = job.push;
         let payload = std::mem::take(&mut push.payload);
         pool.start(Arc::new(push), payload);
@@ -289,9 +289,10 @@ impl TestOutcome {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::tasktracker::{JobContext, JobError, JobResult, RawRun, TaskTracker};
     use std::sync::atomic::{AtomicU32, Ordering};
+
+    use super::*;
+    use crate::{JobContext, JobError, JobResult, RawRun, TaskTracker};
 
     #[derive(serde::Serialize, serde::Deserialize)]
     struct Order {

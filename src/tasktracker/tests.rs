@@ -2,6 +2,12 @@
 
 use std::sync::Mutex as StdMutex;
 
+use pb::leadership_service_server::LeadershipServiceServer;
+use pb::session_request::Message as ToCluster;
+use pb::session_response::Message as FromCluster;
+use pb::task_tracker_service_server::{TaskTrackerService, TaskTrackerServiceServer};
+use raftsman_connection::testing::{FakeLeadership, FakeServer};
+use raftsman_protocol::{RpcError, pb};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Server;
@@ -10,12 +16,6 @@ use tonic::{Request, Response, Status, Streaming};
 #[cfg(feature = "cli")]
 use super::context::StopSignal;
 use super::*;
-use crate::connection::tests::{FakeLeadership, FakeServer};
-use crate::protocol::{RpcError, pb};
-use pb::leadership_service_server::LeadershipServiceServer;
-use pb::session_request::Message as ToCluster;
-use pb::session_response::Message as FromCluster;
-use pb::task_tracker_service_server::{TaskTrackerService, TaskTrackerServiceServer};
 
 mod control;
 mod workflow;
@@ -37,14 +37,14 @@ pub(super) fn context_with(params: &[(&str, &str)]) -> (JobContext, Arc<Journal>
         content_type: "text/plain".into(),
         params: params.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
         attempt: 1,
-        planned_time: Some(crate::protocol::timestamp(
+        planned_time: Some(raftsman_protocol::timestamp(
             "2031-04-05T06:07:08.009Z".parse().expect("the timestamp is valid"),
         )),
         ..Default::default()
     };
     let journal = Arc::new(Journal::new(Arc::new(SystemClock), BizLogLevel::Debug));
     let stop = Arc::new(StopSignal::default());
-    journal.open(crate::domain::ExecutionId::from_u64(push.execution));
+    journal.open(raftsman_domain::ExecutionId::from_u64(push.execution));
     let link = WorkflowLink::in_memory("w1", Arc::default());
     let context = JobContext::new(Arc::new(push), Arc::clone(&stop), Arc::clone(&journal), None, link);
     (context, journal, stop)
@@ -129,7 +129,6 @@ struct FakeTrackerService {
     calls: Arc<StdMutex<workflow::WorkflowCalls>>,
 }
 
-#[tonic::async_trait]
 impl TaskTrackerService for FakeTrackerService {
     type SessionStream = ReceiverStream<Result<pb::SessionResponse, Status>>;
     async fn session(

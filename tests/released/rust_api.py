@@ -25,7 +25,7 @@ HEADER = """\
 PUBLIC_PATHS = [
     (r"^(?:core|alloc|std)::(\w+)::(?:\w+::)*", r"std::\1::"),
     (r"^std::(?!fmt|io)\w+::(Option|Result|String|Vec|Box|From|Into|Clone|Copy|Default|Send|Sync|Sized|PartialEq|Eq)$", r"\1"),
-    (r"^(bytes|prost|prost_types|serde_json)::(?:\w+::)*", r"\1::"),
+    (r"^(bytes|prost::encoding|prost|prost_types|serde_json)::(?:\w+::)*", r"\1::"),
     (r"^(jiff::civil|tokio::time|tonic::client|tonic::transport|tonic::codec)::(?:\w+::)*", r"\1::"),
     (r"^(?:http_body|tower_service)::", "tonic::codegen::"),
     (r"^http::", "tonic::codegen::http::"),
@@ -123,6 +123,9 @@ class Api:
                 for member in map(self.items.__getitem__, block["items"]):
                     yield from self.member(f"<{self.self_type}>::{raw(member['name'])}", member, [block["generics"]])
             elif is_promised(path, trait, block):
+                # A bound cannot have an elided lifetime.
+                if re.search(r"&(?!')", trait):
+                    trait = "for<'any> " + re.sub(r"&(?!')", "&'any ", trait)
                 traits.setdefault((self.self_type, json.dumps(block["generics"])), []).append(trait)
         for index, ((self.self_type, encoded), names) in enumerate(traits.items()):
             generics = json.loads(encoded)
@@ -175,6 +178,9 @@ class Api:
                         predicates.append(f"{lifetime}: {' + '.join(others)}")
         declared.sort(key=lambda parameter: not parameter.startswith("'"))
         where = f" where {', '.join(predicates)}" if predicates else ""
+        if name == "with_interceptor":
+            # In this method of tonic's clients, T has two traits with an Error type.
+            where = where.replace(" T::Error", " <T as tonic::client::GrpcService<tonic::body::Body>>::Error")
         return f"fn {name}{angled(declared)}({', '.join(parameters)}){where} {{ {body} }}"
 
     def inferred(self, declared: Json | None) -> str:
@@ -271,7 +277,7 @@ def angled(arguments: list[str]) -> str:
 
 
 def raw(name: str) -> str:
-    return f"r#{name}" if name in ("type", "for", "match", "ref", "in", "override") else name
+    return f"r#{name}" if name in ("type", "for", "match", "ref", "in", "override", "return") else name
 
 
 if __name__ == "__main__":

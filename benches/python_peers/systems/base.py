@@ -5,15 +5,18 @@ import signal
 import sys
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any, TypeVar
 
-from python_harness.processes import Processes
+from python_kit import CommandError, Processes, wait_until
 
 from ..settings import Settings
 
 T = TypeVar("T")
+
+#: An idle server shuts down within this time. Its data is discarded, so it is then killed.
+STOP_TIMEOUT_SECONDS = 3
 
 
 class System(ABC):
@@ -66,9 +69,18 @@ class System(ABC):
     def start_worker(self) -> None:
         self.workers.spawn("worker", sys.executable, "-m", "python_peers.worker", self.settings.to_json())
 
+    def wait_for_success(self, description: str, attempt: Callable[[], object]) -> None:
+        """Repeats a command or request until the starting server accepts it. It fails at once if a server exits."""
+
+        def succeeds() -> bool:
+            attempt()
+            return True
+
+        wait_until(succeeds, description, pause_seconds=0.1, tolerate=(OSError, CommandError), check=self.servers.check_running)
+
     def stop(self) -> None:
-        self.workers.stop(self.stop_signal)
-        self.servers.stop(self.stop_signal)
+        self.workers.stop(self.stop_signal, STOP_TIMEOUT_SECONDS)
+        self.servers.stop(self.stop_signal, STOP_TIMEOUT_SECONDS)
 
     def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
         if not self.blocking:

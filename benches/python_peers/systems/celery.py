@@ -4,8 +4,7 @@ from importlib.metadata import version
 from typing import Any
 
 import celery
-from python_harness.ports import HOST
-from python_harness.processes import output
+from python_kit import HOST, run
 
 from ..installation import CONDA
 from ..job import work
@@ -27,7 +26,7 @@ class Celery(System):
         self.work, self.total = self.app.task(name="work")(work), self.app.task(name="total")(total)
 
     def versions(self) -> str:
-        redis = output(CONDA / "redis-server", "--version").split()[2].removeprefix("v=")
+        redis = run(CONDA / "redis-server", "--version").split()[2].removeprefix("v=")
         return f"celery {version('celery')} ({self.options.celery_pool} pool), Redis {redis} (appendfsync {self.options.redis_fsync})"
 
     def start(self) -> None:

@@ -6,8 +6,7 @@ from importlib.metadata import version
 from typing import Any
 
 from dbos import DBOS, DBOSClient
-from python_harness.ports import HOST
-from python_harness.processes import output
+from python_kit import HOST, run, wait_until
 
 from ..installation import AS_POSTGRES_USER, CONDA, POSTGRES_UID
 from ..job import work
@@ -24,7 +23,7 @@ class Dbos(System):
         return f"postgresql://bench@{HOST}:{self.settings.ports[0]}/bench"
 
     def versions(self) -> str:
-        postgres = output(CONDA / "postgres", "--version").split()[-1]
+        postgres = run(CONDA / "postgres", "--version").split()[-1]
         return f"dbos {version('dbos')} (polling every {self.options.dbos_poll * 1000:g} ms), PostgreSQL {postgres}"
 
     def start(self) -> None:
@@ -32,11 +31,11 @@ class Dbos(System):
         data.mkdir()
         if AS_POSTGRES_USER:
             os.chown(data, POSTGRES_UID, POSTGRES_UID)
-        output(CONDA / "initdb", "-D", data, "-U", "bench", "-A", "trust", "-E", "UTF8", "--locale=C", **AS_POSTGRES_USER)
+        run(CONDA / "initdb", "-D", data, "-U", "bench", "-A", "trust", "-E", "UTF8", "--locale=C", **AS_POSTGRES_USER)
         self.servers.spawn("postgres", CONDA / "postgres", "-D", data, *address, "-k", "", **AS_POSTGRES_USER)
-        self.servers.retry(lambda: output(CONDA / "createdb", *address, "-U", "bench", "bench"))
+        self.wait_for_success("the database is created", lambda: run(CONDA / "createdb", *address, "-U", "bench", "bench"))
         self.start_worker()
-        self.workers.retry((self.folder / "launched").stat)
+        wait_until((self.folder / "launched").exists, "the worker has started", check=self.workers.check_running)
 
     def run_worker(self) -> None:
         poll_seconds = self.options.dbos_poll

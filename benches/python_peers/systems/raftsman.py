@@ -5,7 +5,7 @@ from typing import Any
 
 import raftsman
 from python_harness.cluster import Cluster, ClusterOptions
-from python_harness.processes import output
+from python_kit import run
 
 from ..job import work
 from ..settings import RESULT_TIMEOUT_SECONDS, SLOTS, STEPS
@@ -19,10 +19,10 @@ class Raftsman(System):
         return self.folder / "addresses"
 
     def versions(self) -> str:
-        return f"{output(self.options.binary, '--version')}, 3 nodes"
+        return f"{run(self.options.binary, '--version').strip()}, 3 nodes"
 
     def start(self) -> None:
-        cluster = Cluster(Path(self.options.binary), self.folder, ClusterOptions(ports=self.options.server_ports))
+        cluster = Cluster(Path(self.options.binary), self.folder, ClusterOptions())
         self.servers = cluster.processes
         cluster.start()
         cluster.initialize()
@@ -30,7 +30,7 @@ class Raftsman(System):
         self.start_worker()
 
     def run_worker(self) -> None:
-        tracker = raftsman.TaskTracker(slots=SLOTS, access=raftsman.Access(addresses=self.addresses_file.read_text()))
+        tracker = raftsman.TaskTracker(concurrency=SLOTS, access=raftsman.Access(addresses=self.addresses_file.read_text()))
         tracker.job("work")(work)
 
         @tracker.job("numbers")

@@ -8,8 +8,7 @@ from importlib.metadata import version
 from typing import Any
 
 import restate
-from python_harness.ports import HOST
-from python_harness.processes import output
+from python_kit import HOST, run
 
 from ..installation import RESTATE
 from ..isolation import RESTATE_NEEDS_NAMESPACE, is_isolated
@@ -58,7 +57,7 @@ class Restate(System):
         self.ingress_port, self.admin_port, self.fabric_port, self.service_port = settings.ports
 
     def versions(self) -> str:
-        return f"restate-sdk {version('restate-sdk')}, {output(RESTATE, '--version')}, 1 node"
+        return f"restate-sdk {version('restate-sdk')}, {run(RESTATE, '--version').strip()}, 1 node"
 
     def start(self) -> None:
         config = self.folder / "restate.toml"
@@ -82,8 +81,9 @@ class Restate(System):
         self.workers.wait_for_port(self.service_port)
         body = json.dumps({"uri": f"http://{HOST}:{self.service_port}"}).encode()
         register = urllib.request.Request(f"http://{HOST}:{self.admin_port}/deployments", body, {"content-type": "application/json"})
-        self.servers.retry(lambda: urllib.request.urlopen(register, timeout=10).close())
-        self.servers.retry(lambda: urllib.request.urlopen(f"http://{HOST}:{self.ingress_port}/restate/health", timeout=10).close())
+        self.wait_for_success("the service is registered", lambda: urllib.request.urlopen(register, timeout=10).close())
+        health = f"http://{HOST}:{self.ingress_port}/restate/health"
+        self.wait_for_success("Restate is healthy", lambda: urllib.request.urlopen(health, timeout=10).close())
 
     def run_worker(self) -> None:
         # This turns the access log off, because no other worker logs a line per job.

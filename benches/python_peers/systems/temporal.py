@@ -7,8 +7,7 @@ from datetime import timedelta
 from importlib.metadata import version
 from typing import Any
 
-from python_harness.ports import HOST
-from python_harness.processes import output
+from python_kit import HOST, run
 from temporalio import activity, workflow
 from temporalio.client import Client
 from temporalio.worker import Worker
@@ -62,7 +61,7 @@ class Temporal(System):
         return f"{HOST}:{self.settings.ports[0]}"
 
     def versions(self) -> str:
-        server = output(TEMPORAL, "--version").split("(")[1].split(",")[0]
+        server = run(TEMPORAL, "--version").split("(")[1].split(",")[0]
         return f"temporalio {version('temporalio')} (job = {self.options.temporal_job}), dev {server} on SQLite"
 
     def start(self) -> None:
@@ -78,7 +77,7 @@ class Temporal(System):
             *("--disable-config-file", "--disable-config-env"),
         )
         describe = ("operator", "namespace", "describe", "-n", "default", "--address", self.address, "--disable-config-file")
-        self.servers.retry(lambda: output(TEMPORAL, *describe))
+        self.wait_for_success("Temporal is ready", lambda: run(TEMPORAL, *describe))
         self.start_worker()
 
     def run_worker(self) -> None:

@@ -23,7 +23,7 @@ class Scenario(ABC):
 
     def measure(self, options: RunOptions) -> Figures:
         """Runs the scenario on a new cluster. It raises `RuntimeError` if a job is lost or the result is incomplete."""
-        cluster_options = ClusterOptions(settings=self.settings, round_trip_ms=self.round_trip_ms, ports=options.ports)
+        cluster_options = ClusterOptions(settings=self.settings, round_trip_ms=self.round_trip_ms)
         seconds = TIME_LIMIT_SECONDS * options.timeout_scale
         with running_cluster(options.binary, cluster_options) as cluster:
             try:

@@ -49,7 +49,7 @@ struct FirstExport<'a> {
 impl AgreedLog {
     pub(crate) fn merge(evidence: &Evidence) -> AgreedLog {
         let mut log = AgreedLog::default();
-        let mut said: BTreeMap<u64, FirstExport<'_>> = BTreeMap::new();
+        let mut exported: BTreeMap<u64, FirstExport<'_>> = BTreeMap::new();
         for (node, entries) in &evidence.logs {
             for applied in entries {
                 log.finding.checked(1);
@@ -57,10 +57,10 @@ impl AgreedLog {
                 let replies = applied.commands.iter();
                 let replies: Vec<_> = replies.map(|one| Some((node.as_str(), one.reply.as_ref()?))).collect();
                 let commands: Vec<_> = applied.commands.iter().map(|one| &one.command).collect();
-                let Some(first) = said.get_mut(&applied.index) else {
+                let Some(first) = exported.get_mut(&applied.index) else {
                     let digest = digest.map(|digest| (node.as_str(), digest));
                     let (term, at) = (applied.term, applied.at.as_str());
-                    said.insert(applied.index, FirstExport { node, term, at, commands, replies, digest });
+                    exported.insert(applied.index, FirstExport { node, term, at, commands, replies, digest });
                     continue;
                 };
                 let index = applied.index;
@@ -76,21 +76,21 @@ impl AgreedLog {
                 }
                 for (known, new) in first.replies.iter_mut().zip(replies) {
                     match (*known, new) {
-                        (Some((who, known)), Some((_, new))) if known != new => log
-                            .finding
-                            .violation(format!("index {index}: {who} replied {known}, {node} replied {new}")),
+                        (Some((first_node, known)), Some((_, new))) if known != new => log.finding.violation(
+                            format!("index {index}: {first_node} replied {known}, {node} replied {new}"),
+                        ),
                         (None, new) => *known = new,
                         _ => {}
                     }
                 }
                 match (first.digest, digest) {
-                    (Some((who, known)), Some(new)) => {
+                    (Some((first_node, known)), Some(new)) => {
                         if known != new {
                             log.finding.violation(format!(
-                                "index {index}: digest {known} on {who}, {new} on {node}"
+                                "index {index}: digest {known} on {first_node}, {new} on {node}"
                             ));
                         }
-                        if who != node {
+                        if first_node != node {
                             log.finding.count("digests compared between nodes", 1);
                         }
                     }
@@ -99,37 +99,38 @@ impl AgreedLog {
                 }
             }
         }
-        log.compare_answers(evidence, &said);
-        for (index, said) in said {
-            log.read(index, &said);
+        log.compare_queried_digests(evidence, &exported);
+        for (index, exported) in exported {
+            log.read(index, &exported);
         }
         log
     }
 
     /// Compares the digests that the harness queried with each other and with the digests in the log exports.
-    fn compare_answers(&mut self, evidence: &Evidence, said: &BTreeMap<u64, FirstExport<'_>>) {
+    fn compare_queried_digests(&mut self, evidence: &Evidence, exported: &BTreeMap<u64, FirstExport<'_>>) {
         let mut known: BTreeMap<u64, (&str, &str)> =
-            said.iter().filter_map(|(index, said)| Some((*index, said.digest?))).collect();
-        for asked in &evidence.digests {
-            let (who, digest) = *known.entry(asked.index).or_insert((&asked.node, &asked.digest));
+            exported.iter().filter_map(|(index, exported)| Some((*index, exported.digest?))).collect();
+        for queried in &evidence.digests {
+            let (first_node, digest) =
+                *known.entry(queried.index).or_insert((&queried.node, &queried.digest));
             self.finding.count("digests queried", 1);
-            if digest != asked.digest {
+            if digest != queried.digest {
                 self.finding.violation(format!(
-                    "index {}: digest {digest} on {who}, but {} returned {}",
-                    asked.index, asked.node, asked.digest
+                    "index {}: digest {digest} on {first_node}, but {} returned {}",
+                    queried.index, queried.node, queried.digest
                 ));
             }
         }
     }
 
-    fn read(&mut self, index: u64, said: &FirstExport<'_>) {
-        let mut wrong = |what: String| self.unreadable.push(format!("index {index}: {what}"));
-        let at: Result<WallTime, String> = said.at.parse();
-        if let (Err(why), false) = (&at, said.commands.is_empty()) {
+    fn read(&mut self, index: u64, exported: &FirstExport<'_>) {
+        let mut wrong = |description: String| self.unreadable.push(format!("index {index}: {description}"));
+        let at: Result<WallTime, String> = exported.at.parse();
+        if let (Err(why), false) = (&at, exported.commands.is_empty()) {
             wrong(why.clone());
         }
-        let mut commands = Vec::with_capacity(said.commands.len());
-        for (command, reply) in said.commands.iter().zip(&said.replies) {
+        let mut commands = Vec::with_capacity(exported.commands.len());
+        for (command, reply) in exported.commands.iter().zip(&exported.replies) {
             let reply = reply.and_then(|(_, reply)| {
                 Reply::deserialize_from(reply).map_err(|why| wrong(format!("{why}: {reply}"))).ok()
             });
@@ -138,7 +139,7 @@ impl AgreedLog {
                 Err(why) => wrong(format!("{why}: {command}")),
             }
         }
-        self.entries.insert(index, Entry { index, term: said.term, at: at.ok(), commands });
+        self.entries.insert(index, Entry { index, term: exported.term, at: at.ok(), commands });
     }
 
     /// Returns the ranges of indexes, starting at 1, that no node exported.
@@ -159,17 +160,17 @@ impl AgreedLog {
         self.entries.values().flat_map(|entry| entry.commands.iter().map(|one| (entry.index, one)))
     }
 
-    pub(crate) fn judge(&self, evidence: &Evidence) -> Finding {
+    pub(crate) fn evaluate(&self, evidence: &Evidence) -> Finding {
         let mut finding = self.finding.clone();
         finding.count("indexes", self.entries.len());
-        let silent = evidence.info.nodes.iter().filter(|node| !evidence.logs.contains_key(*node));
-        for node in silent {
+        let missing = evidence.info.nodes.iter().filter(|node| !evidence.logs.contains_key(*node));
+        for node in missing {
             finding.doubt(format!("{node} exported no log"));
         }
         if evidence.info.nodes.len() > 1 {
-            for what in ["entries compared between nodes", "digests compared between nodes"] {
-                if !finding.counts.contains_key(what) {
-                    finding.doubt(format!("no {what}"));
+            for description in ["entries compared between nodes", "digests compared between nodes"] {
+                if !finding.counts.contains_key(description) {
+                    finding.doubt(format!("no {description}"));
                 }
             }
         }

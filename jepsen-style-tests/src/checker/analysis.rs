@@ -30,7 +30,7 @@ pub(crate) struct Analysis<'a> {
 /// One fault, from its start to its end.
 #[derive(Clone, Debug)]
 pub(crate) struct FaultWindow {
-    pub(crate) what: String,
+    pub(crate) kind: String,
     pub(crate) detail: String,
     pub(crate) targets: Vec<String>,
     pub(crate) from: u64,
@@ -57,9 +57,9 @@ impl Analysis<'_> {
         let trace = Trace::follow(&log, &replay);
         let mut requests: BTreeMap<String, Vec<(u64, usize)>> = BTreeMap::new();
         for entry in log.entries.values() {
-            for (place, logged) in entry.commands.iter().enumerate() {
+            for (position, logged) in entry.commands.iter().enumerate() {
                 if let Some(request) = logged.command.request() {
-                    requests.entry(request.name()).or_default().push((entry.index, place));
+                    requests.entry(request.name()).or_default().push((entry.index, position));
                 }
             }
         }
@@ -87,29 +87,33 @@ impl Analysis<'_> {
     }
 
     /// Returns the TaskTrackers' observations of an execution.
-    pub(crate) fn seen_of(&self, execution: Id) -> impl Iterator<Item = &Exec> {
+    pub(crate) fn observations_of(&self, execution: Id) -> impl Iterator<Item = &Exec> {
         self.execs_of_execution.get(&execution).into_iter().flatten().copied()
     }
 
     /// Returns the TaskTrackers' observations of all executions of a job.
-    pub(crate) fn seen_of_job(&self, job: Id) -> impl Iterator<Item = &Exec> {
+    pub(crate) fn observations_of_job(&self, job: Id) -> impl Iterator<Item = &Exec> {
         self.execs_of_job.get(&job).into_iter().flatten().copied()
     }
 
     /// Returns whether a fault was active between `from` and `to`, or ended at most `recovery_ns` before
     /// `from`.
-    pub(crate) fn disturbed(&self, from: u64, to: u64, aftermath_ns: u64) -> bool {
-        let from = from.saturating_sub(aftermath_ns);
+    pub(crate) fn is_near_fault(&self, from: u64, to: u64, recovery_ns: u64) -> bool {
+        let from = from.saturating_sub(recovery_ns);
         let mut faults = self.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped);
         faults.any(|fault| fault.overlaps(from, to))
     }
 
     /// Returns when the faults around `t` ended. Faults that are at most `recovery_ns` apart count as one.
-    pub(crate) fn calm_after(&self, t: u64, aftermath_ns: u64) -> u64 {
+    pub(crate) fn faults_end_after(&self, t: u64, recovery_ns: u64) -> u64 {
         let faults = self.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped);
-        faults.fold(t, |calm, fault| {
-            let follows = fault.from <= calm.saturating_add(aftermath_ns);
-            if follows && fault.to.saturating_add(aftermath_ns) >= t { calm.max(fault.to) } else { calm }
+        faults.fold(t, |faults_end, fault| {
+            let follows = fault.from <= faults_end.saturating_add(recovery_ns);
+            if follows && fault.to.saturating_add(recovery_ns) >= t {
+                faults_end.max(fault.to)
+            } else {
+                faults_end
+            }
         })
     }
 
@@ -129,7 +133,7 @@ fn windows(evidence: &Evidence) -> Vec<FaultWindow> {
         match edge.f {
             FaultEdge::Start => {
                 let window = FaultWindow {
-                    what: edge.what.clone(),
+                    kind: edge.kind.clone(),
                     detail: edge.detail.clone(),
                     targets: edge.targets.clone(),
                     from: edge.t,

@@ -6,25 +6,25 @@ use std::collections::BTreeSet;
 use super::{Analysis, Finding};
 
 /// The maximum number of problems that are described. All of them are counted.
-const TOLD_MAX: usize = 5;
+const REPORTED_MAX: usize = 5;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    let evidence = case.evidence;
-    finding.checked(case.operations.len());
-    finding.count("operations", case.operations.len());
+    let evidence = analysis.evidence;
+    finding.checked(analysis.operations.len());
+    finding.count("operations", analysis.operations.len());
     let mut doubts = evidence.unreadable.clone();
-    doubts.extend(case.malformed.iter().cloned());
+    doubts.extend(analysis.malformed.iter().cloned());
     let mut seen = BTreeSet::new();
-    for operation in &case.operations {
+    for operation in &analysis.operations {
         if !seen.insert(&operation.req) {
             doubts.push(format!("two operations have the request id {}", operation.req));
         }
     }
-    for fault in case.faults.iter().filter(|fault| !fault.closed) {
-        doubts.push(format!("the fault {} {} was never healed", fault.what, fault.detail));
+    for fault in analysis.faults.iter().filter(|fault| !fault.closed) {
+        doubts.push(format!("the fault {} {} was never healed", fault.kind, fault.detail));
     }
-    if case.operations.is_empty() {
+    if analysis.operations.is_empty() {
         doubts.push("the history has no operations".into());
     }
     if evidence.logs.values().all(Vec::is_empty) {
@@ -34,7 +34,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         doubts.push(format!("the start time {:?} of the test run is invalid", evidence.info.started_at));
     }
     finding.count("doubts", doubts.len());
-    doubts.truncate(TOLD_MAX);
+    doubts.truncate(REPORTED_MAX);
     doubts.into_iter().for_each(|doubt| finding.doubt(doubt));
     finding
 }

@@ -13,32 +13,32 @@ use super::trace::End;
 use super::values::{Id, RunRef};
 use crate::history::format::ExecEvent;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    let begun: BTreeSet<u64> = case
+    let started: BTreeSet<u64> = analysis
         .evidence
         .execs
         .iter()
         .filter(|exec| exec.ev == ExecEvent::Begin)
         .map(|exec| exec.execution)
         .collect();
-    results_were_executed(case, &mut finding, &begun);
-    acknowledged_jobs_ended(case, &mut finding, &begun);
+    results_were_executed(analysis, &mut finding, &started);
+    acknowledged_jobs_ended(analysis, &mut finding, &started);
     // The final power loss can restart a stuck job, so the final state alone would hide this violation.
-    for job in &case.evidence.info.undrained {
+    for job in &analysis.evidence.info.undrained {
         finding.violation(format!("{job}: still unfinished long after all faults were healed"));
     }
-    attempts_are_bounded(case, &mut finding);
+    attempts_are_bounded(analysis, &mut finding);
     finding
 }
 
 /// Checks that a TaskTracker started every execution that succeeded.
-fn results_were_executed(case: &Analysis<'_>, finding: &mut Finding, begun: &BTreeSet<u64>) {
-    for execution in &case.trace.executions {
+fn results_were_executed(analysis: &Analysis<'_>, finding: &mut Finding, started: &BTreeSet<u64>) {
+    for execution in &analysis.trace.executions {
         let Some((index, End::Completed(action))) = execution.ended else { continue };
         finding.checked(1);
         finding.count("completed executions", 1);
-        if action == Action::Success && !begun.contains(&execution.id.0) {
+        if action == Action::Success && !started.contains(&execution.id.0) {
             finding.violation(format!(
                 "{} succeeded at {index} with execution {}, which no TaskTracker started",
                 execution.run, execution.id
@@ -47,42 +47,42 @@ fn results_were_executed(case: &Analysis<'_>, finding: &mut Finding, begun: &BTr
     }
 }
 
-fn acknowledged_jobs_ended(case: &Analysis<'_>, finding: &mut Finding, begun: &BTreeSet<u64>) {
-    let mut begun_jobs: BTreeMap<Id, usize> = BTreeMap::new();
-    for execution in case.trace.executions.iter().filter(|execution| begun.contains(&execution.id.0)) {
-        *begun_jobs.entry(execution.run.job).or_default() += 1;
+fn acknowledged_jobs_ended(analysis: &Analysis<'_>, finding: &mut Finding, started: &BTreeSet<u64>) {
+    let mut started_jobs: BTreeMap<Id, usize> = BTreeMap::new();
+    for execution in analysis.trace.executions.iter().filter(|execution| started.contains(&execution.id.0)) {
+        *started_jobs.entry(execution.run.job).or_default() += 1;
     }
-    for operation in case.operations.iter().filter(|operation| operation.outcome == Outcome::Ok) {
-        let OperationResult::Submitted(answers) = &operation.answer else { continue };
-        for answer in answers {
-            let SubmitResult::Accepted(id) = answer else { continue };
-            let Some(job) = case.trace.jobs.get(id) else { continue };
+    for operation in analysis.operations.iter().filter(|operation| operation.outcome == Outcome::Ok) {
+        let OperationResult::Submitted(results) = &operation.result else { continue };
+        for result in results {
+            let SubmitResult::Accepted(id) = result else { continue };
+            let Some(job) = analysis.trace.jobs.get(id) else { continue };
             let one_shot = matches!(job.spec().job_type, JobType::RealTime | JobType::TriggerTime);
             if !one_shot || job.revisions.len() > 1 || job.deleted.is_some() {
                 continue;
             }
             finding.checked(1);
-            if !case.replay.is_whole() {
+            if !analysis.replay.is_complete() {
                 finding.count("jobs with an unknown final state", 1);
                 continue;
             }
-            let fates = &case.replay.model.jobs[id];
-            let first = fates.runs.get(&0).map(|run| run.state);
+            let modeled_job = &analysis.replay.model.jobs[id];
+            let first = modeled_job.runs.get(&0).map(|run| run.state);
             match first {
                 Some(State::Ended(FinalState::Cancelled | FinalState::Skipped)) => {
                     finding.count("cancelled or skipped jobs", 1);
                 }
-                Some(State::Ended(_)) if begun_jobs.contains_key(id) => finding.count("executed jobs", 1),
+                Some(State::Ended(_)) if started_jobs.contains_key(id) => finding.count("executed jobs", 1),
                 Some(State::Ended(FinalState::Dead | FinalState::Failed)) => {
                     finding.count("failed without starting", 1);
                 }
-                Some(State::Ended(fate)) => {
+                Some(State::Ended(final_state)) => {
                     finding.violation(format!(
-                        "{id} ({}) finished as {fate:?} but never started",
+                        "{id} ({}) finished as {final_state:?} but never started",
                         job.spec().task_id
                     ));
                 }
-                Some(State::Waiting { until }) if until > case.replay.model.now => {
+                Some(State::Waiting { until }) if until > analysis.replay.model.now => {
                     finding.count("not due yet", 1);
                 }
                 Some(
@@ -97,26 +97,26 @@ fn acknowledged_jobs_ended(case: &Analysis<'_>, finding: &mut Finding, begun: &B
             }
         }
     }
-    if !case.replay.is_whole() {
+    if !analysis.replay.is_complete() {
         finding.doubt("the replay ended early, so the final states of jobs are unknown");
     }
 }
 
 /// Checks that each additional attempt is explained by an allowed retry, a reclaim or a returned execution.
-fn attempts_are_bounded(case: &Analysis<'_>, finding: &mut Finding) {
+fn attempts_are_bounded(analysis: &Analysis<'_>, finding: &mut Finding) {
     let mut tried: BTreeMap<RunRef, (u64, u64)> = BTreeMap::new();
-    for execution in &case.trace.executions {
-        let (attempts, taken_back) = tried.entry(execution.run).or_default();
+    for execution in &analysis.trace.executions {
+        let (attempts, reclaimed) = tried.entry(execution.run).or_default();
         *attempts += 1;
-        *taken_back += u64::from(matches!(
+        *reclaimed += u64::from(matches!(
             execution.ended,
             Some((_, End::Reclaimed | End::Returned | End::Interrupted))
         ));
-        let Some(job) = case.trace.jobs.get(&execution.run.job) else { continue };
+        let Some(job) = analysis.trace.jobs.get(&execution.run.job) else { continue };
         let allowed = job.revisions.iter().map(|(.., spec)| spec.max_retries).max().unwrap_or(0);
-        if *attempts > allowed + 1 + *taken_back + u64::from(execution.ended.is_none()) {
+        if *attempts > allowed + 1 + *reclaimed + u64::from(execution.ended.is_none()) {
             finding.violation(format!(
-                "{} had {attempts} attempts, but only {allowed} retries are allowed and {taken_back} \
+                "{} had {attempts} attempts, but only {allowed} retries are allowed and {reclaimed} \
                  executions were reclaimed or returned",
                 execution.run
             ));

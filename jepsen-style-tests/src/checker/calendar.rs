@@ -16,7 +16,7 @@ const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 ///
 /// # Errors
 /// If the expression, zone or time range is not supported. The error names the unsupported part.
-pub(super) fn cron_instants(
+pub(super) fn cron_occurrences(
     expression: &str,
     zone: &str,
     after: i64,
@@ -39,13 +39,13 @@ pub(super) fn cron_instants(
     if zone.to_offset(at(last)?) != offset {
         return Err("a change of the UTC offset".into());
     }
-    let mut instants = Vec::new();
+    let mut occurrences = Vec::new();
     for second in first..=last {
         if fields.match_second(second) && fields.matches(offset.to_datetime(at(second)?)) {
-            instants.push(second * 1000);
+            occurrences.push(second * 1000);
         }
     }
-    Ok(instants)
+    Ok(occurrences)
 }
 
 /// Whether no day of any year matches, such as the 31st of February.
@@ -58,10 +58,10 @@ pub(super) fn never_fires(expression: &str) -> bool {
 }
 
 /// Returns the occurrences of a fixed interval from `first` up to `until`, limited to `count` if it is set.
-pub(super) fn grid_instants(first: i64, every: i64, count: Option<u64>, until: i64) -> Vec<i64> {
+pub(super) fn interval_occurrences(first: i64, every: i64, count: Option<u64>, until: i64) -> Vec<i64> {
     let count = count.map_or(usize::MAX, |count| usize::try_from(count).unwrap_or(usize::MAX));
-    let grid = std::iter::successors(Some(first), |at| at.checked_add(every.max(1)));
-    grid.take(count).take_while(|at| *at <= until).collect()
+    let times = std::iter::successors(Some(first), |at| at.checked_add(every.max(1)));
+    times.take(count).take_while(|at| *at <= until).collect()
 }
 
 /// The parsed fields of a cron expression.
@@ -77,8 +77,8 @@ struct CronFields {
 
 impl CronFields {
     fn parse(expression: &str) -> Result<CronFields, String> {
-        let words: Vec<&str> = expression.split_whitespace().collect();
-        let [seconds, minutes, hours, days, months, weekdays, years @ ..] = words.as_slice() else {
+        let tokens: Vec<&str> = expression.split_whitespace().collect();
+        let [seconds, minutes, hours, days, months, weekdays, years @ ..] = tokens.as_slice() else {
             return Err(format!("the expression {expression:?}"));
         };
         let years = match years {
@@ -118,9 +118,9 @@ impl CronFields {
 /// matches.
 fn field(text: &str, min: usize, max: usize, names: &[&str]) -> Result<Vec<bool>, String> {
     let wrong = || format!("the field {text:?}");
-    let value = |word: &str| match names.iter().position(|name| name.eq_ignore_ascii_case(word)) {
+    let value = |token: &str| match names.iter().position(|name| name.eq_ignore_ascii_case(token)) {
         Some(i) => Ok(i + min),
-        None => word.parse().ok().filter(|value| (min..=max).contains(value)).ok_or_else(wrong),
+        None => token.parse().ok().filter(|value| (min..=max).contains(value)).ok_or_else(wrong),
     };
     let mut matching = vec![false; max + 1];
     for part in text.split(',') {
@@ -149,13 +149,13 @@ mod tests {
 
     fn check(expression: &str, zone: &str, after: &str, until: &str, expected: &[&str]) {
         let at = |text: &str| text.parse::<WallTime>().unwrap().0;
-        let instants = cron_instants(expression, zone, at(after), at(until)).unwrap();
-        let instants: Vec<String> = instants.into_iter().map(|ms| WallTime(ms).to_string()).collect();
-        assert_eq!(instants, expected, "{expression}");
+        let occurrences = cron_occurrences(expression, zone, at(after), at(until)).unwrap();
+        let occurrences: Vec<String> = occurrences.into_iter().map(|ms| WallTime(ms).to_string()).collect();
+        assert_eq!(occurrences, expected, "{expression}");
     }
 
     #[test]
-    fn instants_come_as_the_fields_say() {
+    fn occurrences_match_the_cron_fields() {
         check(
             "* * * * * ?",
             "UTC",
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn zones_are_read() {
+    fn time_zone_is_applied() {
         check(
             "0 30 6 * * ?",
             "Asia/Kathmandu",
@@ -184,22 +184,22 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_judged_is_told() {
+    fn unsupported_schedules_return_an_error() {
         for expression in ["* * * * *", "@every 5s", "0 0 0 L * ?", "61 * * * * ?"] {
-            assert!(cron_instants(expression, "UTC", 0, 10_000).is_err(), "{expression}");
+            assert!(cron_occurrences(expression, "UTC", 0, 10_000).is_err(), "{expression}");
         }
-        let changes = cron_instants("0 * * * * ?", "Europe/London", 1_774_742_400_000, 1_774_760_400_000);
+        let changes = cron_occurrences("0 * * * * ?", "Europe/London", 1_774_742_400_000, 1_774_760_400_000);
         assert!(changes.is_err(), "{changes:?}");
     }
 
     #[test]
-    fn a_day_that_never_comes_is_known() {
+    fn impossible_date_never_fires() {
         assert!(never_fires("0 0 0 31 2,4 ?") && !never_fires("0 0 0 29 2 ?") && !never_fires("* * * * * ?"));
     }
 
     #[test]
-    fn a_grid_has_its_count() {
-        assert_eq!(grid_instants(5, 10, Some(2), 100), [5, 15]);
-        assert_eq!(grid_instants(5, 10, None, 30), [5, 15, 25]);
+    fn interval_stops_at_its_count() {
+        assert_eq!(interval_occurrences(5, 10, Some(2), 100), [5, 15]);
+        assert_eq!(interval_occurrences(5, 10, None, 30), [5, 15, 25]);
     }
 }

@@ -9,23 +9,23 @@ use super::trace::{Cancelled, End};
 use super::values::Id;
 
 /// Checks that no run of a job is dispatched after its cancel.
-pub(super) fn judge_log(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate_dispatches(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for cancel in &case.trace.cancels {
-        let (CancelResult::Cancelled(id) | CancelResult::CancelRequested(id)) = cancel.answer else {
+    for cancel in &analysis.trace.cancels {
+        let (CancelResult::Cancelled(id) | CancelResult::CancelRequested(id)) = cancel.result else {
             continue;
         };
         finding.checked(1);
-        finding.count(cancel.answer.word(), 1);
-        let job = case.trace.jobs.get(&id);
-        let late = case.trace.of_job(id).filter(|execution| execution.place >= cancel.dispatched);
+        finding.count(cancel.result.name(), 1);
+        let job = analysis.trace.jobs.get(&id);
+        let late = analysis.trace.of_job(id).filter(|execution| execution.position >= cancel.dispatched);
         let late = late.filter(|execution| {
             !job.is_some_and(|job| job.revived_between(cancel.index, execution.dispatched))
         });
         for execution in late {
             finding.violation(format!(
                 "the cancel of {id} returned {} at {}, but {} was dispatched as {} at {}",
-                cancel.answer.word(),
+                cancel.result.name(),
                 cancel.index,
                 execution.run,
                 execution.id,
@@ -38,13 +38,13 @@ pub(super) fn judge_log(case: &Analysis<'_>) -> Finding {
 
 /// Checks that each cancel result is correct at its log position. For a one-shot job, all executions count.
 /// For a recurring job only the active ones do, because its earlier runs finish independently.
-pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate_results(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for cancel in &case.trace.cancels {
+    for cancel in &analysis.trace.cancels {
         finding.checked(1);
-        finding.count(cancel.answer.word(), 1);
-        match cancel.answer {
-            CancelResult::NotFound => not_found(case, &mut finding, cancel),
+        finding.count(cancel.result.name(), 1);
+        match cancel.result {
+            CancelResult::NotFound => not_found(analysis, &mut finding, cancel),
             CancelResult::AlreadyFinished { job, .. } => {
                 if !cancel.executing.is_empty() {
                     finding.violation(format!(
@@ -54,8 +54,9 @@ pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
                 }
             }
             CancelResult::Cancelled(id) => {
-                let touched = case.trace.of_job(id).filter(|execution| execution.place < cancel.dispatched);
-                let one_shot = one_shot(case, id);
+                let touched =
+                    analysis.trace.of_job(id).filter(|execution| execution.position < cancel.dispatched);
+                let one_shot = one_shot(analysis, id);
                 let touched: Vec<Id> = touched
                     .filter(|execution| match execution.ended {
                         // The execution was still active at the position of the cancel.
@@ -74,7 +75,8 @@ pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
                 }
             }
             CancelResult::CancelRequested(id) => {
-                let touched = case.trace.of_job(id).any(|execution| execution.place < cancel.dispatched);
+                let touched =
+                    analysis.trace.of_job(id).any(|execution| execution.position < cancel.dispatched);
                 if !touched {
                     finding.violation(format!(
                         "index {}: the cancel of {id} returned CANCEL_REQUESTED, but the job was never \
@@ -90,17 +92,17 @@ pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
 
 /// Returns whether the job has a single revision, a single run and no manual actions. If such a job is still
 /// active after an execution, it is waiting for a retry.
-fn one_shot(case: &Analysis<'_>, id: Id) -> bool {
-    case.trace.jobs.get(&id).is_some_and(|job| {
+fn one_shot(analysis: &Analysis<'_>, id: Id) -> bool {
+    analysis.trace.jobs.get(&id).is_some_and(|job| {
         let once = matches!(job.spec().job_type, JobType::RealTime | JobType::TriggerTime);
         once && job.revisions.len() == 1 && !job.was_acted_on()
     })
 }
 
-fn not_found(case: &Analysis<'_>, finding: &mut Finding, cancel: &Cancelled) {
+fn not_found(analysis: &Analysis<'_>, finding: &mut Finding, cancel: &Cancelled) {
     let known = match &cancel.target {
-        JobRef::Id { id } => case.trace.jobs.contains_key(id).then_some(*id),
-        JobRef::Key { node_group, task_id } => case
+        JobRef::Id { id } => analysis.trace.jobs.contains_key(id).then_some(*id),
+        JobRef::Key { node_group, task_id } => analysis
             .trace
             .jobs
             .iter()
@@ -116,7 +118,8 @@ fn not_found(case: &Analysis<'_>, finding: &mut Finding, cancel: &Cancelled) {
             })
             .map(|(id, _)| *id),
     };
-    let deleted = |id: &Id| case.trace.jobs[id].deleted.is_some_and(|(deleted, _)| deleted <= cancel.index);
+    let deleted =
+        |id: &Id| analysis.trace.jobs[id].deleted.is_some_and(|(deleted, _)| deleted <= cancel.index);
     if let Some(id) = known.filter(|id| id.index() < cancel.index && !deleted(id)) {
         finding.violation(format!(
             "index {}: {:?} was not found, but exists as {id}",

@@ -10,14 +10,14 @@ use super::trace::JobTrace;
 use super::values::Id;
 use crate::history::format::ExecEvent;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for operation in &case.operations {
-        let OperationResult::Cancelled(CancelResult::Cancelled(id)) = &operation.answer else { continue };
-        let Some(answered) = operation.ended else { continue };
+    for operation in &analysis.operations {
+        let OperationResult::Cancelled(CancelResult::Cancelled(id)) = &operation.result else { continue };
+        let Some(acknowledged) = operation.ended else { continue };
         finding.checked(1);
         finding.count("returned CANCELLED", 1);
-        let job = case.trace.jobs.get(id);
+        let job = analysis.trace.jobs.get(id);
         if job.is_some_and(|job| !job.retried.is_empty()) {
             finding.count("rerun manually, not checked", 1);
             continue;
@@ -25,32 +25,32 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         let prefix = format!("{id}/");
         // Earlier runs of a recurring job may have started. A one-shot job has only one run per revision.
         let periodic = job.is_none_or(|job| job.revisions.iter().any(|(.., spec)| spec.is_periodic()));
-        let replaced = job.map(|job| replaced(case, operation, *id, job)).unwrap_or_default();
+        let replaced = job.map(|job| replaced(analysis, operation, *id, job)).unwrap_or_default();
         finding.count("executions of replaced revisions", replaced.len());
         let counts =
-            |t: u64, execution: u64| (!periodic || t > answered) && !replaced.contains(&Id(execution));
-        let mut seen = case.seen_of_job(*id);
+            |t: u64, execution: u64| (!periodic || t > acknowledged) && !replaced.contains(&Id(execution));
+        let mut seen = analysis.observations_of_job(*id);
         let begun = seen.find(|exec| exec.ev == ExecEvent::Begin && counts(exec.t, exec.execution));
         if let Some(begun) = begun {
             finding.violation(format!(
                 "the cancel of {id} returned CANCELLED at {} ({}), but {} started {} at {}",
-                case.when(answered),
+                analysis.when(acknowledged),
                 operation.req,
                 begun.tracker,
                 begun.run,
-                case.when(begun.t)
+                analysis.when(begun.t)
             ));
         }
-        let mut effects = case.evidence.effects.iter();
+        let mut effects = analysis.evidence.effects.iter();
         let effect =
             effects.find(|effect| effect.run.starts_with(&prefix) && counts(effect.t, effect.execution));
         if let Some(effect) = effect {
             finding.violation(format!(
                 "the cancel of {id} returned CANCELLED at {} ({}), but {} wrote at {}",
-                case.when(answered),
+                analysis.when(acknowledged),
                 operation.req,
                 effect.run,
-                case.when(effect.t)
+                analysis.when(effect.t)
             ));
         }
     }
@@ -59,11 +59,12 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
 
 /// Returns the executions that were dispatched before the cancelled revision and ended before the cancel. A
 /// replaced revision gets no further executions, so every later dispatch belongs to the cancelled run.
-fn replaced(case: &Analysis<'_>, operation: &Operation, id: Id, job: &JobTrace) -> Vec<Id> {
+fn replaced(analysis: &Analysis<'_>, operation: &Operation, id: Id, job: &JobTrace) -> Vec<Id> {
     let Some(index) = operation.pos else { return Vec::new() };
-    let met = job.revisions.iter().zip(&job.dispatched).rev().find(|((at, ..), _)| *at <= index);
-    let Some((_, dispatched)) = met else { return Vec::new() };
-    let earlier = case.trace.of_job(id).filter(|execution| execution.place < *dispatched);
+    let cancelled_revision =
+        job.revisions.iter().zip(&job.dispatched).rev().find(|((at, ..), _)| *at <= index);
+    let Some((_, dispatched)) = cancelled_revision else { return Vec::new() };
+    let earlier = analysis.trace.of_job(id).filter(|execution| execution.position < *dispatched);
     earlier
         .filter(|execution| execution.ended.is_some_and(|(ended, _)| ended <= index))
         .map(|execution| execution.id)

@@ -82,7 +82,8 @@ pub(crate) enum Command {
     /// Adds an idempotency key to a command that has none.
     Once {
         request: Option<Request>,
-        act: Box<Command>,
+        #[serde(rename = "act")]
+        action: Box<Command>,
     },
     FeedbackHeard {
         client_group: String,
@@ -116,9 +117,10 @@ impl Command {
             | Command::Terminate { request, .. }
             | Command::Retry { request, .. }
             | Command::Once { request, .. } => request.as_ref(),
-            Command::Suspend(act) | Command::Resume(act) | Command::Trigger(act) | Command::Delete(act) => {
-                act.request.as_ref()
-            }
+            Command::Suspend(action)
+            | Command::Resume(action)
+            | Command::Trigger(action)
+            | Command::Delete(action) => action.request.as_ref(),
             _ => None,
         }
     }
@@ -211,7 +213,8 @@ pub(crate) struct JobPlan {
     pub(crate) suspended: Option<SkippedRange>,
     #[serde(default)]
     pub(crate) skipped: Option<SkippedRange>,
-    pub(crate) instants: Vec<WallTime>,
+    #[serde(rename = "instants")]
+    pub(crate) occurrences: Vec<WallTime>,
     #[serde(default)]
     pub(crate) ended: bool,
 }
@@ -248,11 +251,11 @@ pub(crate) struct Spec {
     pub(crate) count: Option<i64>,
     #[serde(default, alias = "first_time")]
     pub(crate) first: Option<WallTime>,
-    #[serde(default = "yes", alias = "rely_on_previous_cycle")]
+    #[serde(default = "default_true", alias = "rely_on_previous_cycle")]
     pub(crate) rely_on_prev_cycle: bool,
     #[serde(default)]
     pub(crate) misfire: Misfire,
-    #[serde(default = "minute", alias = "misfire_after")]
+    #[serde(default = "default_misfire_after", alias = "misfire_after")]
     pub(crate) misfire_after_ms: DurationMs,
     #[serde(default, alias = "start_deadline")]
     pub(crate) start_deadline_ms: Option<DurationMs>,
@@ -260,7 +263,7 @@ pub(crate) struct Spec {
     pub(crate) max_retries: u64,
     #[serde(default)]
     pub(crate) backoff: Backoff,
-    #[serde(default = "hundred")]
+    #[serde(default = "default_priority")]
     pub(crate) priority: i64,
     #[serde(default)]
     pub(crate) on_conflict: OnConflict,
@@ -270,15 +273,15 @@ pub(crate) struct Spec {
     pub(crate) need_feedback: bool,
 }
 
-fn yes() -> bool {
+fn default_true() -> bool {
     true
 }
 
-fn minute() -> DurationMs {
+fn default_misfire_after() -> DurationMs {
     DurationMs(60_000)
 }
 
-fn hundred() -> i64 {
+fn default_priority() -> i64 {
     100
 }
 
@@ -304,7 +307,7 @@ pub(crate) enum JobType {
 
 impl JobType {
     /// Returns the name that list filters use.
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             JobType::RealTime => "real_time",
             JobType::TriggerTime => "trigger_time",

@@ -13,54 +13,56 @@ use crate::history::format::FaultOutcome;
 /// The host may stall for at most 1/n of the test run.
 const STALLED_ONE_IN: u64 = 20;
 /// A test run with fewer acknowledged operations is only a smoke test.
-const ANSWERED_MIN: usize = 20;
+const ACKNOWLEDGED_MIN: usize = 20;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    let answered: Vec<_> =
-        case.operations.iter().filter(|operation| operation.outcome == Outcome::Ok).collect();
-    let under_faults = answered
-        .iter()
-        .filter(|operation| operation.ended.is_some_and(|ended| case.disturbed(operation.invoked, ended, 0)));
+    let acknowledged: Vec<_> =
+        analysis.operations.iter().filter(|operation| operation.outcome == Outcome::Ok).collect();
+    let under_faults = acknowledged.iter().filter(|operation| {
+        operation.ended.is_some_and(|ended| analysis.is_near_fault(operation.invoked, ended, 0))
+    });
     let under_faults = under_faults.count();
-    let unknown = case.operations.iter().filter(|operation| operation.outcome == Outcome::Unknown).count();
-    let reclaimed = case.trace.executions.iter();
+    let unknown =
+        analysis.operations.iter().filter(|operation| operation.outcome == Outcome::Unknown).count();
+    let reclaimed = analysis.trace.executions.iter();
     let reclaimed =
         reclaimed.filter(|execution| matches!(execution.ended, Some((_, End::Reclaimed)))).count();
-    let stale = case.trace.completions.iter();
-    let stale = stale.filter(|completed| completed.answer == CompleteResult::Stale).count();
-    let terms: std::collections::BTreeSet<u64> = case.log.entries.values().map(|entry| entry.term).collect();
+    let stale = analysis.trace.completions.iter();
+    let stale = stale.filter(|completed| completed.result == CompleteResult::Stale).count();
+    let terms: std::collections::BTreeSet<u64> =
+        analysis.log.entries.values().map(|entry| entry.term).collect();
     let counts = [
-        ("operations acknowledged", answered.len()),
+        ("operations acknowledged", acknowledged.len()),
         ("acknowledged during faults", under_faults),
         ("outcome unknown", unknown),
-        ("executions", case.trace.executions.len()),
+        ("executions", analysis.trace.executions.len()),
         ("reclaimed", reclaimed),
         ("stale completions", stale),
         ("leader changes", terms.len().saturating_sub(1)),
-        ("commands in the log", case.log.commands().count()),
+        ("commands in the log", analysis.log.commands().count()),
     ];
-    for (what, n) in counts {
-        finding.count(what, n);
+    for (label, n) in counts {
+        finding.count(label, n);
     }
-    finding.checked(answered.len());
-    if answered.len() < ANSWERED_MIN {
+    finding.checked(acknowledged.len());
+    if acknowledged.len() < ACKNOWLEDGED_MIN {
         finding.doubt(format!(
-            "only {} operations were acknowledged; at least {ANSWERED_MIN} are required",
-            answered.len()
+            "only {} operations were acknowledged; at least {ACKNOWLEDGED_MIN} are required",
+            acknowledged.len()
         ));
     }
-    if case.trace.executions.is_empty() {
+    if analysis.trace.executions.is_empty() {
         finding.doubt("nothing was executed");
     }
-    faults(case, &mut finding, under_faults);
-    machine(case, &mut finding);
+    faults(analysis, &mut finding, under_faults);
+    check_host_stalls(analysis, &mut finding);
     finding
 }
 
 /// Checks for host stalls. If there were too many, the history reflects the host rather than Raftsman.
-fn machine(case: &Analysis<'_>, finding: &mut Finding) {
-    let info = &case.evidence.info;
+fn check_host_stalls(analysis: &Analysis<'_>, finding: &mut Finding) {
+    let info = &analysis.evidence.info;
     let lasted_ms = info.drained_ns.saturating_sub(info.started_ns) / 1_000_000;
     finding.count("ms of host stalls", usize::try_from(info.stalled_ms).unwrap_or(usize::MAX));
     if info.stalled_ms * STALLED_ONE_IN > lasted_ms {
@@ -68,26 +70,26 @@ fn machine(case: &Analysis<'_>, finding: &mut Finding) {
     }
 }
 
-fn faults(case: &Analysis<'_>, finding: &mut Finding, answered_under_faults: usize) {
+fn faults(analysis: &Analysis<'_>, finding: &mut Finding, acknowledged_under_faults: usize) {
     let mut installed: BTreeMap<&str, usize> = BTreeMap::new();
     let mut skipped: BTreeMap<&str, usize> = BTreeMap::new();
-    for fault in &case.faults {
+    for fault in &analysis.faults {
         let of = if fault.outcome == FaultOutcome::Skipped { &mut skipped } else { &mut installed };
-        *of.entry(&fault.what).or_default() += 1;
+        *of.entry(&fault.kind).or_default() += 1;
     }
-    for (what, n) in &installed {
-        finding.count(format!("fault {what}"), *n);
+    for (label, n) in &installed {
+        finding.count(format!("fault {label}"), *n);
     }
-    for (what, n) in &skipped {
-        finding.count(format!("skipped fault {what}"), *n);
+    for (label, n) in &skipped {
+        finding.count(format!("skipped fault {label}"), *n);
     }
-    let wanted = &case.evidence.info.nemeses;
+    let wanted = &analysis.evidence.info.nemeses;
     if wanted.is_empty() {
         return;
     }
     if installed.is_empty() {
         finding.doubt(format!("none of the faults {} was injected", wanted.join(", ")));
-    } else if answered_under_faults == 0 {
+    } else if acknowledged_under_faults == 0 {
         finding.doubt("no operation was acknowledged during a fault");
     }
 }

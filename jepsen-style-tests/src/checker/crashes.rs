@@ -5,7 +5,7 @@ use super::analysis::Analysis;
 use super::finding::Finding;
 
 /// The faults after which a process may exit with an error.
-const MEANT_TO: &[&str] = &["dead", "wipe", "full"];
+const FATAL_FAULTS: &[&str] = &["dead", "wipe", "full"];
 
 /// A failpoint's panic has the path of the `fail` crate. Any other panic is a violation, even with failpoints
 /// enabled.
@@ -14,17 +14,18 @@ const FAILPOINT: &str = "/fail-";
 /// The fault kind that the harness records when a process exits unexpectedly.
 const UNEXPECTED_END: &str = "unexpected_end";
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    finding.checked(case.evidence.info.nodes.len());
-    let armed = |node: &str| case.faults.iter().any(|fault| fault.what == "failpoint" && fault.hits(node));
+    finding.checked(analysis.evidence.info.nodes.len());
+    let armed =
+        |node: &str| analysis.faults.iter().any(|fault| fault.kind == "failpoint" && fault.hits(node));
     let excused = |node: &str| {
-        case.faults.iter().any(|fault| {
-            let kind = format!("{} {}", fault.what, fault.detail);
-            fault.hits(node) && MEANT_TO.iter().any(|word| kind.contains(word))
+        analysis.faults.iter().any(|fault| {
+            let kind = format!("{} {}", fault.kind, fault.detail);
+            fault.hits(node) && FATAL_FAULTS.iter().any(|name| kind.contains(name))
         })
     };
-    for crash in &case.evidence.crashes {
+    for crash in &analysis.evidence.crashes {
         if crash.line.contains(FAILPOINT) && armed(&crash.node) {
             finding.count("panics at failpoints", 1);
         } else if excused(&crash.node) {
@@ -33,14 +34,14 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             finding.violation(format!("{}: {}", crash.node, crash.line));
         }
     }
-    for end in case.faults.iter().filter(|fault| fault.what == UNEXPECTED_END) {
-        for node in end.targets.iter().filter(|target| case.evidence.info.nodes.contains(target)) {
+    for end in analysis.faults.iter().filter(|fault| fault.kind == UNEXPECTED_END) {
+        for node in end.targets.iter().filter(|target| analysis.evidence.info.nodes.contains(target)) {
             if excused(node) {
                 finding.count("exits caused by a fault", 1);
             } else {
                 finding.violation(format!(
                     "{node} exited unexpectedly at {}: {}",
-                    case.when(end.from),
+                    analysis.when(end.from),
                     end.detail
                 ));
             }

@@ -13,7 +13,7 @@ pub(crate) struct Evidence {
     pub(crate) history: Vec<Event>,
     pub(crate) execs: Vec<Exec>,
     pub(crate) effects: Vec<Effect>,
-    pub(crate) heard: Vec<ReceivedFeedback>,
+    pub(crate) feedback: Vec<ReceivedFeedback>,
     pub(crate) faults: Vec<Fault>,
     /// The submissions of JobClients with a FailStore, and their results.
     pub(crate) saves: Vec<Save>,

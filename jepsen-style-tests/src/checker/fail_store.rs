@@ -13,65 +13,67 @@ use crate::history::format::{Save, SaveEvent};
 #[derive(Debug)]
 struct Submission<'a> {
     invoked: u64,
-    answered: Option<&'a Save>,
+    completion: Option<&'a Save>,
 }
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    if case.evidence.saves.is_empty() {
+    if analysis.evidence.saves.is_empty() {
         return finding;
     }
     let mut jobs_of: BTreeMap<&str, Vec<Id>> = BTreeMap::new();
-    for (id, job) in &case.trace.jobs {
+    for (id, job) in &analysis.trace.jobs {
         jobs_of.entry(job.revisions[0].2.task_id.as_str()).or_default().push(*id);
     }
-    let whole = case.log.gaps().is_empty() && case.log.unreadable.is_empty();
+    let complete = analysis.log.gaps().is_empty() && analysis.log.unreadable.is_empty();
     let mut clients: BTreeMap<&str, Vec<(Submission<'_>, Id)>> = BTreeMap::new();
-    for ((client, task), submission) in submissions(case) {
+    for ((client, task), submission) in submissions(analysis) {
         let jobs = jobs_of.get(task).map_or(&[][..], Vec::as_slice);
-        let promised = submission.answered.filter(|answer| answer.ev != SaveEvent::Failed);
+        let acknowledged = submission.completion.filter(|result| result.ev != SaveEvent::Failed);
         finding.checked(1);
-        finding.count(word(&submission), 1);
-        match (jobs, promised) {
+        finding.count(outcome_name(&submission), 1);
+        match (jobs, acknowledged) {
             ([id], _) => clients.entry(client).or_default().push((submission, *id)),
-            ([], Some(answer)) => {
+            ([], Some(result)) => {
                 let text = format!(
                     "{client}: the submit of {task} returned {:?} at {}, but the job is not in the log",
-                    answer.ev,
-                    case.when(answer.t)
+                    result.ev,
+                    analysis.when(result.t)
                 );
-                if whole { finding.violation(text) } else { finding.doubt(text) }
+                if complete { finding.violation(text) } else { finding.doubt(text) }
             }
             ([], None) => finding.count("unacknowledged and not in the log", 1),
             (several, _) => finding
                 .violation(format!("{client}: {task} is in the log {} times: {several:?}", several.len())),
         }
     }
-    if !case.evidence.saves.iter().any(|save| save.ev == SaveEvent::Saved) {
+    if !analysis.evidence.saves.iter().any(|save| save.ev == SaveEvent::Saved) {
         finding.doubt("nothing was saved: the JobTrackers were never unavailable for long enough");
     }
-    clients.into_iter().for_each(|(client, submissions)| in_order(case, &mut finding, client, submissions));
+    clients
+        .into_iter()
+        .for_each(|(client, submissions)| check_order(analysis, &mut finding, client, submissions));
     finding
 }
 
-fn word(submission: &Submission<'_>) -> &'static str {
-    match submission.answered.map(|answer| answer.ev) {
+fn outcome_name(submission: &Submission<'_>) -> &'static str {
+    match submission.completion.map(|result| result.ev) {
         Some(SaveEvent::Committed) => "accepted",
         Some(SaveEvent::Saved) => "saved",
-        Some(SaveEvent::Failed) => "refused",
+        Some(SaveEvent::Failed) => "failed",
         Some(SaveEvent::Invoke) | None => "without a result",
     }
 }
 
-fn submissions<'a>(case: &'a Analysis<'_>) -> BTreeMap<(&'a str, &'a str), Submission<'a>> {
+fn submissions<'a>(analysis: &'a Analysis<'_>) -> BTreeMap<(&'a str, &'a str), Submission<'a>> {
     let mut all: BTreeMap<(&str, &str), Submission<'_>> = BTreeMap::new();
-    for save in &case.evidence.saves {
+    for save in &analysis.evidence.saves {
         let of = (save.client.as_str(), save.task.as_str());
         match save.ev {
-            SaveEvent::Invoke => drop(all.insert(of, Submission { invoked: save.t, answered: None })),
+            SaveEvent::Invoke => drop(all.insert(of, Submission { invoked: save.t, completion: None })),
             SaveEvent::Committed | SaveEvent::Saved | SaveEvent::Failed => {
                 if let Some(submission) = all.get_mut(&of) {
-                    submission.answered = Some(save);
+                    submission.completion = Some(save);
                 }
             }
         }
@@ -80,19 +82,24 @@ fn submissions<'a>(case: &'a Analysis<'_>) -> BTreeMap<(&'a str, &'a str), Submi
 }
 
 /// Checks that a submission that started after another one returned is later in the log.
-fn in_order(case: &Analysis<'_>, finding: &mut Finding, client: &str, mut all: Vec<(Submission<'_>, Id)>) {
+fn check_order(
+    analysis: &Analysis<'_>,
+    finding: &mut Finding,
+    client: &str,
+    mut all: Vec<(Submission<'_>, Id)>,
+) {
     all.sort_by_key(|(submission, _)| submission.invoked);
-    let mut answered: Vec<(u64, Id, &str)> = all
+    let mut completion: Vec<(u64, Id, &str)> = all
         .iter()
         .filter_map(|(submission, id)| {
-            let answer = submission.answered.filter(|answer| answer.ev != SaveEvent::Failed)?;
-            Some((answer.t, *id, answer.task.as_str()))
+            let result = submission.completion.filter(|result| result.ev != SaveEvent::Failed)?;
+            Some((result.t, *id, result.task.as_str()))
         })
         .collect();
-    answered.sort_unstable();
+    completion.sort_unstable();
     let (mut next, mut latest) = (0, None::<(Id, &str)>);
     for (submission, id) in &all {
-        while let Some((_, before, task)) = answered.get(next).filter(|(t, ..)| *t < submission.invoked) {
+        while let Some((_, before, task)) = completion.get(next).filter(|(t, ..)| *t < submission.invoked) {
             latest = latest.max(Some((*before, *task)));
             next += 1;
         }
@@ -100,7 +107,7 @@ fn in_order(case: &Analysis<'_>, finding: &mut Finding, client: &str, mut all: V
             finding.violation(format!(
                 "{client}: {task} was acknowledged before {id} was submitted at {}, but has the later \
                  id {before}",
-                case.when(submission.invoked)
+                analysis.when(submission.invoked)
             ));
         }
     }

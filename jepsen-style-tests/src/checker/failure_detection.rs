@@ -9,41 +9,42 @@ use crate::history::format::{ExecEvent, FaultOutcome};
 
 /// The default of `scheduler.reclaim_after`, plus the second that the guarantee allows, plus slack for a
 /// shared host.
-const PATIENCE_NS: u64 = (10 + 1 + 3) * 1_000_000_000;
+const RECLAIM_DEADLINE_NS: u64 = (10 + 1 + 3) * 1_000_000_000;
 /// The maximum time between a fault and a reclaim that it causes.
 const CAUSE_NS: u64 = 30_000_000_000;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for execution in &case.trace.executions {
+    for execution in &analysis.trace.executions {
         let Some((index, End::Reclaimed)) = execution.ended else { continue };
-        let Some(t) = time_of(case, index) else { continue };
+        let Some(t) = time_of(analysis, index) else { continue };
         finding.checked(1);
         finding.count("reclaimed", 1);
-        if !case.disturbed(t, t, CAUSE_NS) {
+        if !analysis.is_near_fault(t, t, CAUSE_NS) {
             finding.violation(format!(
                 "{} of {} was reclaimed at {}, although no fault had affected its TaskTracker",
                 execution.id,
                 execution.run,
-                case.when(t)
+                analysis.when(t)
             ));
         }
     }
-    for pause in case.faults.iter().filter(|fault| stands_still(case, fault)) {
-        let held = case.trace.executions.iter().filter(|execution| held_through(case, execution, pause));
+    for pause in analysis.faults.iter().filter(|fault| is_isolated_long_pause(analysis, fault)) {
+        let held =
+            analysis.trace.executions.iter().filter(|execution| held_through(analysis, execution, pause));
         for execution in held {
             finding.checked(1);
             finding.count("held by a paused TaskTracker", 1);
-            let ended = execution.ended.and_then(|(index, _)| time_of(case, index));
-            if ended.is_none_or(|ended| ended > pause.from + PATIENCE_NS) {
+            let ended = execution.ended.and_then(|(index, _)| time_of(analysis, index));
+            if ended.is_none_or(|ended| ended > pause.from + RECLAIM_DEADLINE_NS) {
                 finding.violation(format!(
                     "{} held run {} (execution {}) while paused from {} to {}, and the run was not \
                      reclaimed in time",
                     pause.targets.join(", "),
                     execution.run,
                     execution.id,
-                    case.when(pause.from),
-                    case.when(pause.to)
+                    analysis.when(pause.from),
+                    analysis.when(pause.to)
                 ));
             }
         }
@@ -52,28 +53,30 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
 }
 
 /// Estimates the monotonic time of a log entry from its cluster time.
-fn time_of(case: &Analysis<'_>, index: u64) -> Option<u64> {
-    let at = case.log.entries.get(&index)?.at?;
-    let since_start = i128::from(at.0) * 1_000_000 - case.evidence.started_wall_ns()?;
-    u64::try_from(i128::from(case.evidence.info.started_ns) + since_start).ok()
+fn time_of(analysis: &Analysis<'_>, index: u64) -> Option<u64> {
+    let at = analysis.log.entries.get(&index)?.at?;
+    let since_start = i128::from(at.0) * 1_000_000 - analysis.evidence.started_wall_ns()?;
+    u64::try_from(i128::from(analysis.evidence.info.started_ns) + since_start).ok()
 }
 
 /// Returns whether the fault paused a TaskTracker beyond the reclaim deadline, with no other fault during the
 /// pause or shortly before it.
-fn stands_still(case: &Analysis<'_>, fault: &FaultWindow) -> bool {
-    let trackers = !fault.targets.iter().any(|target| case.evidence.info.nodes.contains(target));
-    let alone = !case.faults.iter().any(|other| {
-        let elsewhere = other.targets != fault.targets || other.what != fault.what;
+fn is_isolated_long_pause(analysis: &Analysis<'_>, fault: &FaultWindow) -> bool {
+    let trackers = !fault.targets.iter().any(|target| analysis.evidence.info.nodes.contains(target));
+    let alone = !analysis.faults.iter().any(|other| {
+        let elsewhere = other.targets != fault.targets || other.kind != fault.kind;
         let counts = other.outcome != FaultOutcome::Skipped;
-        counts && elsewhere && other.overlaps(fault.from.saturating_sub(PATIENCE_NS), fault.to)
+        counts && elsewhere && other.overlaps(fault.from.saturating_sub(RECLAIM_DEADLINE_NS), fault.to)
     });
-    fault.what.contains("pause") && trackers && alone && fault.to > fault.from + PATIENCE_NS
+    fault.kind.contains("pause") && trackers && alone && fault.to > fault.from + RECLAIM_DEADLINE_NS
 }
 
-fn held_through(case: &Analysis<'_>, execution: &Execution, pause: &FaultWindow) -> bool {
-    let on_it =
-        case.trace.trackers.get(&execution.session).is_some_and(|session| pause.hits(&session.identity));
-    let begun = case.seen_of(execution.id).any(|exec| exec.ev == ExecEvent::Begin && exec.t < pause.from);
-    let over = case.seen_of(execution.id).any(|exec| exec.ev != ExecEvent::Begin && exec.t < pause.from);
-    on_it && begun && !over
+fn held_through(analysis: &Analysis<'_>, execution: &Execution, pause: &FaultWindow) -> bool {
+    let in_session =
+        analysis.trace.trackers.get(&execution.session).is_some_and(|session| pause.hits(&session.identity));
+    let begun =
+        analysis.observations_of(execution.id).any(|exec| exec.ev == ExecEvent::Begin && exec.t < pause.from);
+    let over =
+        analysis.observations_of(execution.id).any(|exec| exec.ev != ExecEvent::Begin && exec.t < pause.from);
+    in_session && begun && !over
 }

@@ -11,44 +11,46 @@ use crate::history::format::ExecEvent;
 /// The p75 wait of the quiet jobs must be at most 1/n of the median wait of the flooding jobs. A job in the
 /// same queue would wait just as long as they do. The slowest quarter is exempt, because a leader change may
 /// delay it.
-const PART: u64 = 4;
+const WAIT_RATIO: u64 = 4;
 /// The comparison is meaningless if the flooding jobs wait less than this.
-const LINE_NS: u64 = 2_000_000_000;
+const FLOOD_WAIT_MIN_NS: u64 = 2_000_000_000;
 /// How long the effects of a fault may last.
-const AFTERMATH_NS: u64 = 20_000_000_000;
+const RECOVERY_NS: u64 = 20_000_000_000;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    let Some(flood) = &case.evidence.info.flood else { return finding };
-    let (mut loud, mut quiet) = (Vec::new(), Vec::new());
-    let meanwhile = |call: &&Operation| (flood.from_ns..flood.to_ns).contains(&call.invoked);
-    for call in case.operations.iter().filter(meanwhile) {
+    let Some(flood) = &analysis.evidence.info.flood else { return finding };
+    let (mut flooding, mut quiet) = (Vec::new(), Vec::new());
+    let during_flood = |call: &&Operation| (flood.from_ns..flood.to_ns).contains(&call.invoked);
+    for call in analysis.operations.iter().filter(during_flood) {
         let Some(group) = call.node_group() else { continue };
-        if flood.is_of(group) {
-            loud.extend(waited(case, call));
+        if flood.includes(group) {
+            flooding.extend(waited(analysis, call));
             continue;
         }
         if call.failure.as_ref().is_some_and(|failure| failure.reason == "BUSY") {
             finding.violation(format!("{} of the quiet group {group} was rejected as BUSY", call.req));
         }
-        let waited = waited(case, call);
+        let waited = waited(analysis, call);
         quiet.extend(
-            waited.filter(|waited| !case.disturbed(call.invoked, call.invoked + waited, AFTERMATH_NS)),
+            waited.filter(|waited| !analysis.is_near_fault(call.invoked, call.invoked + waited, RECOVERY_NS)),
         );
     }
     finding.checked(quiet.len());
-    let line = part_of(&mut loud, 1, 2);
-    let most = part_of(&mut quiet, 3, 4);
-    for (what, waited) in [("ms wait of flooding jobs, median", line), ("ms wait of quiet jobs, p75", most)] {
-        finding.count(what, usize::try_from(waited.unwrap_or(0) / 1_000_000).unwrap_or(usize::MAX));
+    let flood_wait = quantile(&mut flooding, 1, 2);
+    let quiet_wait = quantile(&mut quiet, 3, 4);
+    for (label, waited) in
+        [("ms wait of flooding jobs, median", flood_wait), ("ms wait of quiet jobs, p75", quiet_wait)]
+    {
+        finding.count(label, usize::try_from(waited.unwrap_or(0) / 1_000_000).unwrap_or(usize::MAX));
     }
-    match (line, most) {
-        (Some(line), Some(most)) if line >= LINE_NS => {
-            if most > line / PART {
+    match (flood_wait, quiet_wait) {
+        (Some(flood_wait), Some(quiet_wait)) if flood_wait >= FLOOD_WAIT_MIN_NS => {
+            if quiet_wait > flood_wait / WAIT_RATIO {
                 finding.violation(format!(
                     "quiet jobs waited {} ms (p75), and flooding jobs {} ms (median)",
-                    most / 1_000_000,
-                    line / 1_000_000
+                    quiet_wait / 1_000_000,
+                    flood_wait / 1_000_000
                 ));
             }
         }
@@ -59,16 +61,20 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
 }
 
 /// Returns the time from the submit of a new real-time job to its first start.
-fn waited(case: &Analysis<'_>, call: &Operation) -> Option<u64> {
-    let OperationResult::Submitted(answers) = &call.answer else { return None };
-    let [SubmitResult::Accepted(id)] = answers[..] else { return None };
-    call.asked["spec"]["job_type"].as_str().filter(|of| *of == "real_time")?;
-    let begun = case.seen_of_job(id).filter(|exec| exec.ev == ExecEvent::Begin).map(|exec| exec.t).min()?;
+fn waited(analysis: &Analysis<'_>, call: &Operation) -> Option<u64> {
+    let OperationResult::Submitted(results) = &call.result else { return None };
+    let [SubmitResult::Accepted(id)] = results[..] else { return None };
+    call.arguments["spec"]["job_type"].as_str().filter(|of| *of == "real_time")?;
+    let begun = analysis
+        .observations_of_job(id)
+        .filter(|exec| exec.ev == ExecEvent::Begin)
+        .map(|exec| exec.t)
+        .min()?;
     Some(begun.saturating_sub(call.invoked))
 }
 
 /// Returns the quantile `numerator / denominator` of the values.
-fn part_of(all: &mut [u64], some: usize, of: usize) -> Option<u64> {
+fn quantile(all: &mut [u64], numerator: usize, denominator: usize) -> Option<u64> {
     all.sort_unstable();
-    all.get(all.len().saturating_sub(1) * some / of).copied()
+    all.get(all.len().saturating_sub(1) * numerator / denominator).copied()
 }

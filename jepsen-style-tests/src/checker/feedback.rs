@@ -11,57 +11,58 @@ use super::model::State;
 use super::reply::FinalState;
 use super::values::RunRef;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut handled: BTreeSet<RunRef> = BTreeSet::new();
-    for heard in &case.evidence.heard {
-        let Ok(run) = heard.run.parse::<RunRef>() else {
-            finding.violation(format!("invalid run id {}", heard.run));
+    for feedback in &analysis.evidence.feedback {
+        let Ok(run) = feedback.run.parse::<RunRef>() else {
+            finding.violation(format!("invalid run id {}", feedback.run));
             continue;
         };
-        let state = case.replay.model.jobs.get(&run.job).and_then(|job| job.runs.get(&run.number));
-        let wanted = state.filter(|run| run.is_told());
-        let is_deleted = case.trace.jobs.get(&run.job).is_some_and(|job| job.deleted.is_some());
+        let state = analysis.replay.model.jobs.get(&run.job).and_then(|job| job.runs.get(&run.number));
+        let wanted = state.filter(|run| run.needs_feedback());
+        let is_deleted = analysis.trace.jobs.get(&run.job).is_some_and(|job| job.deleted.is_some());
         match wanted.map(|run| run.state) {
-            Some(State::Ended(fate)) if FinalState::from_word(&heard.state) == Some(fate) => {}
-            Some(State::Ended(fate)) => {
+            Some(State::Ended(final_state))
+                if FinalState::from_name(&feedback.state) == Some(final_state) => {}
+            Some(State::Ended(final_state)) => {
                 finding.violation(format!(
-                    "the feedback for {run} reported {}, but the run finished as {fate:?}",
-                    heard.state
+                    "the feedback for {run} reported {}, but the run finished as {final_state:?}",
+                    feedback.state
                 ));
             }
             // The final states of the runs were deleted with the job.
             None if is_deleted => finding.count("received for a deleted job", 1),
-            Some(_) | None if !case.replay.is_whole() => {
+            Some(_) | None if !analysis.replay.is_complete() => {
                 finding.count("received for an unknown final state", 1)
             }
             Some(_) | None => finding.violation(format!("feedback for {run} was received, but none was due")),
         }
-        let again = if heard.ok { !handled.insert(run) } else { false };
-        finding.count(if heard.ok { "handled" } else { "handlers that failed" }, 1);
+        let again = if feedback.ok { !handled.insert(run) } else { false };
+        finding.count(if feedback.ok { "handled" } else { "handlers that failed" }, 1);
         finding.count("handled again under the same id", usize::from(again));
     }
-    every_end_was_heard(case, &mut finding, &handled);
-    only_success_is_acknowledged(case, &mut finding, &handled);
+    check_all_delivered(analysis, &mut finding, &handled);
+    only_success_is_acknowledged(analysis, &mut finding, &handled);
     finding
 }
 
-fn every_end_was_heard(case: &Analysis<'_>, finding: &mut Finding, handled: &BTreeSet<RunRef>) {
-    for (job, it) in &case.replay.model.jobs {
-        for (number, run) in it.runs.iter().filter(|(_, run)| run.is_told()) {
+fn check_all_delivered(analysis: &Analysis<'_>, finding: &mut Finding, handled: &BTreeSet<RunRef>) {
+    for (job, it) in &analysis.replay.model.jobs {
+        for (number, run) in it.runs.iter().filter(|(_, run)| run.needs_feedback()) {
             finding.checked(1);
             let run_ref = RunRef { job: *job, number: *number };
             if !handled.contains(&run_ref) {
                 let text =
                     format!("{run_ref} finished as {:?}, but no client handled its feedback", run.state);
-                if case.replay.is_whole() { finding.violation(text) } else { finding.doubt(text) }
+                if analysis.replay.is_complete() { finding.violation(text) } else { finding.doubt(text) }
             }
         }
     }
 }
 
-fn only_success_is_acknowledged(case: &Analysis<'_>, finding: &mut Finding, handled: &BTreeSet<RunRef>) {
-    for (_, logged) in case.log.commands() {
+fn only_success_is_acknowledged(analysis: &Analysis<'_>, finding: &mut Finding, handled: &BTreeSet<RunRef>) {
+    for (_, logged) in analysis.log.commands() {
         let Command::FeedbackHeard { runs, .. } = &logged.command else { continue };
         for run in runs.iter().filter(|run| !handled.contains(*run)) {
             finding

@@ -7,10 +7,10 @@ use super::analysis::Analysis;
 use super::finding::Finding;
 use super::values::Id;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut highest: BTreeMap<&str, u64> = BTreeMap::new();
-    let mut effects: Vec<_> = case.evidence.effects.iter().collect();
+    let mut effects: Vec<_> = analysis.evidence.effects.iter().collect();
     effects.sort_by_key(|effect| effect.t);
     for effect in effects {
         finding.checked(1);
@@ -21,7 +21,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
                 "an effect of {} by {} was accepted at {} after one by {}",
                 effect.run,
                 Id(token),
-                case.when(effect.t),
+                analysis.when(effect.t),
                 Id(before)
             )),
             (true, true) => finding.count("accepted", 1),
@@ -30,7 +30,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
                 "an effect of {} by {} was rejected at {}, although no newer one had been accepted",
                 effect.run,
                 Id(token),
-                case.when(effect.t)
+                analysis.when(effect.t)
             )),
         }
         if effect.accepted {

@@ -44,8 +44,8 @@ impl Finding {
         self.checked += n as u64;
     }
 
-    pub(crate) fn count(&mut self, what: impl Into<String>, n: usize) {
-        *self.counts.entry(what.into()).or_default() += n as u64;
+    pub(crate) fn count(&mut self, label: impl Into<String>, n: usize) {
+        *self.counts.entry(label.into()).or_default() += n as u64;
     }
 
     pub(crate) fn violation(&mut self, example: impl Into<String>) {
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_worst_verdict_counts_and_what_was_not_exercised_does_not() {
+    fn combined_verdict_is_the_worst_of_the_exercised_rules() {
         let combine = |verdicts: &[Verdict]| Verdict::combine(verdicts.iter().copied());
         use Verdict::{Invalid, NotExercised, Unknown, Valid};
         assert_eq!(combine(&[Valid, Unknown, Invalid]), Invalid);

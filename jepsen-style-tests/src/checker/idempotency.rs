@@ -6,31 +6,31 @@ use super::operation::{OperationResult, Outcome};
 use super::reply::{Reply, SubmitResult};
 use super::{Analysis, Finding};
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for (request, places) in &case.requests {
-        let replies: Vec<&Reply> = places
+    for (request, positions) in &analysis.requests {
+        let replies: Vec<&Reply> = positions
             .iter()
-            .filter_map(|(index, place)| case.replay.replies.get(index)?.get(*place)?.as_ref())
-            .filter(|reply| !knows_no_more(reply))
+            .filter_map(|(index, position)| analysis.replay.replies.get(index)?.get(*position)?.as_ref())
+            .filter(|reply| !is_deduplication_error(reply))
             .collect();
         let Some(first) = replies.first() else { continue };
         finding.checked(1);
-        if places.len() > 1 {
+        if positions.len() > 1 {
             finding.count("duplicate requests", 1);
         }
         if let Some(other) = replies.iter().find(|reply| reply != &first) {
             finding.violation(format!(
                 "{request} is in the log {} times, with different replies: {first:?}, then {other:?}",
-                places.len()
+                positions.len()
             ));
         }
     }
     let mut made_by = BTreeMap::new();
-    for operation in case.operations.iter().filter(|operation| operation.outcome == Outcome::Ok) {
-        let OperationResult::Submitted(answers) = &operation.answer else { continue };
-        for answer in answers {
-            let SubmitResult::Accepted(id) = answer else { continue };
+    for operation in analysis.operations.iter().filter(|operation| operation.outcome == Outcome::Ok) {
+        let OperationResult::Submitted(results) = &operation.result else { continue };
+        for result in results {
+            let SubmitResult::Accepted(id) = result else { continue };
             if let Some(other) = made_by.insert(*id, &operation.req).filter(|other| **other != operation.req)
             {
                 finding.violation(format!("{other} and {} both returned the new job {id}", operation.req));
@@ -40,7 +40,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-fn knows_no_more(reply: &Reply) -> bool {
+fn is_deduplication_error(reply: &Reply) -> bool {
     let reasons = ["request_too_old", "request_mismatch", "unknown_client"];
-    matches!(reply, Reply::Refused(refusal) if reasons.contains(&refusal.reason.as_str()))
+    matches!(reply, Reply::Refused(rejection) if reasons.contains(&rejection.reason.as_str()))
 }

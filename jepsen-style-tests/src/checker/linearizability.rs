@@ -31,27 +31,27 @@ struct Call {
     op: Op,
 }
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for (job, calls) in calls(case, &mut finding) {
+    for (job, calls) in calls(analysis, &mut finding) {
         finding.checked(1);
         finding.count("jobs", 1);
         finding.count("operations", calls.len());
         match search(&calls) {
-            SearchResult::AnOrder => {}
+            SearchResult::Linearizable => {}
             SearchResult::None { stuck_at } => {
-                finding.violation(explain(&job, &calls, stuck_at, case.evidence.info.started_ns));
+                finding.violation(explain(&job, &calls, stuck_at, analysis.evidence.info.started_ns));
             }
-            SearchResult::TooMuch => finding.doubt(format!("{job}: too many orders to search")),
+            SearchResult::TooComplex => finding.doubt(format!("{job}: too many orders to search")),
         }
     }
     finding
 }
 
-fn calls(case: &Analysis<'_>, finding: &mut Finding) -> BTreeMap<String, Vec<Call>> {
+fn calls(analysis: &Analysis<'_>, finding: &mut Finding) -> BTreeMap<String, Vec<Call>> {
     let mut all: BTreeMap<String, Vec<Call>> = BTreeMap::new();
-    let mut beyond = BTreeSet::new();
-    for operation in &case.operations {
+    let mut unsupported = BTreeSet::new();
+    for operation in &analysis.operations {
         if operation.outcome == Outcome::Fail || operation.is_stale_read() {
             continue;
         }
@@ -64,33 +64,33 @@ fn calls(case: &Analysis<'_>, finding: &mut Finding) -> BTreeMap<String, Vec<Cal
                 None if ["retry", "suspend", "resume", "trigger", "delete"]
                     .contains(&operation.f.as_str()) =>
                 {
-                    beyond.insert(task.clone());
+                    unsupported.insert(task.clone());
                 }
                 None => {}
             }
         }
     }
-    finding.count("jobs with manual actions, not checked", beyond.len());
-    all.retain(|task, _| !beyond.contains(task));
+    finding.count("jobs with manual actions, not checked", unsupported.len());
+    all.retain(|task, _| !unsupported.contains(task));
     all
 }
 
 fn call(operation: &Operation, op: Op) -> Call {
     let ended = operation
         .ended
-        .filter(|_| !matches!(operation.answer, OperationResult::None | OperationResult::Unreadable(_)));
+        .filter(|_| !matches!(operation.result, OperationResult::None | OperationResult::Unreadable(_)));
     Call { req: operation.req.clone(), invoked: operation.invoked, ended, op }
 }
 
 /// The result of the search for a linearization.
 #[derive(Debug, PartialEq)]
 enum SearchResult {
-    AnOrder,
+    Linearizable,
     /// No order explains the response of this call.
     None {
         stuck_at: usize,
     },
-    TooMuch,
+    TooComplex,
 }
 
 /// A possible state, and which of the open operations have taken effect in it.
@@ -105,26 +105,26 @@ fn search(calls: &[Call]) -> SearchResult {
     edges.sort_unstable();
     let mut slots: Vec<Option<usize>> = vec![None; OPEN_MAX];
     let mut configurations: BTreeSet<Configuration> = BTreeSet::from([(JobLifecycle::default(), 0)]);
-    for (_, answered, i) in edges {
-        if !answered {
-            let Some(slot) = slots.iter().position(Option::is_none) else { return SearchResult::TooMuch };
+    for (_, is_response, i) in edges {
+        if !is_response {
+            let Some(slot) = slots.iter().position(Option::is_none) else { return SearchResult::TooComplex };
             slots[slot] = Some(i);
             continue;
         }
         let slot =
             slots.iter().position(|open| *open == Some(i)).expect("an invocation precedes its response");
-        match until_taken(&configurations, slot, &slots, calls) {
-            None => return SearchResult::TooMuch,
+        match linearize_slot(&configurations, slot, &slots, calls) {
+            None => return SearchResult::TooComplex,
             Some(next) if next.is_empty() => return SearchResult::None { stuck_at: i },
             Some(next) => configurations = next,
         }
         slots[slot] = None;
     }
-    SearchResult::AnOrder
+    SearchResult::Linearizable
 }
 
 /// All configurations in which the operation of this slot has taken effect.
-fn until_taken(
+fn linearize_slot(
     configurations: &BTreeSet<Configuration>,
     slot: usize,
     slots: &[Option<usize>],
@@ -134,16 +134,17 @@ fn until_taken(
     let mut seen = configurations.clone();
     let mut work: Vec<Configuration> = configurations.iter().copied().collect();
     let mut taken = BTreeSet::new();
-    while let Some((life, effective)) = work.pop() {
+    while let Some((state, effective)) = work.pop() {
         if effective & bit != 0 {
-            taken.insert((life, effective & !bit));
+            taken.insert((state, effective & !bit));
             continue;
         }
         let open = slots.iter().enumerate().filter(|(slot, _)| effective & (1 << slot) == 0);
-        let mut next: Vec<Configuration> = life.steps().into_iter().map(|life| (life, effective)).collect();
+        let mut next: Vec<Configuration> =
+            state.steps().into_iter().map(|state| (state, effective)).collect();
         for (slot, i) in open.filter_map(|(slot, i)| Some((slot, (*i)?))) {
-            let after = life.after(&calls[i].op);
-            next.extend(after.into_iter().map(|life| (life, effective | 1 << slot)));
+            let after = state.after(&calls[i].op);
+            next.extend(after.into_iter().map(|state| (state, effective | 1 << slot)));
         }
         work.extend(next.into_iter().filter(|configuration| seen.insert(*configuration)));
         if seen.len() > CONFIGURATIONS_MAX {
@@ -158,14 +159,18 @@ fn explain(job: &str, calls: &[Call], stuck_at: usize, start_ns: u64) -> String 
     let until = stuck.ended.unwrap_or(u64::MAX);
     let mut before: Vec<&Call> = calls.iter().filter(|call| call.invoked <= until).collect();
     before.sort_by_key(|call| call.invoked);
-    let told: Vec<String> = before
+    let descriptions: Vec<String> = before
         .iter()
         .map(|call| {
             let end = call.ended.map_or("?".into(), |ended| seconds(ended, start_ns));
             format!("{} [{} .. {end}] {:?}", call.req, seconds(call.invoked, start_ns), call.op)
         })
         .collect();
-    format!("{job}: no order of these operations explains the response to {}: {}", stuck.req, told.join("; "))
+    format!(
+        "{job}: no order of these operations explains the response to {}: {}",
+        stuck.req,
+        descriptions.join("; ")
+    )
 }
 
 #[cfg(test)]
@@ -182,45 +187,45 @@ mod tests {
     }
 
     fn submit() -> Op {
-        Op::Submit { periodic: false, replaces: false, answer: Some(SubmitResult::Accepted(JOB)) }
+        Op::Submit { periodic: false, replaces: false, result: Some(SubmitResult::Accepted(JOB)) }
     }
 
-    fn cancel(answer: CancelResult) -> Op {
-        Op::Cancel { answer: Some(answer) }
+    fn cancel(result: CancelResult) -> Op {
+        Op::Cancel { result: Some(result) }
     }
 
-    fn finished(fate: FinalState) -> Op {
-        cancel(CancelResult::AlreadyFinished { job: JOB, fate })
+    fn finished(final_state: FinalState) -> Op {
+        cancel(CancelResult::AlreadyFinished { job: JOB, final_state })
     }
 
     #[test]
-    fn what_could_have_been_is_accepted() {
+    fn linearizable_histories_are_accepted() {
         let calls = [
             call(0, 10, submit()),
             call(20, 40, cancel(CancelResult::CancelRequested(JOB))),
             call(25, 50, finished(FinalState::Succeeded)),
             call(60, 70, Op::Get { seen: Some(ObservedState::Ended(JOB, FinalState::Succeeded)) }),
         ];
-        assert_eq!(search(&calls), SearchResult::AnOrder);
+        assert_eq!(search(&calls), SearchResult::Linearizable);
         // A submit without a response may or may not have taken effect.
-        let lost = Op::Submit { periodic: false, replaces: false, answer: None };
+        let lost = Op::Submit { periodic: false, replaces: false, result: None };
         let seen = call(30, 40, cancel(CancelResult::Cancelled(JOB)));
-        assert_eq!(search(&[call(0, None, lost.clone()), seen]), SearchResult::AnOrder);
+        assert_eq!(search(&[call(0, None, lost.clone()), seen]), SearchResult::Linearizable);
         assert_eq!(
             search(&[call(0, None, lost), call(30, 40, cancel(CancelResult::NotFound))]),
-            SearchResult::AnOrder
+            SearchResult::Linearizable
         );
     }
 
     #[test]
-    fn what_could_not_have_been_is_refused() {
+    fn non_linearizable_histories_are_rejected() {
         let not_found = cancel(CancelResult::NotFound);
         assert_eq!(
             search(&[call(0, 10, submit()), call(20, 30, not_found.clone())]),
             SearchResult::None { stuck_at: 1 }
         );
         // A cancel that is concurrent with the submit may be ordered before it.
-        assert_eq!(search(&[call(0, 25, submit()), call(20, 30, not_found)]), SearchResult::AnOrder);
+        assert_eq!(search(&[call(0, 25, submit()), call(20, 30, not_found)]), SearchResult::Linearizable);
         let cancelled = cancel(CancelResult::Cancelled(JOB));
         let requested = cancel(CancelResult::CancelRequested(JOB));
         assert_eq!(

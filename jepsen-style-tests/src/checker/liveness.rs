@@ -12,11 +12,11 @@ const NODE_NS: u64 = 10_000_000_000;
 /// Additional time for a shared host.
 const SLACK_NS: u64 = 5_000_000_000;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    let healed = case.evidence.info.healed_ns;
+    let healed = analysis.evidence.info.healed_ns;
     let after: Vec<&Operation> =
-        case.operations.iter().filter(|operation| operation.invoked >= healed).collect();
+        analysis.operations.iter().filter(|operation| operation.invoked >= healed).collect();
     if after.is_empty() {
         finding.doubt("no operation was sent after healing");
         return finding;
@@ -38,41 +38,41 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             if within > LEADER_NS + SLACK_NS {
                 finding.violation(format!(
                     "the first write after healing was acknowledged only at {}",
-                    case.when(first)
+                    analysis.when(first)
                 ));
             }
         }
     }
-    for node in &case.evidence.info.nodes {
+    for node in &analysis.evidence.info.nodes {
         let through = |read: bool| {
-            let mut asked = after.iter().filter(|operation| operation.node.as_ref() == Some(node));
+            let mut operations = after.iter().filter(|operation| operation.node.as_ref() == Some(node));
             let mut known = false;
-            let answered = asked.any(|operation| {
+            let acknowledged = operations.any(|operation| {
                 let this = operation.is_read() == read;
                 known |= this;
                 let in_time = operation.ended.is_some_and(|ended| ended <= healed + NODE_NS + SLACK_NS);
                 this && operation.outcome == Outcome::Ok && (in_time || operation.invoked > healed + NODE_NS)
             });
-            (known, answered)
+            (known, acknowledged)
         };
-        for (read, word) in [(false, "write"), (true, "read")] {
+        for (read, name) in [(false, "write"), (true, "read")] {
             match through(read) {
                 (_, true) => finding.checked(1),
                 (true, false) => {
-                    finding.violation(format!("no {word} through {node} succeeded after healing"))
+                    finding.violation(format!("no {name} through {node} succeeded after healing"))
                 }
-                (false, false) => finding.doubt(format!("no {word} was sent to {node} after healing")),
+                (false, false) => finding.doubt(format!("no {name} was sent to {node} after healing")),
             }
         }
     }
-    caught_up(case, &mut finding);
-    drained(case, &mut finding);
+    caught_up(analysis, &mut finding);
+    drained(analysis, &mut finding);
     finding
 }
 
-fn caught_up(case: &Analysis<'_>, finding: &mut Finding) {
-    let acked = case.operations.iter().filter_map(|operation| operation.pos).max().unwrap_or(0);
-    let logs = case.evidence.logs.iter().filter(|(node, _)| case.evidence.info.nodes.contains(node));
+fn caught_up(analysis: &Analysis<'_>, finding: &mut Finding) {
+    let acked = analysis.operations.iter().filter_map(|operation| operation.pos).max().unwrap_or(0);
+    let logs = analysis.evidence.logs.iter().filter(|(node, _)| analysis.evidence.info.nodes.contains(node));
     for (node, log) in logs {
         let last = log.iter().map(|entry| entry.index).max().unwrap_or(0);
         finding.checked(1);
@@ -83,11 +83,11 @@ fn caught_up(case: &Analysis<'_>, finding: &mut Finding) {
     }
 }
 
-fn drained(case: &Analysis<'_>, finding: &mut Finding) {
-    if !case.replay.is_whole() {
+fn drained(analysis: &Analysis<'_>, finding: &mut Finding) {
+    if !analysis.replay.is_complete() {
         return finding.doubt("the replay ended early, so the active executions are unknown");
     }
-    let model = &case.replay.model;
+    let model = &analysis.replay.model;
     let of_ended = model.executing().filter(|(_, run)| !model.jobs[&run.job].spec.is_periodic());
     let left: Vec<String> = of_ended.map(|(execution, run)| format!("{run} ({execution})")).collect();
     finding.count("still executing at the end", left.len());

@@ -9,28 +9,28 @@ use super::command::Misfire;
 use super::finding::Finding;
 use super::values::{Id, WallTime};
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut runs: BTreeMap<Id, BTreeSet<i64>> = BTreeMap::new();
-    for execution in &case.trace.executions {
+    for execution in &analysis.trace.executions {
         runs.entry(execution.run.job).or_default().insert(execution.due);
     }
-    for (id, job) in &case.trace.jobs {
+    for (id, job) in &analysis.trace.jobs {
         // Manual runs are due when they are requested, and a new revision restarts the schedule.
         if !job.spec().is_periodic() || job.revisions.len() > 1 || job.was_acted_on() {
             continue;
         }
-        let (made, _, spec) = &job.revisions[0];
+        let (submitted, _, spec) = &job.revisions[0];
         // Counts the missed occurrences that ran, by the tick that made them due.
-        let mut stampede: BTreeMap<u64, usize> = BTreeMap::new();
+        let mut late_runs: BTreeMap<u64, usize> = BTreeMap::new();
         for due in runs.get(id).into_iter().flatten() {
-            let Some((index, now)) = case.trace.first_tick(*made, *due) else { continue };
+            let Some((index, now)) = analysis.trace.first_tick(*submitted, *due) else { continue };
             finding.checked(1);
             if now - due <= spec.misfire_after_ms.0 {
                 continue;
             }
             finding.count("missed occurrences that ran late", 1);
-            *stampede.entry(index).or_default() += 1;
+            *late_runs.entry(index).or_default() += 1;
             if spec.misfire == Misfire::Skip {
                 finding.violation(format!(
                     "{id} ran for {}, {} ms late, although its policy is to skip",
@@ -39,14 +39,14 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
                 ));
             }
         }
-        let most = match spec.misfire {
+        let limit = match spec.misfire {
             Misfire::RunOnceLate => 1,
             Misfire::Skip => 0,
             Misfire::CatchUp(n) => usize::try_from(n).unwrap_or(usize::MAX),
         };
-        for (index, count) in stampede.into_iter().filter(|(_, count)| *count > most) {
+        for (index, count) in late_runs.into_iter().filter(|(_, count)| *count > limit) {
             finding.violation(format!(
-                "{id}: {count} missed occurrences ran after the tick at {index}; the limit is {most}"
+                "{id}: {count} missed occurrences ran after the tick at {index}; the limit is {limit}"
             ));
         }
     }

@@ -49,7 +49,7 @@ pub(crate) use analysis::Analysis;
 pub(crate) use evidence::{CrashMarker, Evidence};
 pub(crate) use finding::{Finding, Verdict};
 pub(crate) use operation::{Operation, Outcome};
-pub(crate) use overload_recovery::left_by;
+pub(crate) use overload_recovery::unrecovered_resources;
 pub(crate) use trace::{End, Execution};
 pub(crate) use values::{Id, RunRef, WallTime};
 
@@ -58,8 +58,8 @@ pub(crate) use values::{Id, RunRef, WallTime};
 pub(crate) struct Rule {
     pub(crate) id: &'static str,
     pub(crate) name: &'static str,
-    pub(crate) promise: &'static str,
-    judge: fn(&Analysis<'_>) -> Finding,
+    pub(crate) guarantee: &'static str,
+    evaluate: fn(&Analysis<'_>) -> Finding,
 }
 
 /// All rules, in the order of the table in README.md.
@@ -67,200 +67,200 @@ pub(crate) const RULES: &[Rule] = &[
     Rule {
         id: "A0",
         name: "complete evidence",
-        promise: "the recorded evidence is complete and well-formed",
-        judge: assumptions::judge,
+        guarantee: "the recorded evidence is complete and well-formed",
+        evaluate: assumptions::evaluate,
     },
     Rule {
         id: "A1",
         name: "log agreement",
-        promise: "all nodes applied the same commands, with the same replies and digests",
-        judge: |case| case.log.judge(case.evidence),
+        guarantee: "all nodes applied the same commands, with the same replies and digests",
+        evaluate: |analysis| analysis.log.evaluate(analysis.evidence),
     },
     Rule {
         id: "A2",
         name: "strict serializability",
-        promise: "every response matches the log, and the log order respects real time",
-        judge: strict_serializability::judge,
+        guarantee: "every response matches the log, and the log order respects real time",
+        evaluate: strict_serializability::evaluate,
     },
     Rule {
         id: "A3",
         name: "linearizability",
-        promise: "the operations on each job are linearizable, checked without the log",
-        judge: linearizability::judge,
+        guarantee: "the operations on each job are linearizable, checked without the log",
+        evaluate: linearizability::evaluate,
     },
     Rule {
         id: "B1",
         name: "durability",
-        promise: "every acknowledged job is stored, and every stored job was submitted",
-        judge: durability::judge,
+        guarantee: "every acknowledged job is stored, and every stored job was submitted",
+        evaluate: durability::evaluate,
     },
     Rule {
         id: "B2",
         name: "idempotency",
-        promise: "a request takes effect once, even if it is retried on other nodes",
-        judge: idempotency::judge,
+        guarantee: "a request takes effect once, even if it is retried on other nodes",
+        evaluate: idempotency::evaluate,
     },
     Rule {
         id: "B3",
         name: "single result",
-        promise: "a run finishes with exactly one completion, from its current execution",
-        judge: one_result::judge,
+        guarantee: "a run finishes with exactly one completion, from its current execution",
+        evaluate: one_result::evaluate,
     },
     Rule {
         id: "B4",
         name: "at least once",
-        promise: "every acknowledged job is executed and finishes",
-        judge: at_least_once::judge,
+        guarantee: "every acknowledged job is executed and finishes",
+        evaluate: at_least_once::evaluate,
     },
     Rule {
         id: "B5",
         name: "feedback delivery",
-        promise: "requested feedback is delivered for each run, and acknowledged only once handled",
-        judge: feedback::judge,
+        guarantee: "requested feedback is delivered for each run, and acknowledged only once handled",
+        evaluate: feedback::evaluate,
     },
     Rule {
         id: "F1",
         name: "result delivery",
-        promise: "a TaskTracker eventually reports the result of every finished execution",
-        judge: result_delivery::judge,
+        guarantee: "a TaskTracker eventually reports the result of every finished execution",
+        evaluate: result_delivery::evaluate,
     },
     Rule {
         id: "F2",
         name: "FailStore delivery",
-        promise: "jobs saved in a JobClient's FailStore reach the cluster once and in order",
-        judge: fail_store::judge,
+        guarantee: "jobs saved in a JobClient's FailStore reach the cluster once and in order",
+        evaluate: fail_store::evaluate,
     },
     Rule {
         id: "C1",
         name: "cancel in the log",
-        promise: "no run of a job is dispatched after the job is cancelled",
-        judge: cancel::judge_log,
+        guarantee: "no run of a job is dispatched after the job is cancelled",
+        evaluate: cancel::evaluate_dispatches,
     },
     Rule {
         id: "C2",
         name: "cancel in real time",
-        promise: "a run never starts if its cancel returned CANCELLED",
-        judge: cancel_in_real_time::judge,
+        guarantee: "a run never starts if its cancel returned CANCELLED",
+        evaluate: cancel_in_real_time::evaluate,
     },
     Rule {
         id: "C3",
         name: "cancel result",
-        promise: "each cancel result matches the job's state in the log",
-        judge: cancel::judge_truth,
+        guarantee: "each cancel result matches the job's state in the log",
+        evaluate: cancel::evaluate_results,
     },
     Rule {
         id: "C4",
         name: "interrupt delivery",
-        promise: "after CANCEL_REQUESTED, the TaskTracker is asked to stop the execution",
-        judge: interrupt_delivery::judge,
+        guarantee: "after CANCEL_REQUESTED, the TaskTracker is asked to stop the execution",
+        evaluate: interrupt_delivery::evaluate,
     },
     Rule {
         id: "C5",
         name: "suspend and delete",
-        promise: "a deleted job is never dispatched, and a suspended job only on request",
-        judge: suspend::judge,
+        guarantee: "a deleted job is never dispatched, and a suspended job only on request",
+        evaluate: suspend::evaluate,
     },
     Rule {
         id: "L1",
         name: "single execution",
-        promise: "at most one execution can complete a run, and execution ids only increase",
-        judge: one_execution::judge,
+        guarantee: "at most one execution can complete a run, and execution ids only increase",
+        evaluate: one_execution::evaluate,
     },
     Rule {
         id: "L2",
         name: "committed executions",
-        promise: "every observed execution was committed, was due and had a free slot",
-        judge: committed_executions::judge,
+        guarantee: "every observed execution was committed, was due and had a free slot",
+        evaluate: committed_executions::evaluate,
     },
     Rule {
         id: "L3",
         name: "fencing",
-        promise: "the fencing token blocks writes from older executions",
-        judge: fenced_effects::judge,
+        guarantee: "the fencing token blocks writes from older executions",
+        evaluate: fenced_effects::evaluate,
     },
     Rule {
         id: "L4",
         name: "overlapping attempts",
-        promise: "two attempts of a run overlap only if the older one could not be stopped",
-        judge: overlap::judge,
+        guarantee: "two attempts of a run overlap only if the older one could not be stopped",
+        evaluate: overlap::evaluate,
     },
     Rule {
         id: "L5",
         name: "failure detection",
-        promise: "a healthy TaskTracker keeps its executions, and a failed one loses them in time",
-        judge: failure_detection::judge,
+        guarantee: "a healthy TaskTracker keeps its executions, and a failed one loses them in time",
+        evaluate: failure_detection::evaluate,
     },
     Rule {
         id: "K1",
         name: "cron occurrences",
-        promise: "every occurrence of a cron job has exactly one final state",
-        judge: occurrences::judge_cron,
+        guarantee: "every occurrence of a cron job has exactly one final state",
+        evaluate: occurrences::evaluate_cron,
     },
     Rule {
         id: "K2",
         name: "no early start",
-        promise: "no run starts before it is due",
-        judge: start_times::judge_early,
+        guarantee: "no run starts before it is due",
+        evaluate: start_times::evaluate_early,
     },
     Rule {
         id: "K3",
         name: "late starts",
-        promise: "a run starts late only because of a fault or a lack of free slots",
-        judge: start_times::judge_late,
+        guarantee: "a run starts late only because of a fault or a lack of free slots",
+        evaluate: start_times::evaluate_late,
     },
     Rule {
         id: "K4",
         name: "misfire policy",
-        promise: "missed occurrences follow the job's misfire policy",
-        judge: misfire::judge,
+        guarantee: "missed occurrences follow the job's misfire policy",
+        evaluate: misfire::evaluate,
     },
     Rule {
         id: "K5",
         name: "repeat occurrences",
-        promise: "a job with a repeat count of n has n evenly spaced occurrences",
-        judge: occurrences::judge_repeat,
+        guarantee: "a job with a repeat count of n has n evenly spaced occurrences",
+        evaluate: occurrences::evaluate_repeat,
     },
     Rule {
         id: "Q1",
         name: "reads",
-        promise: "a read returns the job's actual state, and a list exactly the matching jobs",
-        judge: reads::judge,
+        guarantee: "a read returns the job's actual state, and a list exactly the matching jobs",
+        evaluate: reads::evaluate,
     },
     Rule {
         id: "O1",
         name: "overload rejections",
-        promise: "excess requests are rejected promptly, with a retry delay",
-        judge: overload_rejections::judge,
+        guarantee: "excess requests are rejected promptly, with a retry delay",
+        evaluate: overload_rejections::evaluate,
     },
     Rule {
         id: "O2",
         name: "fairness",
-        promise: "a node group that floods the cluster does not delay the jobs of a quiet one",
-        judge: fairness::judge,
+        guarantee: "a node group that floods the cluster does not delay the jobs of a quiet one",
+        evaluate: fairness::evaluate,
     },
     Rule {
         id: "O3",
         name: "overload recovery",
-        promise: "memory, open files and submit latency return to normal after a flood",
-        judge: overload_recovery::judge,
+        guarantee: "memory, open files and submit latency return to normal after a flood",
+        evaluate: overload_recovery::evaluate,
     },
     Rule {
         id: "V1",
         name: "liveness",
-        promise: "the cluster recovers after all faults are healed",
-        judge: liveness::judge,
+        guarantee: "the cluster recovers after all faults are healed",
+        evaluate: liveness::evaluate,
     },
     Rule {
         id: "X1",
         name: "coverage",
-        promise: "the test run performed operations, executions and the requested faults",
-        judge: coverage::judge,
+        guarantee: "the test run performed operations, executions and the requested faults",
+        evaluate: coverage::evaluate,
     },
     Rule {
         id: "X2",
         name: "no crashes",
-        promise: "no node panics or exits unexpectedly",
-        judge: crashes::judge,
+        guarantee: "no node panics or exits unexpectedly",
+        evaluate: crashes::evaluate,
     },
 ];
 
@@ -272,8 +272,8 @@ pub(crate) struct RuleFinding {
 }
 
 /// Evaluates all rules on one test run. Returns the overall verdict and each rule's finding.
-pub(crate) fn check(case: &Analysis<'_>) -> (Verdict, Vec<RuleFinding>) {
-    let judged: Vec<RuleFinding> =
-        RULES.iter().map(|rule| RuleFinding { rule: *rule, finding: (rule.judge)(case) }).collect();
-    (Verdict::combine(judged.iter().map(|one| one.finding.verdict())), judged)
+pub(crate) fn check(analysis: &Analysis<'_>) -> (Verdict, Vec<RuleFinding>) {
+    let findings: Vec<RuleFinding> =
+        RULES.iter().map(|rule| RuleFinding { rule: *rule, finding: (rule.evaluate)(analysis) }).collect();
+    (Verdict::combine(findings.iter().map(|one| one.finding.verdict())), findings)
 }

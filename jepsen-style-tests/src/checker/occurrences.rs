@@ -12,7 +12,7 @@ use std::iter::Peekable;
 use serde_json::Value;
 
 use super::analysis::Analysis;
-use super::calendar::{cron_instants, grid_instants, never_fires};
+use super::calendar::{cron_occurrences, interval_occurrences, never_fires};
 use super::command::{JobType, SkippedRange, Spec};
 use super::finding::Finding;
 use super::operation::{OperationResult, RunHistoryPage};
@@ -44,23 +44,23 @@ struct RevisionPeriod<'a> {
 /// The time within which a new leader plans the existing jobs.
 const PLANNING_MS: i64 = 2_000;
 
-pub(super) fn judge_cron(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate_cron(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for era in eras(case, JobType::Cron) {
-        let expression = era.spec.expression.as_deref().unwrap_or_default();
+    for period in periods(analysis, JobType::Cron) {
+        let expression = period.spec.expression.as_deref().unwrap_or_default();
         if never_fires(expression) {
-            finding.violation(format!("{} was accepted, although {expression:?} never fires", era.id));
+            finding.violation(format!("{} was accepted, although {expression:?} never fires", period.id));
         }
-        let zone = era.spec.zone.as_deref().unwrap_or_default();
-        let job = &case.trace.jobs[&era.id];
-        let planned_to = job.plans.iter().flat_map(|(_, plan)| plan.instants.iter().map(|at| at.0)).max();
-        let until = planned_to.unwrap_or(era.to).min(era.to.saturating_add(HORIZON_MS)).max(era.to);
-        match cron_instants(expression, zone, era.from, until) {
-            Err(why) => finding.doubt(format!("{}: the checker does not support {why}", era.id)),
-            Ok(instants) => {
-                plans_follow(&mut finding, &era, job, &instants);
-                let demanded = demanded(case, &mut finding, &era, &instants, Some(job));
-                fates(case, &mut finding, &era, &instants, demanded);
+        let zone = period.spec.zone.as_deref().unwrap_or_default();
+        let job = &analysis.trace.jobs[&period.id];
+        let planned_to = job.plans.iter().flat_map(|(_, plan)| plan.occurrences.iter().map(|at| at.0)).max();
+        let until = planned_to.unwrap_or(period.to).min(period.to.saturating_add(HORIZON_MS)).max(period.to);
+        match cron_occurrences(expression, zone, period.from, until) {
+            Err(why) => finding.doubt(format!("{}: the checker does not support {why}", period.id)),
+            Ok(occurrences) => {
+                check_plans(&mut finding, &period, job, &occurrences);
+                let required = required(analysis, &mut finding, &period, &occurrences, Some(job));
+                check_outcomes(analysis, &mut finding, &period, &occurrences, required);
             }
         }
     }
@@ -70,21 +70,22 @@ pub(super) fn judge_cron(case: &Analysis<'_>) -> Finding {
 /// Returns how many occurrences must have an outcome: those up to the period's last tick or, if a command
 /// ended the period, those that were due then. Cron occurrences need a leader to plan them. If no leader
 /// could do so before the job ended, they are exempt.
-fn demanded(
-    case: &Analysis<'_>,
+fn required(
+    analysis: &Analysis<'_>,
     finding: &mut Finding,
-    era: &RevisionPeriod<'_>,
-    instants: &[i64],
+    period: &RevisionPeriod<'_>,
+    occurrences: &[i64],
     planned: Option<&JobTrace>,
 ) -> usize {
-    let ticks = case.trace.ticks.iter().filter(|(index, _)| *index < era.to_index);
-    let ticked_to = ticks.map(|(_, now)| *now).max().unwrap_or(i64::MIN).min(era.to);
-    let due_to = if era.was_ended { era.to } else { ticked_to };
-    let due = instants.partition_point(|at| *at <= due_to);
-    let Some(job) = planned.filter(|_| era.was_ended) else { return due };
-    let plans = job.plans.iter().filter(|(index, plan)| *index < era.to_index && plan.revision == era.number);
+    let ticks = analysis.trace.ticks.iter().filter(|(index, _)| *index < period.to_index);
+    let ticked_to = ticks.map(|(_, now)| *now).max().unwrap_or(i64::MIN).min(period.to);
+    let due_to = if period.was_ended { period.to } else { ticked_to };
+    let due = occurrences.partition_point(|at| *at <= due_to);
+    let Some(job) = planned.filter(|_| period.was_ended) else { return due };
+    let plans =
+        job.plans.iter().filter(|(index, plan)| *index < period.to_index && plan.revision == period.number);
     let ends = plans.flat_map(|(_, plan)| {
-        plan.instants
+        plan.occurrences
             .iter()
             .copied()
             .chain(plan.skipped.map(|range| range.last))
@@ -93,44 +94,45 @@ fn demanded(
     });
     let planned_to = ends.max().unwrap_or(i64::MIN);
     // A resumed job must also wait for its plan.
-    let in_office = in_office_since(case, era.to_index).max(era.resumed).saturating_add(PLANNING_MS);
-    let excused = |at: i64| at > planned_to && (at > ticked_to || era.to <= in_office);
-    let demanded = instants[..due].partition_point(|at| !excused(*at));
-    finding.count("not planned when the job ended", due - demanded);
-    demanded
+    let planning_deadline =
+        term_start(analysis, period.to_index).max(period.resumed).saturating_add(PLANNING_MS);
+    let excused = |at: i64| at > planned_to && (at > ticked_to || period.to <= planning_deadline);
+    let required = occurrences[..due].partition_point(|at| !excused(*at));
+    finding.count("not planned when the job ended", due - required);
+    required
 }
 
 /// Returns the cluster time at which the term of the entry at `index` started.
-fn in_office_since(case: &Analysis<'_>, index: u64) -> i64 {
-    let mut before = case.log.entries.range(..=index).rev();
+fn term_start(analysis: &Analysis<'_>, index: u64) -> i64 {
+    let mut before = analysis.log.entries.range(..=index).rev();
     let Some(term) = before.next().map(|(_, entry)| entry.term) else { return i64::MIN };
     let of_term = before.take_while(|(_, entry)| entry.term == term);
     of_term.filter_map(|(_, entry)| entry.at).map(|at| at.0).min().unwrap_or(i64::MAX)
 }
 
 /// Checks that a count of n gives n evenly spaced occurrences, and that a job without a count never stops.
-pub(super) fn judge_repeat(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate_repeat(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for era in eras(case, JobType::Repeat) {
-        let first = era.spec.first.map_or(era.from, |first| first.0.max(era.from));
-        let every = era.spec.interval_ms.map_or(0, |span| span.0);
-        let instants = grid_instants(first, every, era.spec.repeats(), era.to);
-        let demanded = demanded(case, &mut finding, &era, &instants, None);
-        fates(case, &mut finding, &era, &instants, demanded);
+    for period in periods(analysis, JobType::Repeat) {
+        let first = period.spec.first.map_or(period.from, |first| first.0.max(period.from));
+        let every = period.spec.interval_ms.map_or(0, |duration| duration.0);
+        let occurrences = interval_occurrences(first, every, period.spec.repeats(), period.to);
+        let required = required(analysis, &mut finding, &period, &occurrences, None);
+        check_outcomes(analysis, &mut finding, &period, &occurrences, required);
     }
     finding
 }
 
-fn eras<'a>(case: &'a Analysis<'_>, job_type: JobType) -> Vec<RevisionPeriod<'a>> {
-    let mut eras = Vec::new();
-    let (last_index, last_now) = case.trace.ticks.last().copied().unwrap_or((0, i64::MIN));
-    for (id, job) in &case.trace.jobs {
+fn periods<'a>(analysis: &'a Analysis<'_>, job_type: JobType) -> Vec<RevisionPeriod<'a>> {
+    let mut periods = Vec::new();
+    let (last_index, last_now) = analysis.trace.ticks.last().copied().unwrap_or((0, i64::MIN));
+    for (id, job) in &analysis.trace.jobs {
         for (i, (index, from, spec)) in job.revisions.iter().enumerate() {
             if spec.job_type != job_type {
                 continue;
             }
             let replaced = job.revisions.get(i + 1).map(|(index, at, _)| (*index, *at));
-            let cancelled = case.trace.cancels.iter().find_map(|cancel| match cancel.answer {
+            let cancelled = analysis.trace.cancels.iter().find_map(|cancel| match cancel.result {
                 CancelResult::Cancelled(of) | CancelResult::CancelRequested(of) => {
                     (of == *id && cancel.index >= *index).then_some((cancel.index, cancel.at))
                 }
@@ -138,22 +140,31 @@ fn eras<'a>(case: &'a Analysis<'_>, job_type: JobType) -> Vec<RevisionPeriod<'a>
             });
             // A delete discards the due occurrences, so only those up to the previous tick have an outcome.
             let deleted = job.deleted.map(|(index, at)| {
-                let seen = case.trace.ticks.partition_point(|(tick, _)| *tick < index);
-                (index, case.trace.ticks[..seen].last().map_or(at, |(_, now)| at.min(*now)))
+                let seen = analysis.trace.ticks.partition_point(|(tick, _)| *tick < index);
+                (index, analysis.trace.ticks[..seen].last().map_or(at, |(_, now)| at.min(*now)))
             });
             let ended = replaced.into_iter().chain(cancelled).chain(deleted).min();
             let (to_index, to) = ended.unwrap_or((last_index + 1, last_now));
             // If the period ended during a suspension, no occurrence after the suspend was planned.
-            let over = |rest: &&Suspension| {
-                rest.from.index <= to_index && rest.to.is_none_or(|resumed| resumed.index > to_index)
+            let over = |suspension: &&Suspension| {
+                suspension.from.index <= to_index
+                    && suspension.to.is_none_or(|resumed| resumed.index > to_index)
             };
-            let rest = job.rests.iter().find(over).map(|rest| (rest.from.index, rest.from.at));
-            let ended = ended.into_iter().chain(rest).min();
+            let suspended = job
+                .suspensions
+                .iter()
+                .find(over)
+                .map(|suspension| (suspension.from.index, suspension.from.at));
+            let ended = ended.into_iter().chain(suspended).min();
             let (to_index, to) = ended.unwrap_or((to_index, to));
-            let resumed = job.rests.iter().filter_map(|rest| rest.to).filter(|place| place.index < to_index);
-            let resumed = resumed.map(|place| place.at).max().unwrap_or(i64::MIN);
+            let resumed = job
+                .suspensions
+                .iter()
+                .filter_map(|suspension| suspension.to)
+                .filter(|position| position.index < to_index);
+            let resumed = resumed.map(|position| position.at).max().unwrap_or(i64::MIN);
             let (number, was_ended) = (i as u64 + 1, ended.is_some());
-            eras.push(RevisionPeriod {
+            periods.push(RevisionPeriod {
                 id: *id,
                 number,
                 spec,
@@ -165,39 +176,39 @@ fn eras<'a>(case: &'a Analysis<'_>, job_type: JobType) -> Vec<RevisionPeriod<'a>
             });
         }
     }
-    eras
+    periods
 }
 
 /// Checks that the accepted plans together match the schedule, with no gap, no duplicate and no occurrence of
 /// an old revision.
-fn plans_follow(finding: &mut Finding, era: &RevisionPeriod<'_>, job: &JobTrace, instants: &[i64]) {
-    let mut last = era.from;
-    let mut rest = instants.iter().copied().peekable();
+fn check_plans(finding: &mut Finding, period: &RevisionPeriod<'_>, job: &JobTrace, occurrences: &[i64]) {
+    let mut last = period.from;
+    let mut rest = occurrences.iter().copied().peekable();
     for (index, plan) in &job.plans {
-        if plan.revision != era.number || plan.after.0 != last && plan.resumed.is_none() {
+        if plan.revision != period.number || plan.after.0 != last && plan.resumed.is_none() {
             // The plan was rejected or belongs to another revision.
             continue;
         }
         if plan.resumed.is_some() {
             // Occurrences that were planned before the suspension are planned again.
             let after = plan.after.0;
-            rest = instants[instants.partition_point(|at| *at <= after)..].iter().copied().peekable();
+            rest = occurrences[occurrences.partition_point(|at| *at <= after)..].iter().copied().peekable();
             last = after;
         }
         if let Some(range) = plan.suspended {
-            last = gone_over(finding, era, *index, range, &mut rest);
+            last = check_skipped_range(finding, period, *index, range, &mut rest);
         }
         if let Some(range) = plan.skipped {
-            last = gone_over(finding, era, *index, range, &mut rest);
+            last = check_skipped_range(finding, period, *index, range, &mut rest);
         }
-        for at in &plan.instants {
+        for at in &plan.occurrences {
             last = at.0;
             let Some(expected) = rest.next() else { continue };
             finding.count("planned occurrences", 1);
             if at.0 != expected {
                 finding.violation(format!(
                     "index {index}: {} planned {at}, but its schedule has {}",
-                    era.id,
+                    period.id,
                     WallTime(expected)
                 ));
                 return;
@@ -208,9 +219,9 @@ fn plans_follow(finding: &mut Finding, era: &RevisionPeriod<'_>, job: &JobTrace,
 
 /// Checks that a skipped range counts as many occurrences as the schedule has in it. Returns the end of the
 /// range.
-fn gone_over(
+fn check_skipped_range(
     finding: &mut Finding,
-    era: &RevisionPeriod<'_>,
+    period: &RevisionPeriod<'_>,
     index: u64,
     range: SkippedRange,
     rest: &mut Peekable<impl Iterator<Item = i64>>,
@@ -222,55 +233,55 @@ fn gone_over(
     if count != range.count {
         finding.violation(format!(
             "index {index}: the plan of {} skips {} occurrences up to {}, but the schedule has {count}",
-            era.id, range.count, range.last
+            period.id, range.count, range.last
         ));
     }
     range.last.0
 }
 
-fn fates(
-    case: &Analysis<'_>,
+fn check_outcomes(
+    analysis: &Analysis<'_>,
     finding: &mut Finding,
-    era: &RevisionPeriod<'_>,
-    instants: &[i64],
-    demanded: usize,
+    period: &RevisionPeriod<'_>,
+    occurrences: &[i64],
+    required: usize,
 ) {
-    let job = &case.trace.jobs[&era.id];
+    let job = &analysis.trace.jobs[&period.id];
     let mut runs: BTreeMap<i64, BTreeSet<u64>> = BTreeMap::new();
-    for execution in case.trace.of_job(era.id) {
+    for execution in analysis.trace.of_job(period.id) {
         runs.entry(execution.due).or_default().insert(execution.run.number);
     }
     let alone = job.revisions.len() == 1 && job.retried.is_empty();
     if alone {
-        let all: BTreeSet<i64> = instants.iter().copied().collect();
+        let all: BTreeSet<i64> = occurrences.iter().copied().collect();
         for (due, numbers) in &runs {
-            if !all.contains(due) && *due <= era.to {
+            if !all.contains(due) && *due <= period.to {
                 finding.violation(format!(
                     "{} ran for {}, which its schedule does not have",
-                    era.id,
+                    period.id,
                     WallTime(*due)
                 ));
             }
             if numbers.len() > 1 {
                 finding.violation(format!(
                     "{} has the runs {numbers:?} for the single occurrence {}",
-                    era.id,
+                    period.id,
                     WallTime(*due)
                 ));
             }
         }
     }
-    let skipped = case.replay.model.settled(era.id);
-    let ledger = ledger(case, era);
-    for due in &instants[..demanded] {
+    let skipped = analysis.replay.model.settled(period.id);
+    let run_history = run_history(analysis, period);
+    for due in &occurrences[..required] {
         finding.checked(1);
-        finding.count("instants", 1);
-        if let Some(ledger) = ledger {
+        finding.count("occurrences", 1);
+        if let Some(run_history) = run_history {
             finding.count("looked up in the run history", 1);
-            if !ledger.rows.iter().any(|row| row.covers(*due)) {
+            if !run_history.rows.iter().any(|row| row.covers(*due)) {
                 finding.violation(format!(
                     "{}: the occurrence {} is not in the run history",
-                    era.id,
+                    period.id,
                     WallTime(*due)
                 ));
                 continue;
@@ -281,26 +292,26 @@ fn fates(
             continue;
         }
         match skipped.iter().find(|settled| settled.covers(*due)) {
-            Some(settled) => finding.count(settled.word(), 1),
-            None if case.replay.is_whole() => {
-                finding.violation(format!("{}: the occurrence {} has no outcome", era.id, WallTime(*due)));
+            Some(settled) => finding.count(settled.name(), 1),
+            None if analysis.replay.is_complete() => {
+                finding.violation(format!("{}: the occurrence {} has no outcome", period.id, WallTime(*due)));
             }
             None => finding.count("not checked because the replay ended early", 1),
         }
     }
-    if !case.replay.is_whole() {
+    if !analysis.replay.is_complete() {
         finding.doubt("the replay ended early, so the skipped occurrences are unknown");
     }
 }
 
 /// Returns the job's run history, if it was read in a single page after all runs had finished.
-fn ledger<'a>(case: &'a Analysis<'_>, era: &RevisionPeriod<'_>) -> Option<&'a RunHistoryPage> {
-    let drained = case.evidence.info.drained_ns;
-    let id = era.id.to_string();
-    let reads = case.operations.iter().filter(|read| read.invoked >= drained);
-    let mut of_job = reads.filter(|read| read.asked.get("job_id").and_then(Value::as_str) == Some(&id));
-    of_job.find_map(|read| match &read.answer {
-        OperationResult::RunHistoryPage(ledger) if ledger.is_whole => Some(ledger),
+fn run_history<'a>(analysis: &'a Analysis<'_>, period: &RevisionPeriod<'_>) -> Option<&'a RunHistoryPage> {
+    let drained = analysis.evidence.info.drained_ns;
+    let id = period.id.to_string();
+    let reads = analysis.operations.iter().filter(|read| read.invoked >= drained);
+    let mut of_job = reads.filter(|read| read.arguments.get("job_id").and_then(Value::as_str) == Some(&id));
+    of_job.find_map(|read| match &read.result {
+        OperationResult::RunHistoryPage(run_history) if run_history.is_complete => Some(run_history),
         _ => None,
     })
 }

@@ -9,9 +9,9 @@ use super::finding::Finding;
 use super::trace::JobTrace;
 use super::values::{Id, RunRef};
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    let trace = &case.trace;
+    let trace = &analysis.trace;
     let mut runs: BTreeSet<RunRef> = BTreeSet::new();
     let mut highest: Option<Id> = None;
     for execution in &trace.executions {
@@ -22,19 +22,19 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         highest = highest.max(Some(execution.id));
         finding.count("further attempts at a run", usize::from(!runs.insert(execution.run)));
         let relies = trace.jobs.get(&execution.run.job).is_some_and(relies_on_its_previous_cycle);
-        for other in &execution.beside {
+        for other in &execution.concurrent {
             let same_run = trace.executions[trace.by_id[other]].run == execution.run;
             if same_run || relies {
-                let what = if same_run { "held the run" } else { "of its previous cycle had not ended" };
+                let label = if same_run { "held the run" } else { "of its previous cycle had not ended" };
                 finding.violation(format!(
-                    "{} was dispatched as {} at {} while {other} {what}",
+                    "{} was dispatched as {} at {} while {other} {label}",
                     execution.run, execution.id, execution.dispatched
                 ));
             }
         }
     }
-    if case.trace.unanswered > 0 {
-        finding.doubt(format!("{} replies are unknown", case.trace.unanswered));
+    if analysis.trace.unknown_replies > 0 {
+        finding.doubt(format!("{} replies are unknown", analysis.trace.unknown_replies));
     }
     finding
 }

@@ -8,16 +8,16 @@ use super::reply::CompleteResult;
 use super::trace::End;
 use super::{Analysis, Finding};
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    let trace = &case.trace;
-    let mut said = BTreeSet::new();
+    let trace = &analysis.trace;
+    let mut accepted = BTreeSet::new();
     let mut final_by = BTreeMap::new();
     for completed in &trace.completions {
         finding.checked(1);
         let (execution, index) = (completed.execution, completed.index);
         let run = trace.by_id.get(&execution).map(|i| trace.executions[*i].run);
-        match completed.answer {
+        match completed.result {
             CompleteResult::Stale => {
                 finding.count("stale completions", 1);
                 let current = trace.by_id.get(&execution).and_then(|i| trace.executions[*i].ended);
@@ -30,7 +30,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             }
             CompleteResult::Accepted if completed.ended_it => {
                 finding.count("accepted completions", 1);
-                said.insert((execution, completed.action));
+                accepted.insert((execution, completed.action));
                 let last = matches!(completed.action, Action::Success | Action::Failed);
                 if let (true, Some(run)) = (last, run)
                     && let Some(other) = final_by.insert(run, execution)
@@ -40,7 +40,7 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
                     ));
                 }
             }
-            CompleteResult::Accepted if said.contains(&(execution, completed.action)) => {
+            CompleteResult::Accepted if accepted.contains(&(execution, completed.action)) => {
                 finding.count("duplicate completions", 1);
             }
             CompleteResult::Accepted => finding.violation(format!(
@@ -50,17 +50,17 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             )),
         }
     }
-    after_the_end(case, &mut finding);
-    if trace.unanswered > 0 {
-        finding.doubt(format!("{} replies are unknown", trace.unanswered));
+    check_no_dispatch_after_result(analysis, &mut finding);
+    if trace.unknown_replies > 0 {
+        finding.doubt(format!("{} replies are unknown", trace.unknown_replies));
     }
     finding
 }
 
 /// Checks that no run is dispatched after its final result.
-fn after_the_end(case: &Analysis<'_>, finding: &mut Finding) {
+fn check_no_dispatch_after_result(analysis: &Analysis<'_>, finding: &mut Finding) {
     let mut ended = BTreeMap::new();
-    for execution in &case.trace.executions {
+    for execution in &analysis.trace.executions {
         if let Some((index, other)) = ended.get(&execution.run)
             && execution.dispatched >= *index
         {

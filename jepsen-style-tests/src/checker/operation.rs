@@ -23,8 +23,8 @@ pub(crate) struct Operation {
     pub(crate) outcome: Outcome,
     /// The error that the client received or generated itself.
     pub(crate) failure: Option<Failure>,
-    pub(crate) asked: Value,
-    pub(crate) answer: OperationResult,
+    pub(crate) arguments: Value,
+    pub(crate) result: OperationResult,
     pub(crate) pos: Option<u64>,
     pub(crate) rdx: Option<u64>,
 }
@@ -75,7 +75,7 @@ pub(crate) struct Page {
 pub(crate) struct RunHistoryPage {
     pub(crate) rows: Vec<HistoryRow>,
     /// True if this page is the entire history.
-    pub(crate) is_whole: bool,
+    pub(crate) is_complete: bool,
 }
 
 /// A run, or a range of skipped occurrences.
@@ -103,13 +103,13 @@ pub(crate) struct ObservedJob {
 
 impl ObservedJob {
     /// Returns the state in lower case, without the protocol's prefix.
-    pub(crate) fn word(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         let state = self.state.to_ascii_lowercase();
         state.rsplit("state_").next().unwrap_or_default().to_owned()
     }
 
-    pub(crate) fn fate(&self) -> Option<FinalState> {
-        FinalState::from_word(&self.state)
+    pub(crate) fn final_state(&self) -> Option<FinalState> {
+        FinalState::from_name(&self.state)
     }
 }
 
@@ -132,19 +132,19 @@ impl Operation {
 
     /// Returns whether the read allowed stale data, which exempts it from the real-time order.
     pub(crate) fn is_stale_read(&self) -> bool {
-        let consistency = self.asked.get("consistency").and_then(Value::as_str);
-        consistency.is_some_and(|word| word.to_ascii_lowercase().ends_with("stale"))
+        let consistency = self.arguments.get("consistency").and_then(Value::as_str);
+        consistency.is_some_and(|name| name.to_ascii_lowercase().ends_with("stale"))
     }
 
     /// Returns the node group, if the operation submits a single job.
     pub(crate) fn node_group(&self) -> Option<&str> {
-        self.asked.get("spec")?.get("node_group")?.as_str()
+        self.arguments.get("spec")?.get("node_group")?.as_str()
     }
 
     /// Returns the jobs of a submit.
     pub(crate) fn specs(&self) -> Result<Vec<Spec>, String> {
-        let one = self.asked.get("spec").map(std::slice::from_ref);
-        let many = self.asked.get("specs").and_then(Value::as_array).map(Vec::as_slice);
+        let one = self.arguments.get("spec").map(std::slice::from_ref);
+        let many = self.arguments.get("specs").and_then(Value::as_array).map(Vec::as_slice);
         let specs = one.or(many).unwrap_or_default().iter();
         specs.map(|spec| Spec::deserialize(spec).map_err(|why| format!("{}: {why}", self.req))).collect()
     }
@@ -154,8 +154,8 @@ impl Operation {
         if let Some(job) = &self.job {
             return vec![job.clone()];
         }
-        let one = self.asked.get("spec").map(std::slice::from_ref);
-        let many = self.asked.get("specs").and_then(Value::as_array).map(Vec::as_slice);
+        let one = self.arguments.get("spec").map(std::slice::from_ref);
+        let many = self.arguments.get("specs").and_then(Value::as_array).map(Vec::as_slice);
         let specs = one.or(many).unwrap_or_default().iter();
         specs.filter_map(|spec| spec.get("task_id").and_then(Value::as_str).map(str::to_owned)).collect()
     }
@@ -166,20 +166,20 @@ pub(crate) fn pair(history: &[Event]) -> (Vec<Operation>, Vec<String>) {
     let mut operations: Vec<Operation> = Vec::new();
     let mut open: BTreeMap<u64, usize> = BTreeMap::new();
     let mut retired: BTreeMap<u64, String> = BTreeMap::new();
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     let mut events: Vec<&Event> = history.iter().collect();
     events.sort_by_key(|event| event.t);
     for event in events {
         let p = event.p;
         if event.kind == EventKind::Invoke {
             if let Some(why) = retired.get(&p) {
-                wrong.push(format!(
+                problems.push(format!(
                     "process {p} invoked {} after {why} ended with an unknown outcome",
                     event.req
                 ));
             }
             if let Some(&i) = open.get(&p) {
-                wrong.push(format!(
+                problems.push(format!(
                     "process {p} invoked {} while {} was in flight",
                     event.req, operations[i].req
                 ));
@@ -189,12 +189,12 @@ pub(crate) fn pair(history: &[Event]) -> (Vec<Operation>, Vec<String>) {
             continue;
         }
         let Some(i) = open.remove(&p) else {
-            wrong.push(format!("process {p} completed {} without invoking it", event.req));
+            problems.push(format!("process {p} completed {} without invoking it", event.req));
             continue;
         };
         let operation = &mut operations[i];
         if operation.req != event.req {
-            wrong.push(format!("process {p} invoked {} but completed {}", operation.req, event.req));
+            problems.push(format!("process {p} invoked {} but completed {}", operation.req, event.req));
             continue;
         }
         operation.ended = Some(event.t);
@@ -207,22 +207,22 @@ pub(crate) fn pair(history: &[Event]) -> (Vec<Operation>, Vec<String>) {
             EventKind::Invoke | EventKind::Info => Outcome::Unknown,
         };
         if operation.outcome != Outcome::Ok {
-            let told = Failure::deserialize(&event.v).ok();
-            operation.failure = told.map(|failure| Failure { at: event.t, ..failure });
+            let reported = Failure::deserialize(&event.v).ok();
+            operation.failure = reported.map(|failure| Failure { at: event.t, ..failure });
         }
         match operation.outcome {
-            Outcome::Ok => operation.answer = answer(operation, &event.v),
+            Outcome::Ok => operation.result = parse_result(operation, &event.v),
             Outcome::Unknown => {
                 operation.ended = None;
                 retired.insert(p, operation.req.clone());
             }
             Outcome::Fail => {}
         }
-        if let OperationResult::Unreadable(why) = &operation.answer {
-            wrong.push(format!("{}: {why}", operation.req));
+        if let OperationResult::Unreadable(why) = &operation.result {
+            problems.push(format!("{}: {why}", operation.req));
         }
     }
-    (operations, wrong)
+    (operations, problems)
 }
 
 fn invoked(event: &Event) -> Operation {
@@ -235,14 +235,14 @@ fn invoked(event: &Event) -> Operation {
         ended: None,
         outcome: Outcome::Unknown,
         failure: None,
-        asked: event.v.clone(),
-        answer: OperationResult::None,
+        arguments: event.v.clone(),
+        result: OperationResult::None,
         pos: None,
         rdx: None,
     }
 }
 
-fn answer(operation: &Operation, v: &Value) -> OperationResult {
+fn parse_result(operation: &Operation, v: &Value) -> OperationResult {
     let of = v.get("answer").or_else(|| v.get("answers"));
     if let Some(refused) = of.and_then(|of| of.get("refused")) {
         let reason = refused.get("reason").and_then(Value::as_str).unwrap_or("?");
@@ -268,55 +268,55 @@ fn answer(operation: &Operation, v: &Value) -> OperationResult {
                     .map_err(|why| format!("{why}: {of}"))
             })
         }
-        "get" => got(v),
+        "get" => parse_get(v),
         "list" => listed(v),
-        "runs" => ledger(&operation.asked, v),
+        "runs" => run_history(&operation.arguments, v),
         _ => Ok(OperationResult::None),
     };
     read.unwrap_or_else(OperationResult::Unreadable)
 }
 
 fn submitted(of: &Value) -> Result<OperationResult, String> {
-    let answers = of.as_array().map_or(std::slice::from_ref(of), Vec::as_slice).iter();
-    let answers: Result<_, _> = answers.map(SubmitResult::deserialize).collect();
-    answers.map(OperationResult::Submitted).map_err(|why| format!("{why}: {of}"))
+    let results = of.as_array().map_or(std::slice::from_ref(of), Vec::as_slice).iter();
+    let results: Result<_, _> = results.map(SubmitResult::deserialize).collect();
+    results.map(OperationResult::Submitted).map_err(|why| format!("{why}: {of}"))
 }
 
-fn got(v: &Value) -> Result<OperationResult, String> {
+fn parse_get(v: &Value) -> Result<OperationResult, String> {
     let job = match v.get("job") {
         None => return Err(format!("a read without `job`: {v}")),
         Some(Value::Null) => return Ok(OperationResult::Got(None)),
         Some(job) => job,
     };
-    let mut seen = job_seen(job)?;
+    let mut seen = parse_job(job)?;
     let runs = v.get("runs").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default().iter();
     let runs: Result<Vec<_>, _> = runs.map(ObservedRun::deserialize).collect();
     seen.runs = runs.map_err(|why| why.to_string())?;
     Ok(OperationResult::Got(Some(seen)))
 }
 
-fn job_seen(job: &Value) -> Result<ObservedJob, String> {
+fn parse_job(job: &Value) -> Result<ObservedJob, String> {
     let id = job.get("job_id").or_else(|| job.get("id")).ok_or_else(|| format!("a job without id: {job}"))?;
     let id = Id::deserialize(id).map_err(|why| why.to_string())?;
     let state = job.get("state").and_then(Value::as_str).unwrap_or_default().to_owned();
     Ok(ObservedJob { id, state, runs: Vec::new() })
 }
 
-fn ledger(asked: &Value, v: &Value) -> Result<OperationResult, String> {
+fn run_history(arguments: &Value, v: &Value) -> Result<OperationResult, String> {
     let rows = v.get("runs").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default().iter();
     let rows: Result<Vec<_>, _> = rows.map(HistoryRow::deserialize).collect();
     let empty = |of: &Value, name: &str| of.get(name).and_then(Value::as_str).is_none_or(str::is_empty);
-    let is_whole = empty(asked, "page_token") && empty(v, "next_page_token");
+    let is_complete = empty(arguments, "page_token") && empty(v, "next_page_token");
     Ok(OperationResult::RunHistoryPage(RunHistoryPage {
         rows: rows.map_err(|why| why.to_string())?,
-        is_whole,
+        is_complete,
     }))
 }
 
 fn listed(v: &Value) -> Result<OperationResult, String> {
     // A list of something else, such as runs.
     let Some(jobs) = v.get("jobs").and_then(Value::as_array) else { return Ok(OperationResult::None) };
-    let jobs: Result<Vec<_>, _> = jobs.iter().map(job_seen).collect();
+    let jobs: Result<Vec<_>, _> = jobs.iter().map(parse_job).collect();
     let next = v.get("next_page_token").and_then(Value::as_str).unwrap_or_default().to_owned();
     Ok(OperationResult::Listed(Page { jobs: jobs?, next }))
 }

@@ -10,7 +10,7 @@ use super::values::Id;
 use crate::history::format::{Exec, ExecEvent};
 
 /// The faults that prevent a TaskTracker from stopping its executions.
-const PARALYSING: &[&str] = &["pause", "starv", "cpu", "freeze"];
+const STALLING_FAULTS: &[&str] = &["pause", "starv", "cpu", "freeze"];
 
 /// One attempt as its TaskTracker saw it.
 struct Attempt<'a> {
@@ -20,12 +20,12 @@ struct Attempt<'a> {
     /// `None` if the end of the attempt was not observed.
     end: Option<u64>,
     /// The last observation of the attempt's process, which may have died afterwards.
-    last_sign: u64,
+    last_observed: u64,
 }
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for attempts in attempts(case).values_mut() {
+    for attempts in attempts(analysis).values_mut() {
         attempts.sort_by_key(|attempt| attempt.begin.execution);
         for pair in attempts.windows(2) {
             finding.checked(1);
@@ -35,14 +35,14 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
             if over || older.begin.t > newer.begin.t {
                 continue;
             }
-            if older.last_sign <= newer.begin.t {
+            if older.last_observed <= newer.begin.t {
                 finding.count("attempts without later observations", 1);
                 continue;
             }
             finding.count("overlaps", 1);
-            if older.interrupted.is_some_and(|told| told <= newer.begin.t) {
+            if older.interrupted.is_some_and(|interrupted_at| interrupted_at <= newer.begin.t) {
                 finding.count("overlaps after an interrupt", 1);
-            } else if paralysed(case, older, newer.begin.t) {
+            } else if was_stalled(analysis, older, newer.begin.t) {
                 finding.count("overlaps with a stalled TaskTracker", 1);
             } else {
                 finding.violation(format!(
@@ -51,10 +51,10 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
                     Id(newer.begin.execution),
                     newer.begin.run,
                     newer.begin.tracker,
-                    case.when(newer.begin.t),
+                    analysis.when(newer.begin.t),
                     Id(older.begin.execution),
                     older.begin.tracker,
-                    case.when(older.begin.t)
+                    analysis.when(older.begin.t)
                 ));
             }
         }
@@ -62,17 +62,17 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-fn attempts<'a>(case: &'a Analysis<'_>) -> BTreeMap<&'a str, Vec<Attempt<'a>>> {
+fn attempts<'a>(analysis: &'a Analysis<'_>) -> BTreeMap<&'a str, Vec<Attempt<'a>>> {
     let mut all: BTreeMap<&str, BTreeMap<u64, Attempt<'_>>> = BTreeMap::new();
-    let mut execs: Vec<&Exec> = case.evidence.execs.iter().collect();
+    let mut execs: Vec<&Exec> = analysis.evidence.execs.iter().collect();
     execs.sort_by_key(|exec| exec.t);
     let processes = ProcessLifetimes::new(&execs);
     for exec in execs {
         let of_run = all.entry(&exec.run).or_default();
         match (exec.ev, of_run.get_mut(&exec.execution)) {
             (ExecEvent::Begin, None) => {
-                let (end, last_sign) = (processes.death(case, exec), processes.last_sign(exec));
-                of_run.insert(exec.execution, Attempt { begin: exec, interrupted: None, end, last_sign });
+                let (end, last_observed) = (processes.death(analysis, exec), processes.last_observed(exec));
+                of_run.insert(exec.execution, Attempt { begin: exec, interrupted: None, end, last_observed });
             }
             (ExecEvent::Interrupted, Some(attempt)) => attempt.interrupted = Some(exec.t),
             (ExecEvent::End, Some(attempt)) => attempt.end = Some(exec.t),
@@ -95,33 +95,33 @@ impl<'a> ProcessLifetimes<'a> {
         ProcessLifetimes(all)
     }
 
-    fn last_sign(&self, of: &Exec) -> u64 {
+    fn last_observed(&self, of: &Exec) -> u64 {
         self.0[of.tracker.as_str()][&of.pid].1
     }
 
     /// Returns when the process that started an attempt died: at its kill, or at the latest when a successor
     /// appeared. Two processes can share an identity, so a successor must appear after the process was last
     /// observed.
-    fn death(&self, case: &Analysis<'_>, begin: &Exec) -> Option<u64> {
-        let kills = case.faults.iter().filter(|fault| {
-            let kills = ["kill", "power", "restart"].iter().any(|word| fault.what.contains(word));
+    fn death(&self, analysis: &Analysis<'_>, begin: &Exec) -> Option<u64> {
+        let kills = analysis.faults.iter().filter(|fault| {
+            let kills = ["kill", "power", "restart"].iter().any(|name| fault.kind.contains(name));
             kills && fault.hits(&begin.tracker) && fault.from >= begin.t
         });
         let processes = &self.0[begin.tracker.as_str()];
-        let last_seen = self.last_sign(begin);
+        let last_seen = self.last_observed(begin);
         let successors = processes.values().map(|(first, _)| *first).filter(|first| *first > last_seen);
-        let panics = case
+        let panics = analysis
             .faults
             .iter()
-            .filter(|fault| fault.what == "failpoint" && fault.hits(&begin.tracker) && fault.to >= begin.t);
+            .filter(|fault| fault.kind == "failpoint" && fault.hits(&begin.tracker) && fault.to >= begin.t);
         let panics = panics.map(|fault| if fault.from >= begin.t { fault.from } else { fault.to });
         kills.map(|fault| fault.from).chain(panics).chain(successors).min()
     }
 }
 
-fn paralysed(case: &Analysis<'_>, older: &Attempt<'_>, until: u64) -> bool {
-    case.faults.iter().any(|fault| {
-        PARALYSING.iter().any(|word| fault.what.contains(word))
+fn was_stalled(analysis: &Analysis<'_>, older: &Attempt<'_>, until: u64) -> bool {
+    analysis.faults.iter().any(|fault| {
+        STALLING_FAULTS.iter().any(|name| fault.kind.contains(name))
             && fault.hits(&older.begin.tracker)
             && fault.overlaps(older.begin.t, until)
     })

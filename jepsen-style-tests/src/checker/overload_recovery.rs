@@ -9,7 +9,7 @@ use crate::history::format::{Flood, Usage};
 /// A measured quantity and its limit after the flood. The limit depends on the earlier value and on the
 /// number of changes made since.
 struct ResourceBound {
-    what: &'static str,
+    label: &'static str,
     of: fn(&Usage) -> u64,
     allowed: fn(u64, u64) -> u64,
 }
@@ -17,50 +17,50 @@ struct ResourceBound {
 /// The size of all write buffers and caches of both databases. Any workload fills them eventually.
 const BUFFERS_BYTES: u64 = 384 << 20;
 /// The buffer space for one job with its payload and result. Measurements gave 4 to 7 KiB.
-const KEPT_BYTES: u64 = 8 << 10;
+const BYTES_PER_JOB: u64 = 8 << 10;
 
 const QUANTITIES: [ResourceBound; 3] = [
     ResourceBound {
-        what: "bytes of memory",
+        label: "bytes of memory",
         of: |usage| usage.memory_bytes,
-        allowed: |before, changes| before + (32 << 20) + BUFFERS_BYTES.min(changes * KEPT_BYTES),
+        allowed: |before, changes| before + (32 << 20) + BUFFERS_BYTES.min(changes * BYTES_PER_JOB),
     },
     // The databases may add a few files. A leak would be far larger, because the flood opens hundreds of
     // connections.
-    ResourceBound { what: "open files", of: |usage| usage.open_files, allowed: |before, _| before + 40 },
+    ResourceBound { label: "open files", of: |usage| usage.open_files, allowed: |before, _| before + 40 },
     // The limit is generous, because the host may be shared.
     ResourceBound {
-        what: "µs for a submit",
+        label: "µs for a submit",
         of: |usage| usage.submit_us,
         allowed: |before, _| 3 * before + 50_000,
     },
 ];
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    let Some(flood) = &case.evidence.info.flood else { return finding };
+    let Some(flood) = &analysis.evidence.info.flood else { return finding };
     if flood.before.is_empty() || flood.after.is_empty() {
         finding.doubt("nothing was measured");
         return finding;
     }
     finding.checked(flood.before.len() * QUANTITIES.len());
     finding.count("measurements after the flood", flood.after.len());
-    left_by(flood).into_iter().for_each(|left| finding.violation(left));
+    unrecovered_resources(flood).into_iter().for_each(|problems| finding.violation(problems));
     finding
 }
 
 /// Describes each resource of each JobTracker that has not returned to normal.
-pub(crate) fn left_by(flood: &Flood) -> Vec<String> {
-    let mut left = Vec::new();
+pub(crate) fn unrecovered_resources(flood: &Flood) -> Vec<String> {
+    let mut problems = Vec::new();
     for before in &flood.before {
         let after = || flood.after.iter().filter(|after| after.node == before.node);
         let changes = after().map(|after| after.changes.saturating_sub(before.changes)).max().unwrap_or(0);
-        for ResourceBound { what, of, allowed } in &QUANTITIES {
+        for ResourceBound { label, of, allowed } in &QUANTITIES {
             let (was, is) = (of(before), after().map(of).min());
             if let Some(is) = is.filter(|is| *is > allowed(was, changes)) {
-                left.push(format!("{}: {was} {what} before and {is} after", before.node));
+                problems.push(format!("{}: {was} {label} before and {is} after", before.node));
             }
         }
     }
-    left
+    problems
 }

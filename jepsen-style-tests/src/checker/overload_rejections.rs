@@ -6,32 +6,33 @@ use super::finding::Finding;
 use super::operation::{Operation, Outcome};
 
 /// The error reasons that indicate overload or a lack of disk space.
-const TOO_MUCH: [&str; 2] = ["BUSY", "DISK_LOW"];
+const OVERLOAD_REASONS: [&str; 2] = ["BUSY", "DISK_LOW"];
 /// The error reasons of calls that were not served. Leader changes and a busy host cause some of these, so
 /// they are a violation only if they affect more than a third of the calls.
-const NO_ANSWER: [&str; 6] =
+const NO_RESPONSE_REASONS: [&str; 6] =
     ["DEADLINE_EXCEEDED", "OUTCOME_UNKNOWN", "NO_LEADER", "NOT_LEADER", "NO_JOBTRACKER", "SHUTTING_DOWN"];
 /// The deadline of a call is one second. The rest is slack for a shared host.
 const HANGS_NS: u64 = 6_000_000_000;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    let Some(flood) = &case.evidence.info.flood else { return finding };
-    let calls = case.operations.iter().filter(|call| call.node_group().is_some_and(|of| flood.is_of(of)));
-    let (mut all, mut too_much, mut silent) = (0, 0, 0);
+    let Some(flood) = &analysis.evidence.info.flood else { return finding };
+    let calls =
+        analysis.operations.iter().filter(|call| call.node_group().is_some_and(|of| flood.includes(of)));
+    let (mut all, mut rejected, mut unserved) = (0, 0, 0);
     for call in calls {
         all += 1;
         match (call.outcome, &call.failure) {
-            (Outcome::Ok, _) => finding.count("taken", 1),
+            (Outcome::Ok, _) => finding.count("accepted", 1),
             (_, None) => finding.violation(format!("{} never completed", call.req)),
-            (_, Some(failure)) if TOO_MUCH.contains(&failure.reason.as_str()) => {
-                too_much += 1;
+            (_, Some(failure)) if OVERLOAD_REASONS.contains(&failure.reason.as_str()) => {
+                rejected += 1;
                 if failure.retry_after_ms.is_none_or(|delay| delay == 0) {
                     let (call, reason) = (&call.req, &failure.reason);
                     finding.violation(format!("{call} was rejected as {reason} without a retry delay"));
                 }
             }
-            (_, Some(failure)) if NO_ANSWER.contains(&failure.reason.as_str()) => silent += 1,
+            (_, Some(failure)) if NO_RESPONSE_REASONS.contains(&failure.reason.as_str()) => unserved += 1,
             (_, Some(failure)) => {
                 finding.violation(format!(
                     "{} was rejected as {}, which does not indicate overload",
@@ -44,12 +45,12 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
         }
     }
     finding.checked(all);
-    finding.count("rejected for overload", too_much);
-    finding.count("without a response", silent);
-    if silent * 3 > all {
-        finding.violation(format!("{silent} of {all} calls had no response within their deadline"));
+    finding.count("rejected for overload", rejected);
+    finding.count("without a response", unserved);
+    if unserved * 3 > all {
+        finding.violation(format!("{unserved} of {all} calls had no response within their deadline"));
     }
-    if too_much == 0 {
+    if rejected == 0 {
         finding.doubt("no call was rejected, so the cluster was not overloaded");
     }
     finding

@@ -58,7 +58,7 @@ impl Replay {
         replay
     }
 
-    pub(crate) fn is_whole(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.disagreement.is_none() && self.stopped.is_none()
     }
 
@@ -68,20 +68,20 @@ impl Replay {
         command: &super::command::Command,
         recorded: Option<&Reply>,
     ) -> Option<Reply> {
-        if !self.is_whole() {
+        if !self.is_complete() {
             return recorded.cloned();
         }
         match (self.model.apply(command, recorded), recorded) {
             (Err(why), _) => self.stopped = Some(format!("index {index}: the model does not support {why}")),
-            (Ok(told), None) => {
+            (Ok(expected), None) => {
                 self.filled_in += 1;
-                return Some(told);
+                return Some(expected);
             }
-            (Ok(told), Some(recorded)) => {
+            (Ok(expected), Some(recorded)) => {
                 self.compared += 1;
-                if told != *recorded {
+                if expected != *recorded {
                     self.disagreement = Some(format!(
-                        "index {index}: {command:?} returned {recorded:?}, but the model expects {told:?}"
+                        "index {index}: {command:?} returned {recorded:?}, but the model expects {expected:?}"
                     ));
                 }
             }
@@ -90,7 +90,7 @@ impl Replay {
     }
 
     fn compare_read(&mut self, read: &Operation) {
-        if self.is_whole() {
+        if self.is_complete() {
             self.reads.compare(&self.model, read);
         }
     }

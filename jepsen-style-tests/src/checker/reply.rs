@@ -15,7 +15,7 @@ pub(crate) enum Reply {
     ClientOpened(Id),
     /// The results of the jobs in the log. Jobs that were rejected before the proposal are omitted, as in the
     /// command.
-    #[serde(deserialize_with = "without_refused")]
+    #[serde(deserialize_with = "without_rejected")]
     Submitted(Vec<SubmitResult>),
     Cancelled(CancelResult),
     Terminating(Id),
@@ -32,9 +32,9 @@ pub(crate) enum Reply {
     Refused(Rejection),
 }
 
-fn without_refused<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<SubmitResult>, D::Error> {
-    let all = Vec::<Value>::deserialize(from)?.into_iter().filter(|answer| answer != "refused");
-    all.map(|answer| SubmitResult::deserialize(answer).map_err(D::Error::custom)).collect()
+fn without_rejected<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<SubmitResult>, D::Error> {
+    let all = Vec::<Value>::deserialize(from)?.into_iter().filter(|result| result != "refused");
+    all.map(|result| SubmitResult::deserialize(result).map_err(D::Error::custom)).collect()
 }
 
 impl Reply {
@@ -50,9 +50,9 @@ impl Reply {
     pub(crate) fn ids(&self) -> Vec<Id> {
         match self {
             Reply::ClientOpened(id) | Reply::Online(id) => vec![*id],
-            Reply::Submitted(answers) => answers
+            Reply::Submitted(results) => results
                 .iter()
-                .filter_map(|answer| match answer {
+                .filter_map(|result| match result {
                     SubmitResult::Accepted(id) => Some(*id),
                     _ => None,
                 })
@@ -96,7 +96,11 @@ impl SubmitResult {
 pub(crate) enum CancelResult {
     Cancelled(Id),
     CancelRequested(Id),
-    AlreadyFinished { job: Id, fate: FinalState },
+    AlreadyFinished {
+        job: Id,
+        #[serde(rename = "fate")]
+        final_state: FinalState,
+    },
     NotFound,
 }
 
@@ -109,7 +113,7 @@ impl CancelResult {
         }
     }
 
-    pub(crate) fn word(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match self {
             CancelResult::Cancelled(_) => "cancelled",
             CancelResult::CancelRequested(_) => "cancel_requested",
@@ -134,7 +138,11 @@ pub(crate) enum ActionResult {
     Deleted(Id),
     StillExecuting(RunRef),
     CancelRequested(Id),
-    AlreadyFinished { job: Id, fate: FinalState },
+    AlreadyFinished {
+        job: Id,
+        #[serde(rename = "fate")]
+        final_state: FinalState,
+    },
     NotFound,
 }
 
@@ -157,7 +165,7 @@ impl ActionResult {
         }
     }
 
-    pub(crate) fn word(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match self {
             ActionResult::Suspended(_) => "suspended",
             ActionResult::AlreadySuspended(_) => "already_suspended",
@@ -188,9 +196,9 @@ pub(crate) enum FinalState {
 
 impl FinalState {
     /// Parses a name such as `succeeded` or `RUN_STATE_SUCCEEDED`. Returns `None` if the state is not final.
-    pub(crate) fn from_word(word: &str) -> Option<FinalState> {
-        let word = word.to_ascii_lowercase();
-        Some(match word.rsplit("state_").next().unwrap_or(&word) {
+    pub(crate) fn from_name(name: &str) -> Option<FinalState> {
+        let name = name.to_ascii_lowercase();
+        Some(match name.rsplit("state_").next().unwrap_or(&name) {
             "succeeded" => FinalState::Succeeded,
             "failed" => FinalState::Failed,
             "dead" => FinalState::Dead,
@@ -204,12 +212,12 @@ impl FinalState {
 impl<'de> Deserialize<'de> for FinalState {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<FinalState, D::Error> {
         let value = Value::deserialize(from)?;
-        let word = match &value {
-            Value::String(word) => Some(word.as_str()),
+        let name = match &value {
+            Value::String(name) => Some(name.as_str()),
             Value::Object(object) if object.len() == 1 => object.keys().next().map(String::as_str),
             _ => None,
         };
-        word.and_then(FinalState::from_word)
+        name.and_then(FinalState::from_name)
             .ok_or_else(|| D::Error::custom(format!("invalid final state {value}")))
     }
 }
@@ -250,11 +258,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_refused_at_the_door_is_no_answer_of_the_log() {
+    fn jobs_rejected_before_the_proposal_are_omitted_from_the_reply() {
         let reply =
             serde_json::json!({ "submitted": [{ "accepted": "5.0" }, "refused", { "accepted": "5.1" }] });
-        let Reply::Submitted(answers) = Reply::deserialize_from(&reply).unwrap() else { panic!("{reply}") };
-        let ids: Vec<Id> = answers.iter().filter_map(SubmitResult::job).collect();
+        let Reply::Submitted(results) = Reply::deserialize_from(&reply).unwrap() else { panic!("{reply}") };
+        let ids: Vec<Id> = results.iter().filter_map(SubmitResult::job).collect();
         assert_eq!(ids, ["5.0".parse().unwrap(), "5.1".parse().unwrap()]);
     }
 }

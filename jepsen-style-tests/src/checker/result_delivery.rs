@@ -12,29 +12,30 @@ use crate::history::format::ExecEvent;
 
 /// The end of an execution is recorded before its result is stored. A process that dies in between has no
 /// result to report.
-const KEPT_WITHIN_NS: u64 = 500_000_000;
+const STORED_WITHIN_NS: u64 = 500_000_000;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut reported: BTreeSet<Id> =
-        case.trace.completions.iter().map(|completed| completed.execution).collect();
+        analysis.trace.completions.iter().map(|completed| completed.execution).collect();
     // A disconnected TaskTracker returns the executions that it stopped, even if they have just finished.
-    for (_, logged) in case.log.commands() {
+    for (_, logged) in analysis.log.commands() {
         if let Command::Return { executions, .. } = &logged.command {
             reported.extend(executions);
         }
     }
-    let whole = case.log.gaps().is_empty() && case.trace.unanswered == 0;
-    for end in case.evidence.execs.iter().filter(|exec| exec.ev == ExecEvent::End) {
+    let complete = analysis.log.gaps().is_empty() && analysis.trace.unknown_replies == 0;
+    for end in analysis.evidence.execs.iter().filter(|exec| exec.ev == ExecEvent::End) {
         let execution = Id(end.execution);
-        let interrupted = case.seen_of(execution).any(|exec| exec.ev == ExecEvent::Interrupted);
-        let died_then = case.faults.iter().any(|fault| {
+        let interrupted = analysis.observations_of(execution).any(|exec| exec.ev == ExecEvent::Interrupted);
+        let died_then = analysis.faults.iter().any(|fault| {
             // The duplicate of `w1` runs on the host `w1b`.
             let hits = fault.targets.iter().any(|target| target.starts_with(&end.tracker));
-            let ends = ["kill", "twin", "power"].iter().any(|word| fault.what.contains(word));
+            let ends = ["kill", "twin", "power"].iter().any(|name| fault.kind.contains(name));
             // A failpoint ends the process at the end of its window.
-            let panicked = fault.what == "failpoint" && (end.t..=end.t + KEPT_WITHIN_NS).contains(&fault.to);
-            hits && (panicked || ends && fault.overlaps(end.t, end.t + KEPT_WITHIN_NS))
+            let panicked =
+                fault.kind == "failpoint" && (end.t..=end.t + STORED_WITHIN_NS).contains(&fault.to);
+            hits && (panicked || ends && fault.overlaps(end.t, end.t + STORED_WITHIN_NS))
         });
         if interrupted || died_then {
             finding.count("interrupted, or killed at that moment", 1);
@@ -46,9 +47,9 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
                 "{} finished {execution} of {} at {} but never reported it",
                 end.tracker,
                 end.run,
-                case.when(end.t)
+                analysis.when(end.t)
             );
-            if whole { finding.violation(text) } else { finding.doubt(text) }
+            if complete { finding.violation(text) } else { finding.doubt(text) }
         }
     }
     finding

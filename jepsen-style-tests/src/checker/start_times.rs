@@ -10,25 +10,25 @@ use crate::history::format::{Exec, ExecEvent};
 
 /// The measurement error. The start of the test run is recorded in milliseconds, and its two clocks are not
 /// read atomically.
-const READING_NS: i128 = 5_000_000;
+const CLOCK_ERROR_NS: i128 = 5_000_000;
 /// How late a first attempt may start on a shared host, with free slots and without faults.
 const LATE_NS: i128 = 1_500_000_000;
 /// How long the effects of a fault may last, including an election and reclaims.
-const AFTERMATH_NS: u64 = 20_000_000_000;
+const RECOVERY_NS: u64 = 20_000_000_000;
 
-pub(super) fn judge_early(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate_early(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for (exec, late) in beginnings(case) {
+    for (exec, late) in start_delays(analysis) {
         finding.checked(1);
-        if late < -READING_NS {
+        if late < -CLOCK_ERROR_NS {
             let text = format!(
                 "{} of {} started at {}, {:.3} ms before it was due",
                 Id(exec.execution),
                 exec.run,
-                case.when(exec.t),
+                analysis.when(exec.t),
                 ms(-late)
             );
-            if clocks_of_a_majority_wrong(case, exec.t) {
+            if clocks_of_a_majority_wrong(analysis, exec.t) {
                 finding.doubt(text)
             } else {
                 finding.violation(text)
@@ -38,14 +38,14 @@ pub(super) fn judge_early(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-pub(super) fn judge_late(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate_late(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut quiet = Vec::new();
-    let mut disturbed = Vec::new();
-    for (exec, late) in beginnings(case) {
-        let Some(i) = case.trace.by_id.get(&Id(exec.execution)) else { continue };
-        let execution = &case.trace.executions[*i];
-        let scheduled = case.trace.jobs.get(&execution.run.job).is_some_and(|job| {
+    let mut near_faults = Vec::new();
+    for (exec, late) in start_delays(analysis) {
+        let Some(i) = analysis.trace.by_id.get(&Id(exec.execution)) else { continue };
+        let execution = &analysis.trace.executions[*i];
+        let scheduled = analysis.trace.jobs.get(&execution.run.job).is_some_and(|job| {
             job.spec().job_type != JobType::RealTime && !job.was_acted_on() && job.revisions.len() == 1
         });
         if execution.attempt > 1 || !scheduled {
@@ -53,38 +53,38 @@ pub(super) fn judge_late(case: &Analysis<'_>) -> Finding {
         }
         let due = exec.t.saturating_sub(u64::try_from(late).unwrap_or(0));
         finding.checked(1);
-        if case.disturbed(due, exec.t, AFTERMATH_NS) {
-            disturbed.push(late);
-            let calm = case.calm_after(due, AFTERMATH_NS);
-            if exec.t > calm.saturating_add(AFTERMATH_NS) && slots_were_free(case, execution) {
+        if analysis.is_near_fault(due, exec.t, RECOVERY_NS) {
+            near_faults.push(late);
+            let faults_end = analysis.faults_end_after(due, RECOVERY_NS);
+            if exec.t > faults_end.saturating_add(RECOVERY_NS) && slots_were_free(analysis, execution) {
                 finding.violation(format!(
                     "{} of {} started at {}, {:.0} ms late, with free slots and no fault since {}",
                     execution.id,
                     execution.run,
-                    case.when(exec.t),
+                    analysis.when(exec.t),
                     ms(late),
-                    case.when(calm)
+                    analysis.when(faults_end)
                 ));
             }
             continue;
         }
         quiet.push(late);
-        if late > LATE_NS && slots_were_free(case, execution) {
+        if late > LATE_NS && slots_were_free(analysis, execution) {
             finding.violation(format!(
                 "{} of {} started at {}, {:.0} ms late, with free slots and without a fault",
                 execution.id,
                 execution.run,
-                case.when(exec.t),
+                analysis.when(exec.t),
                 ms(late)
             ));
         }
     }
-    for (name, lates) in [("healthy", &mut quiet), ("around faults", &mut disturbed)] {
-        lates.sort_unstable();
-        for (percent, word) in [(50, "median"), (99, "p99"), (100, "most")] {
-            if let Some(late) = lates.get((lates.len().saturating_sub(1)) * percent / 100) {
+    for (name, delays) in [("healthy", &mut quiet), ("around faults", &mut near_faults)] {
+        delays.sort_unstable();
+        for (percent, statistic) in [(50, "median"), (99, "p99"), (100, "max")] {
+            if let Some(late) = delays.get((delays.len().saturating_sub(1)) * percent / 100) {
                 let late = usize::try_from((*late).max(0) / 1_000_000).unwrap_or(usize::MAX);
-                finding.count(format!("ms late {name}, {word}"), late);
+                finding.count(format!("ms late {name}, {statistic}"), late);
             }
         }
     }
@@ -92,9 +92,9 @@ pub(super) fn judge_late(case: &Analysis<'_>) -> Finding {
 }
 
 /// Returns each start event and its delay in nanoseconds.
-fn beginnings<'a>(case: &'a Analysis<'_>) -> impl Iterator<Item = (&'a Exec, i128)> {
-    let begun = case.evidence.execs.iter().filter(|exec| exec.ev == ExecEvent::Begin);
-    begun.filter_map(|exec| Some((exec, case.evidence.wall_ns(exec.t)? - i128::from(exec.due_ns))))
+fn start_delays<'a>(analysis: &'a Analysis<'_>) -> impl Iterator<Item = (&'a Exec, i128)> {
+    let begun = analysis.evidence.execs.iter().filter(|exec| exec.ev == ExecEvent::Begin);
+    begun.filter_map(|exec| Some((exec, analysis.evidence.wall_ns(exec.t)? - i128::from(exec.due_ns))))
 }
 
 #[expect(clippy::cast_precision_loss, reason = "the value is only displayed")]
@@ -104,8 +104,8 @@ fn ms(ns: i128) -> f64 {
 
 /// Returns whether no dispatch filled a TaskTracker's last slot between the execution's due time and its
 /// dispatch.
-fn slots_were_free(case: &Analysis<'_>, execution: &Execution) -> bool {
-    let mut others = case.trace.executions.iter().filter(|other| {
+fn slots_were_free(analysis: &Analysis<'_>, execution: &Execution) -> bool {
+    let mut others = analysis.trace.executions.iter().filter(|other| {
         let within = other.dispatched_at >= execution.due && other.dispatched <= execution.dispatched;
         within && other.id != execution.id
     });
@@ -114,14 +114,16 @@ fn slots_were_free(case: &Analysis<'_>, execution: &Execution) -> bool {
     !full(load, capacity) && others.all(|other| !full(other.load.0, other.load.1))
 }
 
-fn clocks_of_a_majority_wrong(case: &Analysis<'_>, t: u64) -> bool {
-    let mut wrong: Vec<&String> = case
+fn clocks_of_a_majority_wrong(analysis: &Analysis<'_>, t: u64) -> bool {
+    let mut wrong: Vec<&String> = analysis
         .faults
         .iter()
-        .filter(|fault| fault.what.contains("clock") && fault.from <= t)
-        .flat_map(|fault| fault.targets.iter().filter(|target| case.evidence.info.nodes.contains(*target)))
+        .filter(|fault| fault.kind.contains("clock") && fault.from <= t)
+        .flat_map(|fault| {
+            fault.targets.iter().filter(|target| analysis.evidence.info.nodes.contains(*target))
+        })
         .collect();
     wrong.sort();
     wrong.dedup();
-    wrong.len() * 2 > case.evidence.info.nodes.len()
+    wrong.len() * 2 > analysis.evidence.info.nodes.len()
 }

@@ -11,65 +11,71 @@ use super::operation::{Operation, OperationResult, Outcome};
 use super::reply::{Reply, SubmitResult};
 use super::{Analysis, Finding};
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    positions(case, &mut finding);
-    replies(case, &mut finding);
-    real_time(case, &mut finding);
+    positions(analysis, &mut finding);
+    replies(analysis, &mut finding);
+    real_time(analysis, &mut finding);
     finding
 }
 
-fn positions(case: &Analysis<'_>, finding: &mut Finding) {
-    for operation in case.operations.iter().filter(|operation| operation.is_mutation()) {
-        let places = case.requests.get(&operation.req).map(Vec::as_slice).unwrap_or_default();
+fn positions(analysis: &Analysis<'_>, finding: &mut Finding) {
+    for operation in analysis.operations.iter().filter(|operation| operation.is_mutation()) {
+        let logged_at = analysis.requests.get(&operation.req).map(Vec::as_slice).unwrap_or_default();
         match operation.outcome {
-            Outcome::Fail if !places.is_empty() => finding.violation(format!(
+            Outcome::Fail if !logged_at.is_empty() => finding.violation(format!(
                 "{} was rejected as definitely not applied, but is in the log at {}",
-                operation.req, places[0].0
+                operation.req, logged_at[0].0
             )),
             Outcome::Fail => {}
             Outcome::Unknown => {
-                let which = if places.is_empty() { "unknown, never applied" } else { "unknown, applied" };
+                let which = if logged_at.is_empty() { "unknown, never applied" } else { "unknown, applied" };
                 finding.count(which, 1);
             }
-            Outcome::Ok => answered(case, finding, operation, places),
+            Outcome::Ok => check_response(analysis, finding, operation, logged_at),
         }
     }
 }
 
-fn answered(case: &Analysis<'_>, finding: &mut Finding, operation: &Operation, places: &[(u64, usize)]) {
+fn check_response(
+    analysis: &Analysis<'_>,
+    finding: &mut Finding,
+    operation: &Operation,
+    logged_at: &[(u64, usize)],
+) {
     let Some(pos) = operation.pos else {
         return finding.count("responses without a position", 1);
     };
     finding.checked(1);
-    finding.count("answers", 1);
-    if !case.log.entries.contains_key(&pos) {
+    finding.count("responses", 1);
+    if !analysis.log.entries.contains_key(&pos) {
         return finding.doubt(format!("{}: no node exported the entry {pos}", operation.req));
     }
-    if !places.iter().any(|(index, _)| *index == pos) {
+    if !logged_at.iter().any(|(index, _)| *index == pos) {
         return finding.violation(format!(
             "the response to {} ({}) has the position {pos}, but that entry does not contain the request",
             operation.req, operation.f
         ));
     }
-    let at_pos = places.iter().filter(|(index, _)| *index == pos);
-    let replies: Vec<&Reply> =
-        at_pos.filter_map(|(index, place)| case.replay.replies.get(index)?.get(*place)?.as_ref()).collect();
+    let at_pos = logged_at.iter().filter(|(index, _)| *index == pos);
+    let replies: Vec<&Reply> = at_pos
+        .filter_map(|(index, position)| analysis.replay.replies.get(index)?.get(*position)?.as_ref())
+        .collect();
     if replies.is_empty() {
         return finding.doubt(format!("{}: the reply at {pos} is unknown", operation.req));
     }
-    let same = replies.iter().any(|reply| match (&operation.answer, reply) {
-        (OperationResult::Submitted(told), Reply::Submitted(applied)) => {
+    let same = replies.iter().any(|reply| match (&operation.result, reply) {
+        (OperationResult::Submitted(reported), Reply::Submitted(applied)) => {
             // Jobs that were rejected before the proposal are not in the log.
-            told.iter().filter(|answer| !matches!(answer, SubmitResult::Refused(_))).eq(applied)
+            reported.iter().filter(|result| !matches!(result, SubmitResult::Refused(_))).eq(applied)
         }
-        (OperationResult::Cancelled(told), Reply::Cancelled(applied)) => told == applied,
-        (OperationResult::Acted(told), Reply::Acted(applied)) => told == applied,
-        (OperationResult::Refused(told), Reply::Refused(applied)) => *told == applied.reason,
+        (OperationResult::Cancelled(reported), Reply::Cancelled(applied)) => reported == applied,
+        (OperationResult::Acted(reported), Reply::Acted(applied)) => reported == applied,
+        (OperationResult::Refused(reported), Reply::Refused(applied)) => *reported == applied.reason,
         // All jobs were rejected before the proposal. The empty request is logged so that a retry gets the
         // same result.
-        (OperationResult::Refused(told), Reply::Submitted(applied)) => {
-            applied.is_empty() && told == "invalid_argument"
+        (OperationResult::Refused(reported), Reply::Submitted(applied)) => {
+            applied.is_empty() && reported == "invalid_argument"
         }
         (OperationResult::None, _) => true,
         _ => false,
@@ -77,13 +83,13 @@ fn answered(case: &Analysis<'_>, finding: &mut Finding, operation: &Operation, p
     if !same {
         finding.violation(format!(
             "{} ({}) returned {:?}, but the reply at {pos} is {:?}",
-            operation.req, operation.f, operation.answer, replies[0]
+            operation.req, operation.f, operation.result, replies[0]
         ));
     }
 }
 
-fn replies(case: &Analysis<'_>, finding: &mut Finding) {
-    let replay = &case.replay;
+fn replies(analysis: &Analysis<'_>, finding: &mut Finding) {
+    let replay = &analysis.replay;
     finding.checked(replay.compared);
     finding.count("replies compared with the model", replay.compared);
     finding.count("replies filled in by the model", replay.filled_in);
@@ -97,8 +103,8 @@ fn replies(case: &Analysis<'_>, finding: &mut Finding) {
 
 /// Sweeps over invocations and completions, and checks that no operation is ordered before one that completed
 /// before it started.
-fn real_time(case: &Analysis<'_>, finding: &mut Finding) {
-    let ok = case.operations.iter().filter(|operation| operation.outcome == Outcome::Ok);
+fn real_time(analysis: &Analysis<'_>, finding: &mut Finding) {
+    let ok = analysis.operations.iter().filter(|operation| operation.outcome == Outcome::Ok);
     let mut edges: Vec<(u64, bool, &Operation)> = Vec::new();
     for operation in ok.filter(|operation| !operation.is_stale_read()) {
         edges.push((operation.invoked, true, operation));
@@ -108,15 +114,15 @@ fn real_time(case: &Analysis<'_>, finding: &mut Finding) {
     edges.sort_by_key(|(t, begins, _)| (*t, !*begins));
     let mut written: Option<(u64, &Operation)> = None;
     let mut read: Option<(u64, &Operation)> = None;
-    let mut floor = std::collections::BTreeMap::new();
+    let mut lower_bounds = std::collections::BTreeMap::new();
     for (_, begins, operation) in edges {
         let index = if operation.is_read() { operation.rdx } else { operation.pos };
         let Some(index) = index else { continue };
         if begins {
-            floor.insert(&operation.req, (written, read));
+            lower_bounds.insert(&operation.req, (written, read));
             continue;
         }
-        let (written_before, read_before) = floor.get(&operation.req).copied().unwrap_or((None, None));
+        let (written_before, read_before) = lower_bounds.get(&operation.req).copied().unwrap_or((None, None));
         finding.count("positions checked against real time", 1);
         // A write needs a higher index than all earlier writes and reads. A read may have the same index.
         let late = match operation.is_read() {
@@ -139,7 +145,7 @@ fn real_time(case: &Analysis<'_>, finding: &mut Finding) {
                  with index {least}",
                 operation.req,
                 operation.f,
-                case.when(operation.invoked),
+                analysis.when(operation.invoked),
                 other.req,
                 other.f
             ));

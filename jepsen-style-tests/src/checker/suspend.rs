@@ -7,23 +7,23 @@ use super::finding::Finding;
 use super::trace::{Execution, Suspension};
 use super::values::Id;
 
-pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
-    for (word, count) in &case.trace.acts {
-        finding.count(format!("returned {word}"), *count);
+    for (name, count) in &analysis.trace.action_results {
+        finding.count(format!("returned {name}"), *count);
     }
-    for (id, job) in &case.trace.jobs {
-        for rest in &job.rests {
+    for (id, job) in &analysis.trace.jobs {
+        for suspension in &job.suspensions {
             finding.checked(1);
             finding.count("suspended", 1);
-            finding.count("resumed", usize::from(rest.to.is_some()));
-            finding.count("manual runs during a suspension", rest.asked.len());
-            rests(case, &mut finding, *id, rest);
+            finding.count("resumed", usize::from(suspension.to.is_some()));
+            finding.count("manual runs during a suspension", suspension.manual_runs.len());
+            check_suspension(analysis, &mut finding, *id, suspension);
         }
         if let Some((deleted, _)) = job.deleted {
             finding.checked(1);
             finding.count("deleted", 1);
-            for late in case.trace.of_job(*id).filter(|execution| execution.dispatched > deleted) {
+            for late in analysis.trace.of_job(*id).filter(|execution| execution.dispatched > deleted) {
                 finding.violation(format!(
                     "{id} was deleted at {deleted}, but {} was dispatched as {} at {}",
                     late.run, late.id, late.dispatched
@@ -34,16 +34,16 @@ pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     finding
 }
 
-fn rests(case: &Analysis<'_>, finding: &mut Finding, id: Id, rest: &Suspension) {
+fn check_suspension(analysis: &Analysis<'_>, finding: &mut Finding, id: Id, suspension: &Suspension) {
     let within = |execution: &&Execution| {
-        execution.place >= rest.from.dispatched
-            && rest.to.is_none_or(|resumed| execution.place < resumed.dispatched)
+        execution.position >= suspension.from.dispatched
+            && suspension.to.is_none_or(|resumed| execution.position < resumed.dispatched)
     };
-    let asked = |execution: &&Execution| rest.asked.contains(&execution.run);
-    for execution in case.trace.of_job(id).filter(within).filter(|execution| !asked(execution)) {
+    let is_manual = |execution: &&Execution| suspension.manual_runs.contains(&execution.run);
+    for execution in analysis.trace.of_job(id).filter(within).filter(|execution| !is_manual(execution)) {
         finding.violation(format!(
             "{id} was suspended at {}, but {} was dispatched as {} at {}",
-            rest.from.index, execution.run, execution.id, execution.dispatched
+            suspension.from.index, execution.run, execution.id, execution.dispatched
         ));
     }
 }

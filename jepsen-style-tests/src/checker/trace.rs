@@ -22,12 +22,12 @@ pub(crate) struct Trace {
     pub(crate) completions: Vec<Completed>,
     pub(crate) cancels: Vec<Cancelled>,
     /// The number of times that suspend, resume, trigger and delete returned each result.
-    pub(crate) acts: BTreeMap<&'static str, usize>,
+    pub(crate) action_results: BTreeMap<&'static str, usize>,
     pub(crate) trackers: BTreeMap<Id, Session>,
     /// The log index and cluster time of each tick.
     pub(crate) ticks: Vec<(u64, i64)>,
     /// The number of commands whose reply is unknown.
-    pub(crate) unanswered: usize,
+    pub(crate) unknown_replies: usize,
     executing: BTreeMap<Id, usize>,
     current: BTreeMap<(String, String), Id>,
     /// The requests that were applied.
@@ -38,7 +38,7 @@ pub(crate) struct Trace {
 pub(crate) struct Execution {
     pub(crate) id: Id,
     /// The position in `Trace::executions`.
-    pub(crate) place: usize,
+    pub(crate) position: usize,
     pub(crate) run: RunRef,
     pub(crate) task_id: String,
     pub(crate) due: i64,
@@ -49,7 +49,7 @@ pub(crate) struct Execution {
     pub(crate) dispatched_at: i64,
     pub(crate) ended: Option<(u64, End)>,
     /// The other executions of the same job that were active at the dispatch.
-    pub(crate) beside: Vec<Id>,
+    pub(crate) concurrent: Vec<Id>,
     /// The number of active executions in the session, including this one, and the session's capacity.
     pub(crate) load: (usize, u64),
 }
@@ -80,7 +80,7 @@ pub(crate) struct JobTrace {
     pub(crate) retried: Vec<u64>,
     pub(crate) plans: Vec<(u64, JobPlan)>,
     /// The periods in which the job was suspended.
-    pub(crate) rests: Vec<Suspension>,
+    pub(crate) suspensions: Vec<Suspension>,
     /// The log index and cluster time of the delete.
     pub(crate) deleted: Option<(u64, i64)>,
     /// How many executions of any job had been dispatched before each revision.
@@ -92,16 +92,16 @@ impl JobTrace {
         &self.revisions.last().expect("a job has a first revision").2
     }
 
-    fn asked_for(&mut self, index: u64, run: RunRef) {
+    fn record_manual_run(&mut self, index: u64, run: RunRef) {
         self.retried.push(index);
-        if let Some(rest) = self.rests.last_mut().filter(|rest| rest.to.is_none()) {
-            rest.asked.push(run);
+        if let Some(suspension) = self.suspensions.last_mut().filter(|suspension| suspension.to.is_none()) {
+            suspension.manual_runs.push(run);
         }
     }
 
     /// Returns whether the job was manually retried, triggered, suspended or deleted.
     pub(crate) fn was_acted_on(&self) -> bool {
-        !self.retried.is_empty() || !self.rests.is_empty() || self.deleted.is_some()
+        !self.retried.is_empty() || !self.suspensions.is_empty() || self.deleted.is_some()
     }
 
     /// Returns whether a replacement or a manual run in this range of indexes could have reactivated the job.
@@ -118,7 +118,7 @@ pub(crate) struct Suspension {
     /// `None` if the job is still suspended, or finished while it was suspended.
     pub(crate) to: Option<LogPosition>,
     /// The runs that were requested manually during the suspension.
-    pub(crate) asked: Vec<RunRef>,
+    pub(crate) manual_runs: Vec<RunRef>,
 }
 
 /// A position in the log.
@@ -136,7 +136,7 @@ pub(crate) struct Completed {
     pub(crate) index: u64,
     pub(crate) execution: Id,
     pub(crate) action: Action,
-    pub(crate) answer: CompleteResult,
+    pub(crate) result: CompleteResult,
     /// True if this completion ended the execution.
     pub(crate) ended_it: bool,
 }
@@ -147,7 +147,7 @@ pub(crate) struct Cancelled {
     /// The cluster time.
     pub(crate) at: i64,
     pub(crate) target: JobRef,
-    pub(crate) answer: CancelResult,
+    pub(crate) result: CancelResult,
     /// The job's active executions at this position.
     pub(crate) executing: Vec<Id>,
     /// The total number of earlier dispatched executions. It orders commands and dispatches within one entry.
@@ -163,9 +163,9 @@ impl Trace {
             let replies = replay.replies.get(&entry.index).map(Vec::as_slice).unwrap_or_default();
             for (logged, reply) in entry.commands.iter().zip(replies) {
                 match reply {
-                    Some(reply) if trace.came_before(&logged.command, reply) => {}
+                    Some(reply) if trace.is_duplicate(&logged.command, reply) => {}
                     Some(reply) => trace.step(entry.index, now, &logged.command, reply),
-                    None => trace.unanswered += 1,
+                    None => trace.unknown_replies += 1,
                 }
             }
         }
@@ -174,34 +174,34 @@ impl Trace {
 
     /// Returns whether the request is a duplicate, which gets the original reply and has no effect. For
     /// example, a delayed copy of a suspend may arrive after the job was resumed.
-    fn came_before(&mut self, command: &Command, reply: &Reply) -> bool {
+    fn is_duplicate(&mut self, command: &Command, reply: &Reply) -> bool {
         let performed = command.request().filter(|_| !matches!(reply, Reply::Refused(_)));
         performed.is_some_and(|request| !self.done.insert(request.clone()))
     }
 
     fn step(&mut self, index: u64, now: i64, command: &Command, reply: &Reply) {
         match (command, reply) {
-            (Command::Submit { jobs, .. }, Reply::Submitted(answers)) => {
-                for (spec, answer) in jobs.iter().zip(answers) {
-                    self.submitted(index, now, spec, answer);
+            (Command::Submit { jobs, .. }, Reply::Submitted(results)) => {
+                for (spec, result) in jobs.iter().zip(results) {
+                    self.submitted(index, now, spec, result);
                 }
             }
             (Command::Retry { run: original, .. }, Reply::Retried(run)) => {
                 self.retry_of.insert(*run, *original);
                 if let Some(job) = self.jobs.get_mut(&run.job) {
-                    job.asked_for(index, *run);
+                    job.record_manual_run(index, *run);
                 }
             }
-            (_, Reply::Acted(answer)) => self.acted(index, now, answer),
-            (Command::Cancel { job, .. }, Reply::Cancelled(answer)) => {
-                let of = answer.job();
-                let executing = of.map(|of| self.under_way(of)).unwrap_or_default();
+            (_, Reply::Acted(result)) => self.acted(index, now, result),
+            (Command::Cancel { job, .. }, Reply::Cancelled(result)) => {
+                let of = result.job();
+                let executing = of.map(|of| self.active_executions(of)).unwrap_or_default();
                 let dispatched = self.executions.len();
                 self.cancels.push(Cancelled {
                     index,
                     at: now,
                     target: job.clone(),
-                    answer: answer.clone(),
+                    result: result.clone(),
                     executing,
                     dispatched,
                 });
@@ -226,22 +226,22 @@ impl Trace {
                 self.trackers.insert(*session, names);
                 let old = self.current.insert((node_group.clone(), identity.clone()), *session);
                 if let Some(old) = old.filter(|old| old != session) {
-                    self.session_over(index, old, Some((*session, holds)));
+                    self.end_session(index, old, Some((*session, holds)));
                 }
             }
-            (Command::TrackerOffline { session }, Reply::Done {}) => self.session_over(index, *session, None),
+            (Command::TrackerOffline { session }, Reply::Done {}) => self.end_session(index, *session, None),
             (Command::Dispatch { .. }, Reply::Dispatched { session, pushes }) => {
                 for push in pushes {
-                    let on_it = self.executing.values();
-                    let on_it = on_it.filter(|i| self.executions[**i].session == *session).count();
+                    let in_session = self.executing.values();
+                    let in_session = in_session.filter(|i| self.executions[**i].session == *session).count();
                     let capacity = self.trackers.get(session).map_or(0, |session| session.capacity);
-                    let beside = self.under_way(push.run.job);
+                    let concurrent = self.active_executions(push.run.job);
                     self.by_id.insert(push.execution, self.executions.len());
                     self.by_job.entry(push.run.job).or_default().push(self.executions.len());
                     self.executing.insert(push.execution, self.executions.len());
                     self.executions.push(Execution {
                         id: push.execution,
-                        place: self.executions.len(),
+                        position: self.executions.len(),
                         run: push.run,
                         task_id: push.task_id.clone(),
                         due: push.due.0,
@@ -250,8 +250,8 @@ impl Trace {
                         dispatched: index,
                         dispatched_at: now,
                         ended: None,
-                        beside,
-                        load: (on_it + 1, capacity),
+                        concurrent,
+                        load: (in_session + 1, capacity),
                     });
                 }
             }
@@ -265,28 +265,28 @@ impl Trace {
                     self.end(index, *id, End::Reclaimed);
                 }
             }
-            (Command::Complete { results }, Reply::Completed(answers)) => {
-                for (result, answer) in results.iter().zip(answers) {
-                    let (execution, action, answer) = (result.execution, result.action, *answer);
-                    let ended_it = answer == CompleteResult::Accepted
+            (Command::Complete { results }, Reply::Completed(replies)) => {
+                for (completion, result) in results.iter().zip(replies) {
+                    let (execution, action, result) = (completion.execution, completion.action, *result);
+                    let ended_it = result == CompleteResult::Accepted
                         && self.end(index, execution, End::Completed(action));
-                    self.completions.push(Completed { index, execution, action, answer, ended_it });
+                    self.completions.push(Completed { index, execution, action, result, ended_it });
                 }
             }
             _ => {}
         }
     }
 
-    fn submitted(&mut self, index: u64, now: i64, spec: &Spec, answer: &SubmitResult) {
+    fn submitted(&mut self, index: u64, now: i64, spec: &Spec, result: &SubmitResult) {
         let revision = (index, now, Rc::new(spec.clone()));
         let dispatched = self.executions.len();
-        match answer {
+        match result {
             SubmitResult::Accepted(id) if id.index() == index => {
                 let job = JobTrace {
                     revisions: vec![revision],
                     retried: Vec::new(),
                     plans: Vec::new(),
-                    rests: Vec::new(),
+                    suspensions: Vec::new(),
                     deleted: None,
                     dispatched: vec![dispatched],
                 };
@@ -307,24 +307,24 @@ impl Trace {
         }
     }
 
-    fn acted(&mut self, index: u64, at: i64, answer: &ActionResult) {
-        *self.acts.entry(answer.word()).or_default() += 1;
-        let place = LogPosition { index, at, dispatched: self.executions.len() };
-        let Some(job) = answer.job().and_then(|id| self.jobs.get_mut(&id)) else { return };
-        match answer {
+    fn acted(&mut self, index: u64, at: i64, result: &ActionResult) {
+        *self.action_results.entry(result.name()).or_default() += 1;
+        let position = LogPosition { index, at, dispatched: self.executions.len() };
+        let Some(job) = result.job().and_then(|id| self.jobs.get_mut(&id)) else { return };
+        match result {
             ActionResult::Suspended(_) => {
                 // The job may have finished during its previous suspension, and been reactivated since.
-                if let Some(rest) = job.rests.last_mut() {
-                    rest.to.get_or_insert(place);
+                if let Some(suspension) = job.suspensions.last_mut() {
+                    suspension.to.get_or_insert(position);
                 }
-                job.rests.push(Suspension { from: place, to: None, asked: Vec::new() });
+                job.suspensions.push(Suspension { from: position, to: None, manual_runs: Vec::new() });
             }
             ActionResult::Resumed(_) => {
-                if let Some(rest) = job.rests.last_mut() {
-                    rest.to.get_or_insert(place);
+                if let Some(suspension) = job.suspensions.last_mut() {
+                    suspension.to.get_or_insert(position);
                 }
             }
-            ActionResult::Triggered(run) => job.asked_for(index, *run),
+            ActionResult::Triggered(run) => job.record_manual_run(index, *run),
             ActionResult::Deleted(_) => job.deleted = Some((index, at)),
             ActionResult::AlreadySuspended(_)
             | ActionResult::NotSuspended(_)
@@ -345,18 +345,18 @@ impl Trace {
         true
     }
 
-    fn session_over(&mut self, index: u64, session: Id, heir: Option<(Id, &[Id])>) {
-        let on_it: Vec<Id> = self
+    fn end_session(&mut self, index: u64, session: Id, successor: Option<(Id, &[Id])>) {
+        let in_session: Vec<Id> = self
             .executing
             .iter()
             .filter(|(_, i)| self.executions[**i].session == session)
             .map(|(id, _)| *id)
             .collect();
-        for id in on_it {
-            match heir {
-                Some((heir, holds)) if holds.contains(&id) => {
+        for id in in_session {
+            match successor {
+                Some((successor, holds)) if holds.contains(&id) => {
                     let i = self.executing[&id];
-                    self.executions[i].session = heir;
+                    self.executions[i].session = successor;
                 }
                 _ => {
                     self.end(index, id, End::Reclaimed);
@@ -365,7 +365,7 @@ impl Trace {
         }
     }
 
-    fn under_way(&self, job: Id) -> Vec<Id> {
+    fn active_executions(&self, job: Id) -> Vec<Id> {
         let executing = self.of_job(job).filter(|execution| execution.ended.is_none());
         executing.map(|execution| execution.id).collect()
     }

@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_read_as_places_and_as_one_number() {
+    fn ids_parse_from_positions_and_integers() {
         let id: Id = "42.1".parse().unwrap();
         assert_eq!((id.index(), id.ordinal(), id.to_string()), (42, 1, "42.1".into()));
         assert_eq!(id.0.to_string().parse::<Id>(), Ok(id));
@@ -185,10 +185,10 @@ mod tests {
     }
 
     #[test]
-    fn times_and_spans_are_read() {
+    fn times_and_durations_are_parsed() {
         assert_eq!("1970-01-01T00:00:01.5Z".parse(), Ok(WallTime(1500)));
         assert_eq!(WallTime(1500).to_string(), "1970-01-01T00:00:01.500Z");
-        let spans: Vec<DurationMs> = serde_json::from_str(r#"[5, "7ms", "3s"]"#).unwrap();
-        assert_eq!(spans, [DurationMs(5), DurationMs(7), DurationMs(3000)]);
+        let durations: Vec<DurationMs> = serde_json::from_str(r#"[5, "7ms", "3s"]"#).unwrap();
+        assert_eq!(durations, [DurationMs(5), DurationMs(7), DurationMs(3000)]);
     }
 }

@@ -13,7 +13,7 @@ use crate::history::recorder::Recorder;
 use crate::host::network::enter;
 
 /// The client group that receives the feedback.
-pub(crate) const EARS: &str = "ears";
+pub(crate) const FEEDBACK_GROUP: &str = "listeners";
 /// The handler fails at first for one run in this many. For half of those runs it fails twice.
 const FAILS_ONE_IN: u64 = 4;
 
@@ -29,8 +29,8 @@ pub(crate) struct FeedbackListener {
 ///
 /// # Errors
 /// If the file cannot be created.
-pub(crate) fn record(kept: &Path) -> anyhow::Result<Arc<Recorder>> {
-    Recorder::create(&kept.join("heard.jsonl")).map(Arc::new)
+pub(crate) fn record(run_dir: &Path) -> anyhow::Result<Arc<Recorder>> {
+    Recorder::create(&run_dir.join("heard.jsonl")).map(Arc::new)
 }
 
 impl FeedbackListener {
@@ -44,7 +44,7 @@ impl FeedbackListener {
         stop: watch::Receiver<bool>,
     ) -> anyhow::Result<std::thread::JoinHandle<anyhow::Result<()>>> {
         let record = Arc::clone(record);
-        let thread = std::thread::Builder::new().name(format!("ear-{}", self.host));
+        let thread = std::thread::Builder::new().name(format!("listener-{}", self.host));
         Ok(thread.spawn(move || self.listen(&record, stop))?)
     }
 
@@ -53,10 +53,10 @@ impl FeedbackListener {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (host, record) = (self.host, Arc::clone(record));
         runtime.block_on(async {
-            let builder = JobClient::builder().addresses(self.addresses).identity(format!("ear-{host}"));
+            let builder = JobClient::builder().addresses(self.addresses).identity(format!("listener-{host}"));
             let listen = builder
                 .open()?
-                .listen(EARS, move |feedback| std::future::ready(handle(host, &record, &feedback)));
+                .listen(FEEDBACK_GROUP, move |feedback| std::future::ready(handle(host, &record, &feedback)));
             // An aborted test run drops the sender, which also stops the listener.
             let until = async { drop(stop.wait_for(|stop| *stop).await) };
             Ok(listen.run_until(until).await?)
@@ -65,17 +65,17 @@ impl FeedbackListener {
 }
 
 fn handle(host: &str, record: &Recorder, feedback: &Feedback) -> Result<(), String> {
-    let told = feedback.message();
-    let chance = xxhash_rust::xxh3::xxh3_64(told.run_id.as_bytes());
+    let message = feedback.message();
+    let hash = xxhash_rust::xxh3::xxh3_64(message.run_id.as_bytes());
     let fails =
-        chance.is_multiple_of(FAILS_ONE_IN) && u64::from(told.attempt) <= 1 + chance / FAILS_ONE_IN % 2;
+        hash.is_multiple_of(FAILS_ONE_IN) && u64::from(message.attempt) <= 1 + hash / FAILS_ONE_IN % 2;
     record.append(|t| ReceivedFeedback {
         t,
         client: host.into(),
-        run: told.run_id.clone(),
-        job: told.task_id.clone(),
-        state: told.state().as_str_name().into(),
-        attempt: told.attempt,
+        run: message.run_id.clone(),
+        job: message.task_id.clone(),
+        state: message.state().as_str_name().into(),
+        attempt: message.attempt,
         ok: !fails,
     });
     if fails { Err("the handler fails as planned".into()) } else { Ok(()) }

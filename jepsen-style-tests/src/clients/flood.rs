@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::checker::left_by;
+use crate::checker::unrecovered_resources;
 use crate::clients::logical_client::{Client, NodeChannel, SharedClientState};
 use crate::cluster::tasktracker::CONCURRENCY;
 use crate::cluster::topology::{CLIENTS, Cluster};
@@ -28,27 +28,27 @@ pub(crate) const GROUPS: [&str; 2] = ["loud1", "loud2"];
 /// The duration of a job. A group can therefore run 32 jobs per second.
 const WORK_MS: u64 = 500;
 /// The ratio of the offered load to the capacity.
-const TIMES: u32 = 3;
+const OVERLOAD_FACTOR: u32 = 3;
 /// The backlog limit of a group. It amounts to about ten seconds of work on any host.
 const WAITING_MAX: u64 = 300;
 /// The number of clients per group and host. There are enough that one slow response does not reduce the
 /// load.
 const CALLERS: u32 = 24;
 /// After this time a client is replaced by one with a new connection.
-const LIFE: Duration = Duration::from_secs(5);
+const CLIENT_LIFETIME: Duration = Duration::from_secs(5);
 /// The payload is large enough that leaked requests show in the memory usage.
 const PAYLOAD_BYTES: usize = 1024;
 /// The number of submits through each JobTracker per measurement.
 const PROBES: usize = 15;
 /// How long the JobTrackers may take to recover. Their allocator releases memory after ten seconds.
-const EBB_PATIENCE: Duration = Duration::from_secs(40);
-const BETWEEN: Duration = Duration::from_secs(1);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
+const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sets the backlog limit and measures the baseline.
 ///
 /// # Errors
 /// If the limit cannot be set, or a JobTracker is not running.
-pub(crate) async fn expect(cluster: &Cluster, shared: &Arc<SharedClientState>) -> anyhow::Result<Flood> {
+pub(crate) async fn prepare(cluster: &Cluster, shared: &Arc<SharedClientState>) -> anyhow::Result<Flood> {
     cluster.admin.limit("group_waiting_max", WAITING_MAX).await?;
     let groups = GROUPS.map(str::to_owned).to_vec();
     let before = measure(cluster, shared, "before").await?;
@@ -59,22 +59,22 @@ pub(crate) async fn expect(cluster: &Cluster, shared: &Arc<SharedClientState>) -
 ///
 /// # Errors
 /// If the clients cannot be started.
-pub(crate) async fn come(
+pub(crate) async fn generate_load(
     flood: &mut Flood,
     cluster: &Cluster,
     shared: &Arc<SharedClientState>,
-    order: &RunConfig,
+    config: &RunConfig,
 ) -> anyhow::Result<()> {
     flood.from_ns = monotonic_ns();
-    let (tell_stop, stop) = watch::channel(false);
+    let (stop_sender, stop) = watch::channel(false);
     let numbers = Arc::new(AtomicU64::new(0));
     let mut hosts = Vec::new();
     for (number, host) in CLIENTS.into_iter().enumerate() {
         let callers = FloodHost {
             host,
             namespace: cluster.network.host(host).namespace.clone(),
-            doors: cluster.nodes.iter().map(|node| (node.name.clone(), node.client.clone())).collect(),
-            rng: Rng::with_seed(order.seed.wrapping_mul(89).wrapping_add(number as u64)),
+            endpoints: cluster.nodes.iter().map(|node| (node.name.clone(), node.client.clone())).collect(),
+            rng: Rng::with_seed(config.seed.wrapping_mul(89).wrapping_add(number as u64)),
             shared: Arc::clone(shared),
             numbers: Arc::clone(&numbers),
             stop: stop.clone(),
@@ -82,8 +82,8 @@ pub(crate) async fn come(
         let thread = std::thread::Builder::new().name(format!("flood-{host}"));
         hosts.push(thread.spawn(move || callers.call())?);
     }
-    sleep(order.time).await;
-    let _ = tell_stop.send(true);
+    sleep(config.time).await;
+    let _ = stop_sender.send(true);
     for host in hosts {
         join(host).await?;
     }
@@ -96,7 +96,7 @@ pub(crate) async fn come(
 ///
 /// # Errors
 /// If a JobTracker is not running.
-pub(crate) async fn ebb(
+pub(crate) async fn await_recovery(
     flood: &mut Flood,
     cluster: &Cluster,
     shared: &Arc<SharedClientState>,
@@ -105,12 +105,15 @@ pub(crate) async fn ebb(
     loop {
         let when = format!("after-{}", flood.after.len());
         flood.after.extend(measure(cluster, shared, &when).await?);
-        let left = left_by(flood);
-        if left.is_empty() || began.elapsed() > EBB_PATIENCE {
-            println!("  resources above their limits {:.1?} after the flood: {left:?}", began.elapsed());
+        let unrecovered = unrecovered_resources(flood);
+        if unrecovered.is_empty() || began.elapsed() > RECOVERY_TIMEOUT {
+            println!(
+                "  resources above their limits {:.1?} after the flood: {unrecovered:?}",
+                began.elapsed()
+            );
             return Ok(());
         }
-        sleep(BETWEEN).await;
+        sleep(MEASURE_INTERVAL).await;
     }
 }
 
@@ -124,8 +127,8 @@ async fn measure(
     for node in &cluster.nodes {
         let name = format!("{when}-{}", node.name);
         let channel = cluster.admin.channel(&node.name);
-        let door = NodeChannel { node: node.name.clone(), address: node.client.clone(), channel };
-        let mut client = Client::only(Arc::clone(shared), name.clone(), door);
+        let endpoint = NodeChannel { node: node.name.clone(), address: node.client.clone(), channel };
+        let mut client = Client::only(Arc::clone(shared), name.clone(), endpoint);
         let mut took = Vec::new();
         for number in 0..PROBES {
             let began = Instant::now();
@@ -161,7 +164,7 @@ struct FloodHost {
     host: &'static str,
     namespace: String,
     /// Names and client addresses of the JobTrackers.
-    doors: Vec<(String, String)>,
+    endpoints: Vec<(String, String)>,
     rng: Rng,
     shared: Arc<SharedClientState>,
     /// A counter that makes the task ids unique.
@@ -178,10 +181,10 @@ impl FloodHost {
             for number in 0..CALLERS {
                 for group in GROUPS {
                     let name = format!("{group}-{}-{number}", self.host);
-                    let (doors, rng) = (self.doors.clone(), self.rng.fork());
+                    let (endpoints, rng) = (self.endpoints.clone(), self.rng.fork());
                     let (shared, numbers) = (Arc::clone(&self.shared), Arc::clone(&self.numbers));
                     callers.spawn(
-                        FloodClient { group, name, doors, rng, shared, numbers }.until(self.stop.clone()),
+                        FloodClient { group, name, endpoints, rng, shared, numbers }.until(self.stop.clone()),
                     );
                 }
             }
@@ -196,7 +199,7 @@ impl FloodHost {
 struct FloodClient {
     group: &'static str,
     name: String,
-    doors: Vec<(String, String)>,
+    endpoints: Vec<(String, String)>,
     rng: Rng,
     shared: Arc<SharedClientState>,
     numbers: Arc<AtomicU64>,
@@ -206,22 +209,22 @@ impl FloodClient {
     async fn until(mut self, mut stop: watch::Receiver<bool>) {
         let mut next = Instant::now();
         loop {
-            let (node, address) = self.doors[self.rng.usize(..self.doors.len())].clone();
+            let (node, address) = self.endpoints[self.rng.usize(..self.endpoints.len())].clone();
             let client =
                 Client::only(Arc::clone(&self.shared), self.name.clone(), NodeChannel::new(node, address));
-            let mut client = client.hasty();
-            let died = Instant::now() + LIFE;
-            while next < died {
+            let mut client = client.without_retries();
+            let expires = Instant::now() + CLIENT_LIFETIME;
+            while next < expires {
                 next += mean_gap().mul_f64(-(1.0 - self.rng.f64()).ln());
                 if timeout_at(next, stop.wait_for(|stop| *stop)).await.is_ok() {
                     return;
                 }
-                client.submit(self.draw()).await;
+                client.submit(self.next_job()).await;
             }
         }
     }
 
-    fn draw(&self) -> raftsman::protocol::pb::Job {
+    fn next_job(&self) -> raftsman::protocol::pb::Job {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
         let work = JobBehavior { ms: WORK_MS, failures: 0 };
         let mut one = job(format!("{}-{number}", self.group), Kind::Sleep, work);
@@ -237,7 +240,7 @@ impl FloodClient {
 /// capacity.
 fn mean_gap() -> Duration {
     let clients = CALLERS * u32::try_from(CLIENTS.len()).expect("there are two hosts");
-    Duration::from_millis(WORK_MS) * clients / (CONCURRENCY * TIMES)
+    Duration::from_millis(WORK_MS) * clients / (CONCURRENCY * OVERLOAD_FACTOR)
 }
 
 #[cfg(test)]
@@ -245,10 +248,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_asks_for_three_times_what_it_is_served() {
+    fn offered_load_is_three_times_the_capacity() {
         let clients = f64::from(CALLERS) * CLIENTS.len() as f64;
-        let asked = clients / mean_gap().as_secs_f64();
+        let offered = clients / mean_gap().as_secs_f64();
         let served = f64::from(CONCURRENCY) / Duration::from_millis(WORK_MS).as_secs_f64();
-        assert!((2.9..3.1).contains(&(asked / served)), "{asked} of {served}");
+        assert!((2.9..3.1).contains(&(offered / served)), "{offered} of {served}");
     }
 }

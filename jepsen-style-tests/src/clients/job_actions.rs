@@ -21,26 +21,26 @@ pub(crate) enum ActionKind {
 /// The result of a job action, in the form that the history records.
 #[derive(Clone, Debug)]
 pub(crate) struct ActionOutcome {
-    pub(crate) word: Value,
+    pub(crate) result: Value,
     pub(crate) committed: Option<pb::Committed>,
 }
 
 /// Sends a job action. The four RPCs differ only in their names and types.
 macro_rules! call {
-    ($jobs:ident.$call:ident, $task:ident, $idempotency:ident, $target:ident in $request:ident, $word:path) => {{
+    ($jobs:ident.$call:ident, $task:ident, $idempotency:ident, $target:ident in $request:ident, $encode:path) => {{
         let target = match &$task.job_id {
             Some(id) => pb::$target::Target::JobId(id.clone()),
             None => pb::$target::Target::Task($task.key()),
         };
         let request =
             pb::$request { target: Some(target), idempotency: $idempotency, ..pb::$request::default() };
-        let answer = $jobs.$call(timed(request)).await?.into_inner();
-        Ok(ActionOutcome { word: $word(&answer), committed: answer.committed })
+        let response = $jobs.$call(timed(request)).await?.into_inner();
+        Ok(ActionOutcome { result: $encode(&response), committed: response.committed })
     }};
 }
 
 impl ActionKind {
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             ActionKind::Suspend => "suspend",
             ActionKind::Resume => "resume",

@@ -23,12 +23,12 @@ use crate::history::recorder::Recorder;
 use crate::history::responses;
 
 /// The timeout of one attempt.
-const TRY_PATIENCE: Duration = Duration::from_secs(1);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout of all attempts of one operation.
-const PATIENCE: Duration = Duration::from_secs(5);
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// One operation in this many is abandoned after its first attempt, so that some outcomes stay unknown.
 const GIVES_UP_ONE_IN: u32 = 4;
-const BETWEEN_TRIES: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The size limit for a response. The largest response is a page of jobs.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
@@ -39,20 +39,20 @@ pub(crate) struct SharedClientState {
     processes: AtomicU64,
     requests: AtomicU64,
     /// The number of acknowledged operations.
-    pub(crate) answered: AtomicU64,
-    pub(crate) refused: AtomicU64,
+    pub(crate) acknowledged: AtomicU64,
+    pub(crate) rejected: AtomicU64,
     pub(crate) unknown: AtomicU64,
     /// The number of acknowledged operations that were writes.
     pub(crate) changes: AtomicU64,
     /// The number of requests that were resent because their client was killed while they were in flight.
-    pub(crate) inherited: AtomicU64,
+    pub(crate) resent: AtomicU64,
 }
 
 impl SharedClientState {
     pub(crate) fn new(history: Recorder) -> SharedClientState {
-        let [processes, requests, answered, refused, unknown, changes, inherited] =
+        let [processes, requests, acknowledged, rejected, unknown, changes, resent] =
             [0; 7].map(AtomicU64::new);
-        SharedClientState { history, processes, requests, answered, refused, unknown, changes, inherited }
+        SharedClientState { history, processes, requests, acknowledged, rejected, unknown, changes, resent }
     }
 }
 
@@ -77,24 +77,24 @@ pub(crate) type KillSignal = watch::Receiver<bool>;
 #[derive(Debug)]
 pub(crate) struct Client {
     shared: Arc<SharedClientState>,
-    doors: Vec<NodeChannel>,
+    endpoints: Vec<NodeChannel>,
     pub(crate) rng: Rng,
     process: u64,
     name: String,
-    mortality: Option<KillSignal>,
+    kill_signal: Option<KillSignal>,
     /// If true, the client never retries a call.
-    hasty: bool,
+    without_retries: bool,
 }
 
 /// The outcome of the calls for one operation.
 #[derive(Clone, Debug)]
 pub(crate) enum CallOutcome<T> {
-    Answered {
+    Acknowledged {
         node: String,
-        answer: T,
+        response: T,
     },
     /// The operation was definitely not applied.
-    Refused(RpcError),
+    Rejected(RpcError),
     Unknown(RpcError),
 }
 
@@ -110,27 +110,27 @@ impl Client {
     pub(crate) fn new(
         shared: Arc<SharedClientState>,
         name: String,
-        doors: Vec<NodeChannel>,
+        endpoints: Vec<NodeChannel>,
         rng: Rng,
     ) -> Client {
         let process = shared.processes.fetch_add(1, Ordering::Relaxed);
-        Client { shared, doors, rng, process, name, mortality: None, hasty: false }
+        Client { shared, endpoints, rng, process, name, kill_signal: None, without_retries: false }
     }
 
     /// Lets a nemesis kill this client. Its replacement opens new connections and inherits only the id of the
     /// request in flight, like an application that stores the id before it calls.
-    pub(crate) fn mortal(self, mortality: KillSignal) -> Client {
-        Client { mortality: Some(mortality), ..self }
+    pub(crate) fn with_kill_signal(self, kill_signal: KillSignal) -> Client {
+        Client { kill_signal: Some(kill_signal), ..self }
     }
 
     /// Disables retries.
-    pub(crate) fn hasty(self) -> Client {
-        Client { hasty: true, ..self }
+    pub(crate) fn without_retries(self) -> Client {
+        Client { without_retries: true, ..self }
     }
 
     /// Creates a client that calls only this JobTracker.
-    pub(crate) fn only(shared: Arc<SharedClientState>, name: String, door: NodeChannel) -> Client {
-        Client::new(shared, name, vec![door], Rng::with_seed(0))
+    pub(crate) fn only(shared: Arc<SharedClientState>, name: String, endpoint: NodeChannel) -> Client {
+        Client::new(shared, name, vec![endpoint], Rng::with_seed(0))
     }
 
     pub(crate) async fn submit(&mut self, job: pb::Job) -> CallOutcome<pb::SubmitResponse> {
@@ -141,11 +141,11 @@ impl Client {
             v: json!({ "spec": to_json(&job) }),
             reads: false,
         };
-        let answered = |response: &pb::SubmitResponse| {
-            let answer = response.results.first().map_or(Value::Null, responses::submitted);
-            (json!({ "answer": answer }), position(response.committed.as_ref()), None)
+        let encode = |response: &pb::SubmitResponse| {
+            let result = response.results.first().map_or(Value::Null, responses::submitted);
+            (json!({ "answer": result }), position(response.committed.as_ref()), None)
         };
-        self.call(op, answered, |channel, idempotency| {
+        self.call(op, encode, |channel, idempotency| {
             let request = pb::SubmitRequest { jobs: vec![job.clone()], idempotency };
             async move { jobs(channel).submit(timed(request)).await }
         })
@@ -155,11 +155,11 @@ impl Client {
     pub(crate) async fn submit_batch(&mut self, batch: Vec<pb::Job>) -> CallOutcome<pb::SubmitResponse> {
         let specs: Vec<Value> = batch.iter().map(to_json).collect();
         let op = OperationInfo { f: "submit_batch", job: None, v: json!({ "specs": specs }), reads: false };
-        let answered = |response: &pb::SubmitResponse| {
-            let answers: Vec<Value> = response.results.iter().map(responses::submitted).collect();
-            (json!({ "answers": answers }), position(response.committed.as_ref()), None)
+        let encode = |response: &pb::SubmitResponse| {
+            let results: Vec<Value> = response.results.iter().map(responses::submitted).collect();
+            (json!({ "answers": results }), position(response.committed.as_ref()), None)
         };
-        self.call(op, answered, |channel, idempotency| {
+        self.call(op, encode, |channel, idempotency| {
             let request = pb::SubmitRequest { jobs: batch.clone(), idempotency };
             async move { jobs(channel).submit(timed(request)).await }
         })
@@ -172,10 +172,10 @@ impl Client {
             None => pb::cancel_request::Target::Task(task.key()),
         };
         let op = OperationInfo { f: "cancel", job: Some(&task.task_id), v: task.to_json(), reads: false };
-        let answered = |response: &pb::CancelResponse| {
+        let encode = |response: &pb::CancelResponse| {
             (json!({ "answer": responses::cancelled(response) }), position(response.committed.as_ref()), None)
         };
-        self.call(op, answered, |channel, idempotency| {
+        self.call(op, encode, |channel, idempotency| {
             let request =
                 pb::CancelRequest { target: Some(target.clone()), idempotency, reason: String::new() };
             async move { jobs(channel).cancel(timed(request)).await }
@@ -190,14 +190,14 @@ impl Client {
     ) -> CallOutcome<pb::TerminateResponse> {
         let op =
             OperationInfo { f: "terminate", job: Some(task_id), v: json!({ "run": run_id }), reads: false };
-        let answered = |response: &pb::TerminateResponse| {
+        let encode = |response: &pb::TerminateResponse| {
             (
                 json!({ "answer": responses::terminated(response) }),
                 position(response.committed.as_ref()),
                 None,
             )
         };
-        self.call(op, answered, |channel, idempotency| {
+        self.call(op, encode, |channel, idempotency| {
             let request =
                 pb::TerminateRequest { run_id: run_id.into(), reason: "the harness".into(), idempotency };
             async move { jobs(channel).terminate(timed(request)).await }
@@ -207,10 +207,10 @@ impl Client {
 
     pub(crate) async fn retry(&mut self, task_id: &str, run_id: &str) -> CallOutcome<pb::RetryResponse> {
         let op = OperationInfo { f: "retry", job: Some(task_id), v: json!({ "run": run_id }), reads: false };
-        let answered = |response: &pb::RetryResponse| {
+        let encode = |response: &pb::RetryResponse| {
             (json!({ "answer": responses::retried(response) }), position(response.committed.as_ref()), None)
         };
-        self.call(op, answered, |channel, idempotency| {
+        self.call(op, encode, |channel, idempotency| {
             let request = pb::RetryRequest { run_id: run_id.into(), idempotency, ..Default::default() };
             async move { jobs(channel).retry(timed(request)).await }
         })
@@ -219,20 +219,22 @@ impl Client {
 
     /// Suspends, resumes, triggers or deletes a job.
     pub(crate) async fn act(&mut self, act: ActionKind, task: JobHandle) -> CallOutcome<Value> {
-        let op = OperationInfo { f: act.word(), job: Some(&task.task_id), v: task.to_json(), reads: false };
-        let answered = |answer: &ActionOutcome| {
-            (json!({ "answer": answer.word }), position(answer.committed.as_ref()), None)
+        let op = OperationInfo { f: act.name(), job: Some(&task.task_id), v: task.to_json(), reads: false };
+        let encode = |response: &ActionOutcome| {
+            (json!({ "answer": response.result }), position(response.committed.as_ref()), None)
         };
         let ended = self
-            .call(op, answered, |channel, idempotency| {
+            .call(op, encode, |channel, idempotency| {
                 let task = task.clone();
                 async move { act.call(&mut jobs(channel), &task, idempotency).await.map(Response::new) }
             })
             .await;
         match ended {
-            CallOutcome::Answered { node, answer } => CallOutcome::Answered { node, answer: answer.word },
-            CallOutcome::Refused(fault) => CallOutcome::Refused(fault),
-            CallOutcome::Unknown(fault) => CallOutcome::Unknown(fault),
+            CallOutcome::Acknowledged { node, response } => {
+                CallOutcome::Acknowledged { node, response: response.result }
+            }
+            CallOutcome::Rejected(error) => CallOutcome::Rejected(error),
+            CallOutcome::Unknown(error) => CallOutcome::Unknown(error),
         }
     }
 
@@ -244,12 +246,12 @@ impl Client {
         };
         let request = pb::GetJobRequest { target: Some(target), ..pb::GetJobRequest::default() };
         let op = OperationInfo { f: "get", job: Some(&task.task_id), v: task.to_json(), reads: true };
-        let answered = |response: &pb::GetJobResponse| {
+        let encode = |response: &pb::GetJobResponse| {
             let v = json!({ "job": response.job.as_ref().map(responses::job) });
             (v, None, response.read.as_ref().map(|read| read.read_index))
         };
         let ended = self
-            .call(op, answered, |channel, _| {
+            .call(op, encode, |channel, _| {
                 let request = request.clone();
                 async move {
                     match jobs(channel).get_job(timed(request)).await {
@@ -263,9 +265,11 @@ impl Client {
             })
             .await;
         match ended {
-            CallOutcome::Answered { node, answer } => CallOutcome::Answered { node, answer: answer.job },
-            CallOutcome::Refused(fault) => CallOutcome::Refused(fault),
-            CallOutcome::Unknown(fault) => CallOutcome::Unknown(fault),
+            CallOutcome::Acknowledged { node, response } => {
+                CallOutcome::Acknowledged { node, response: response.job }
+            }
+            CallOutcome::Rejected(error) => CallOutcome::Rejected(error),
+            CallOutcome::Unknown(error) => CallOutcome::Unknown(error),
         }
     }
 
@@ -280,12 +284,12 @@ impl Client {
             "page_token": request.page_token,
         });
         let op = OperationInfo { f: "list", job: None, v, reads: true };
-        let answered = |response: &pb::ListJobsResponse| {
+        let encode = |response: &pb::ListJobsResponse| {
             let jobs: Vec<Value> = response.jobs.iter().map(responses::job).collect();
             let v = json!({ "jobs": jobs, "next_page_token": response.next_page_token });
             (v, None, response.read.as_ref().map(|read| read.read_index))
         };
-        self.call(op, answered, |channel, _| {
+        self.call(op, encode, |channel, _| {
             let request = request.clone();
             async move { jobs(channel).list_jobs(timed(request)).await }
         })
@@ -307,12 +311,12 @@ impl Client {
         };
         let v = json!({ "job_id": job_id, "page_token": token });
         let op = OperationInfo { f: "runs", job: Some(task_id), v, reads: true };
-        let answered = |response: &pb::ListRunsResponse| {
+        let encode = |response: &pb::ListRunsResponse| {
             let runs: Vec<Value> = response.runs.iter().map(responses::run).collect();
             let v = json!({ "runs": runs, "next_page_token": response.next_page_token });
             (v, None, response.read.as_ref().map(|read| read.read_index))
         };
-        self.call(op, answered, |channel, _| {
+        self.call(op, encode, |channel, _| {
             let request = request.clone();
             async move { jobs(channel).list_runs(timed(request)).await }
         })
@@ -323,7 +327,7 @@ impl Client {
     async fn call<T, Calling>(
         &mut self,
         op: OperationInfo<'_>,
-        answered: impl Fn(&T) -> (Value, Option<u64>, Option<u64>),
+        encode: impl Fn(&T) -> (Value, Option<u64>, Option<u64>),
         attempt: impl Fn(Channel, Option<pb::Idempotency>) -> Calling,
     ) -> CallOutcome<T>
     where
@@ -332,35 +336,35 @@ impl Client {
         self.alive().await;
         let number = self.shared.requests.fetch_add(1, Ordering::Relaxed);
         let req = format!("{}-{number}", self.name);
-        let first = self.rng.usize(..self.doors.len());
+        let first = self.rng.usize(..self.endpoints.len());
         self.write(EventKind::Invoke, &op, &req, |event| {
-            event.node = Some(self.doors[first].node.clone());
+            event.node = Some(self.endpoints[first].node.clone());
             event.v = op.v.clone();
         });
-        let ended = self.tries(&req, first, attempt).await;
+        let ended = self.call_with_retries(&req, first, attempt).await;
         match &ended {
-            CallOutcome::Answered { node, answer } => {
-                self.shared.answered.fetch_add(1, Ordering::Relaxed);
+            CallOutcome::Acknowledged { node, response } => {
+                self.shared.acknowledged.fetch_add(1, Ordering::Relaxed);
                 self.shared.changes.fetch_add(u64::from(!op.reads), Ordering::Relaxed);
-                let (v, pos, rdx) = answered(answer);
+                let (v, pos, rdx) = encode(response);
                 self.write(EventKind::Ok, &op, &req, |event| {
                     *event = Event { node: Some(node.clone()), v, pos, rdx, ..event.clone() };
                 });
             }
-            CallOutcome::Unknown(fault) if !op.reads => {
+            CallOutcome::Unknown(error) if !op.reads => {
                 self.shared.unknown.fetch_add(1, Ordering::Relaxed);
-                self.write(EventKind::Info, &op, &req, |event| tell(event, fault));
+                self.write(EventKind::Info, &op, &req, |event| record_error(event, error));
                 self.process = self.shared.processes.fetch_add(1, Ordering::Relaxed);
             }
-            CallOutcome::Refused(fault) | CallOutcome::Unknown(fault) => {
-                self.shared.refused.fetch_add(1, Ordering::Relaxed);
-                self.write(EventKind::Fail, &op, &req, |event| tell(event, fault));
+            CallOutcome::Rejected(error) | CallOutcome::Unknown(error) => {
+                self.shared.rejected.fetch_add(1, Ordering::Relaxed);
+                self.write(EventKind::Fail, &op, &req, |event| record_error(event, error));
             }
         }
         ended
     }
 
-    async fn tries<T, Calling>(
+    async fn call_with_retries<T, Calling>(
         &mut self,
         req: &str,
         first: usize,
@@ -370,25 +374,29 @@ impl Client {
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
         // A client of a single JobTracker needs the result, so it never gives up at random.
-        let gives_up = self.hasty || self.doors.len() > 1 && self.rng.u32(..GIVES_UP_ONE_IN) == 0;
-        let mut until = Instant::now() + if gives_up { Duration::ZERO } else { PATIENCE };
+        let gives_up =
+            self.without_retries || self.endpoints.len() > 1 && self.rng.u32(..GIVES_UP_ONE_IN) == 0;
+        let mut until = Instant::now() + if gives_up { Duration::ZERO } else { OPERATION_TIMEOUT };
         let mut unknown = None;
         for number in first.. {
-            let door = self.doors[number % self.doors.len()].clone();
+            let endpoint = self.endpoints[number % self.endpoints.len()].clone();
             let idempotency = pb::Idempotency { request_id: req.into(), ..pb::Idempotency::default() };
             let tried = tokio::select! {
-                tried = timeout(TRY_PATIENCE, attempt(door.channel, Some(idempotency))) => Some(tried),
-                () = killed(self.mortality.clone()) => None,
+                tried = timeout(ATTEMPT_TIMEOUT, attempt(endpoint.channel, Some(idempotency))) => Some(tried),
+                () = killed(self.kill_signal.clone()) => None,
             };
             let Some(tried) = tried else {
-                self.successor().await;
-                until = Instant::now() + PATIENCE;
+                self.replace_after_kill().await;
+                until = Instant::now() + OPERATION_TIMEOUT;
                 unknown = Some(RpcError::unknown(Reason::OutcomeUnknown, "the client was killed"));
                 continue;
             };
-            let fault = match tried {
+            let error = match tried {
                 Ok(Ok(response)) => {
-                    return CallOutcome::Answered { node: door.node, answer: response.into_inner() };
+                    return CallOutcome::Acknowledged {
+                        node: endpoint.node,
+                        response: response.into_inner(),
+                    };
                 }
                 // The state machine rejected the request, so it is in the log although it changed nothing.
                 Ok(Err(status)) if status.metadata().contains_key(LOG_INDEX_TRAILER) => {
@@ -397,36 +405,36 @@ impl Client {
                 Ok(Err(status)) => RpcError::from(status),
                 Err(_) => RpcError::unknown(Reason::DeadlineExceeded, "the call timed out"),
             };
-            let definite = fault.certainty == Certainty::NotApplied;
-            if !fault.reason.is_retryable() || Instant::now() >= until {
+            let definite = error.certainty == Certainty::NotApplied;
+            if !error.reason.is_retryable() || Instant::now() >= until {
                 return match unknown {
-                    Some(fault) => CallOutcome::Unknown(fault),
-                    None if definite => CallOutcome::Refused(fault),
-                    None => CallOutcome::Unknown(fault),
+                    Some(error) => CallOutcome::Unknown(error),
+                    None if definite => CallOutcome::Rejected(error),
+                    None => CallOutcome::Unknown(error),
                 };
             }
             if !definite {
-                unknown = Some(fault);
+                unknown = Some(error);
             }
-            sleep(BETWEEN_TRIES).await;
+            sleep(RETRY_DELAY).await;
         }
         unreachable!("the loop returns when the timeout expires")
     }
 
     /// Replaces the killed client as soon as the fault is healed.
-    async fn successor(&mut self) {
-        self.shared.inherited.fetch_add(1, Ordering::Relaxed);
+    async fn replace_after_kill(&mut self) {
+        self.shared.resent.fetch_add(1, Ordering::Relaxed);
         self.alive().await;
-        for door in &mut self.doors {
-            *door = NodeChannel::new(door.node.clone(), door.address.clone());
+        for endpoint in &mut self.endpoints {
+            *endpoint = NodeChannel::new(endpoint.node.clone(), endpoint.address.clone());
         }
     }
 
     /// Waits until a fault that killed this host's clients is healed.
     async fn alive(&mut self) {
-        if let Some(mortality) = &mut self.mortality {
+        if let Some(kill_signal) = &mut self.kill_signal {
             // If the sender was dropped, no nemesis can kill the client any more.
-            let _ = mortality.wait_for(|dead| !dead).await;
+            let _ = kill_signal.wait_for(|dead| !dead).await;
         }
     }
 
@@ -451,16 +459,16 @@ impl Client {
     }
 }
 
-fn tell(event: &mut Event, fault: &RpcError) {
-    let retry_after_ms = fault.retry_after.map(|delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
-    event.v = json!({ "reason": fault.reason.as_str(), "retry_after_ms": retry_after_ms });
-    event.err = Some(fault.to_string());
+fn record_error(event: &mut Event, error: &RpcError) {
+    let retry_after_ms = error.retry_after.map(|delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
+    event.v = json!({ "reason": error.reason.as_str(), "retry_after_ms": retry_after_ms });
+    event.err = Some(error.to_string());
 }
 
 /// Completes when the clients of the host are killed.
-async fn killed(mortality: Option<KillSignal>) {
-    if let Some(mut mortality) = mortality
-        && mortality.wait_for(|dead| *dead).await.is_ok()
+async fn killed(kill_signal: Option<KillSignal>) {
+    if let Some(mut kill_signal) = kill_signal
+        && kill_signal.wait_for(|dead| *dead).await.is_ok()
     {
         return;
     }
@@ -496,7 +504,7 @@ fn jobs(channel: Channel) -> JobServiceClient<Channel> {
 /// Creates a request that carries the client's deadline.
 pub(crate) fn timed<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
-    request.set_timeout(TRY_PATIENCE);
+    request.set_timeout(ATTEMPT_TIMEOUT);
     request
 }
 

@@ -14,13 +14,13 @@ use crate::host::disk::text;
 use crate::host::network::Host;
 
 /// The process sends its saved jobs before it exits, which takes time.
-const END_PATIENCE: Duration = Duration::from_secs(60);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(crate) struct Submitter {
     name: String,
-    recipe: ProcessSpec,
-    life: Mutex<Option<Process>>,
+    spec: ProcessSpec,
+    process: Mutex<Option<Process>>,
 }
 
 impl Submitter {
@@ -28,31 +28,31 @@ impl Submitter {
     ///
     /// # Errors
     /// If its directories cannot be created.
-    pub(crate) fn make(host: Host, around: &TrackerEnvironment<'_>) -> anyhow::Result<Submitter> {
+    pub(crate) fn make(host: Host, environment: &TrackerEnvironment<'_>) -> anyhow::Result<Submitter> {
         let name = host.name.clone();
-        let kept = around.kept.join("nodes").join(&name);
-        std::fs::create_dir_all(&kept).with_context(|| kept.display().to_string())?;
+        let run_dir = environment.run_dir.join("nodes").join(&name);
+        std::fs::create_dir_all(&run_dir).with_context(|| run_dir.display().to_string())?;
         let (saves, store): (PathBuf, PathBuf) =
-            (kept.join("saves.jsonl"), around.dir.join(format!("{name}-failstore")));
+            (run_dir.join("saves.jsonl"), environment.dir.join(format!("{name}-failstore")));
         let mut args = vec!["test-submitter".to_owned()];
         for (flag, value) in [
             ("--client", name.as_str()),
-            ("--addresses", &around.addresses),
+            ("--addresses", &environment.addresses),
             ("--fail-store", text(&store)),
             ("--saves", text(&saves)),
         ] {
             args.extend([flag.to_owned(), value.to_owned()]);
         }
         let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
-        let (env, log) = (around.env.to_vec(), kept.join("submitter.log"));
-        let recipe = ProcessSpec { host, program, args, env, log };
-        Ok(Submitter { name, recipe, life: Mutex::new(None) })
+        let (env, log) = (environment.env.to_vec(), run_dir.join("submitter.log"));
+        let spec = ProcessSpec { host, program, args, env, log };
+        Ok(Submitter { name, spec, process: Mutex::new(None) })
     }
 
     /// # Errors
     /// If the process cannot be started.
     pub(crate) async fn start(&self) -> anyhow::Result<()> {
-        *self.life.lock().await = Some(self.recipe.start()?);
+        *self.process.lock().await = Some(self.spec.start()?);
         Ok(())
     }
 
@@ -73,10 +73,10 @@ impl Submitter {
     }
 
     async fn end_by(&self, signal: Signal) -> anyhow::Result<bool> {
-        let Some(process) = self.life.lock().await.take() else { return Ok(false) };
+        let Some(process) = self.process.lock().await.take() else { return Ok(false) };
         process.signal(signal);
         anyhow::ensure!(
-            process.end(END_PATIENCE).await.is_some(),
+            process.end(EXIT_TIMEOUT).await.is_some(),
             "the submitter {} did not exit in time",
             self.name
         );

@@ -13,9 +13,9 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::cluster::jobtracker::JobTracker;
 
-const STATUS_PATIENCE: Duration = Duration::from_millis(500);
-const CHANGE_PATIENCE: Duration = Duration::from_secs(15);
-const TRANSFER_PATIENCE: Duration = Duration::from_secs(3);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns a channel that connects on first use and reconnects after a failure.
 ///
@@ -64,7 +64,7 @@ impl AdminClient {
     pub(crate) async fn init(&self) -> anyhow::Result<()> {
         let addresses: Vec<String> = self.nodes.iter().map(|node| node.peer.clone()).collect();
         let mut first = self.cluster(&self.nodes[0].name);
-        timeout(CHANGE_PATIENCE, first.init(pb::InitRequest { addresses, ..Default::default() }))
+        timeout(CHANGE_TIMEOUT, first.init(pb::InitRequest { addresses, ..Default::default() }))
             .await
             .context("initializing the cluster timed out")??;
         Ok(())
@@ -72,9 +72,9 @@ impl AdminClient {
 
     /// Returns the status of one JobTracker, or `None` if it does not respond promptly.
     pub(crate) async fn status(&self, node: &str) -> Option<pb::StatusResponse> {
-        let answer =
-            timeout(STATUS_PATIENCE, async { self.cluster(node).status(pb::StatusRequest {}).await });
-        Some(answer.await.ok()?.ok()?.into_inner())
+        let response =
+            timeout(STATUS_TIMEOUT, async { self.cluster(node).status(pb::StatusRequest {}).await });
+        Some(response.await.ok()?.ok()?.into_inner())
     }
 
     /// Returns the name of the leader, according to the JobTracker with the highest term.
@@ -99,9 +99,8 @@ impl AdminClient {
             return self.leader().await.is_some_and(|leader| leader == to);
         };
         let request = pb::TransferLeaderRequest { node: to.into(), term: 0 };
-        let asked =
-            timeout(TRANSFER_PATIENCE, async { self.cluster(&leader).transfer_leader(request).await });
-        matches!(asked.await, Ok(Ok(_)))
+        let call = timeout(TRANSFER_TIMEOUT, async { self.cluster(&leader).transfer_leader(request).await });
+        matches!(call.await, Ok(Ok(_)))
     }
 
     /// Finishes an upgrade by raising the feature level.
@@ -110,7 +109,7 @@ impl AdminClient {
     /// If a JobTracker does not support the level, or the call times out.
     pub(crate) async fn finish_upgrade(&self) -> anyhow::Result<()> {
         let mut first = self.cluster(&self.nodes[0].name);
-        timeout(CHANGE_PATIENCE, first.finish_upgrade(pb::FinishUpgradeRequest {}))
+        timeout(CHANGE_TIMEOUT, first.finish_upgrade(pb::FinishUpgradeRequest {}))
             .await
             .context("finishing the upgrade timed out")??;
         Ok(())
@@ -124,7 +123,7 @@ impl AdminClient {
         let changes = vec![pb::LimitChange { name: name.into(), value }];
         let mut first = self.cluster(&self.nodes[0].name);
         let set = first.set_limits(pb::SetLimitsRequest { changes, idempotency: None });
-        timeout(CHANGE_PATIENCE, set).await.context("setting the limit timed out")??;
+        timeout(CHANGE_TIMEOUT, set).await.context("setting the limit timed out")??;
         Ok(())
     }
 
@@ -132,7 +131,7 @@ impl AdminClient {
     ///
     /// # Errors
     /// If they do not agree within `time_limit`.
-    pub(crate) async fn agree(&self, patience: Duration) -> anyhow::Result<Duration> {
+    pub(crate) async fn await_common_leader(&self, time_limit: Duration) -> anyhow::Result<Duration> {
         let began = Instant::now();
         loop {
             let mut leaders = Vec::new();
@@ -143,7 +142,10 @@ impl AdminClient {
             if leaders.iter().all(|leader| !leader.is_empty() && *leader == leaders[0]) {
                 return Ok(began.elapsed());
             }
-            anyhow::ensure!(began.elapsed() < patience, "no common leader within {patience:?}: {leaders:?}");
+            anyhow::ensure!(
+                began.elapsed() < time_limit,
+                "no common leader within {time_limit:?}: {leaders:?}"
+            );
             sleep(Duration::from_millis(50)).await;
         }
     }
@@ -153,24 +155,24 @@ impl AdminClient {
     ///
     /// # Errors
     /// If the change does not complete in time.
-    pub(crate) async fn admit(&self, node: &JobTracker, patience: Duration) -> anyhow::Result<()> {
-        persist(patience, move || self.admit_once(node)).await
+    pub(crate) async fn add_node(&self, node: &JobTracker, time_limit: Duration) -> anyhow::Result<()> {
+        repeat_until_ok(time_limit, move || self.add_node_once(node)).await
     }
 
     /// Removes a JobTracker from the cluster, even if it is the leader.
     ///
     /// # Errors
     /// If the change does not complete in time.
-    pub(crate) async fn dismiss(&self, node: &JobTracker, patience: Duration) -> anyhow::Result<()> {
-        persist(patience, move || self.dismiss_once(node)).await
+    pub(crate) async fn remove_node(&self, node: &JobTracker, time_limit: Duration) -> anyhow::Result<()> {
+        repeat_until_ok(time_limit, move || self.remove_node_once(node)).await
     }
 
     /// Returns whether the leader lists a JobTracker as a member.
     ///
     /// # Errors
     /// If no leader responds in time.
-    pub(crate) async fn has(&self, node: &JobTracker, patience: Duration) -> anyhow::Result<bool> {
-        let members = persist(patience, move || self.members()).await?;
+    pub(crate) async fn has(&self, node: &JobTracker, time_limit: Duration) -> anyhow::Result<bool> {
+        let members = repeat_until_ok(time_limit, move || self.members()).await?;
         Ok(members.iter().any(|one| one.peer_address == node.peer))
     }
 
@@ -179,19 +181,19 @@ impl AdminClient {
         Ok(self.status(&leader).await.context("the leader does not respond")?.nodes)
     }
 
-    async fn dismiss_once(&self, node: &JobTracker) -> anyhow::Result<()> {
+    async fn remove_node_once(&self, node: &JobTracker) -> anyhow::Result<()> {
         let members = self.members().await?;
         let Some(member) = members.iter().find(|one| one.peer_address == node.peer) else { return Ok(()) };
         let mut cluster = self.cluster(&self.leader().await.context("no leader")?);
         let remove = pb::RemoveNodeRequest { node: member.node_id.clone(), ..Default::default() };
-        timeout(CHANGE_PATIENCE, cluster.remove_node(remove))
+        timeout(CHANGE_TIMEOUT, cluster.remove_node(remove))
             .await
             .context("removing the node timed out")??;
         Ok(())
     }
 
     /// Makes one attempt to add the node. Every step is idempotent.
-    async fn admit_once(&self, node: &JobTracker) -> anyhow::Result<()> {
+    async fn add_node_once(&self, node: &JobTracker) -> anyhow::Result<()> {
         let leader = self.leader().await.context("no leader")?;
         anyhow::ensure!(leader != node.name, "the new node is still reported as the leader");
         let status = self.status(&leader).await.context("the leader does not respond")?;
@@ -201,7 +203,7 @@ impl AdminClient {
         for old in status.nodes.iter().filter(same_name).filter(|one| one.node_id != own) {
             let remove = cluster
                 .remove_node(pb::RemoveNodeRequest { node: old.node_id.clone(), ..Default::default() });
-            timeout(CHANGE_PATIENCE, remove).await.context("removing the node timed out")??;
+            timeout(CHANGE_TIMEOUT, remove).await.context("removing the node timed out")??;
         }
         match status.nodes.iter().find(|one| one.node_id == own).map(pb::ClusterNode::role) {
             Some(pb::NodeRole::Follower | pb::NodeRole::Leader | pb::NodeRole::Candidate) => return Ok(()),
@@ -209,24 +211,24 @@ impl AdminClient {
             Some(pb::NodeRole::Outsider | pb::NodeRole::Unspecified) | None => {
                 let add = cluster
                     .add_node(pb::AddNodeRequest { peer_address: node.peer.clone(), ..Default::default() });
-                timeout(CHANGE_PATIENCE, add).await.context("adding the node timed out")??;
+                timeout(CHANGE_TIMEOUT, add).await.context("adding the node timed out")??;
             }
         }
         let promote = cluster.promote_node(pb::PromoteNodeRequest { node: own, ..Default::default() });
-        timeout(CHANGE_PATIENCE, promote).await.context("promoting the node timed out")??;
+        timeout(CHANGE_TIMEOUT, promote).await.context("promoting the node timed out")??;
         Ok(())
     }
 }
 
 /// Repeats an idempotent operation until it succeeds or `time_limit` expires.
-async fn persist<T, Trying>(patience: Duration, once: impl Fn() -> Trying) -> anyhow::Result<T>
+async fn repeat_until_ok<T, Trying>(time_limit: Duration, once: impl Fn() -> Trying) -> anyhow::Result<T>
 where
     Trying: Future<Output = anyhow::Result<T>>,
 {
     let began = Instant::now();
     loop {
         match once().await {
-            Err(error) if began.elapsed() > patience => return Err(error),
+            Err(error) if began.elapsed() > time_limit => return Err(error),
             Err(_) => sleep(Duration::from_millis(250)).await,
             done => return done,
         }

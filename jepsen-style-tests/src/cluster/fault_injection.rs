@@ -1,5 +1,5 @@
-//! Enables planted bugs and failpoints in this process, because `jst` also serves as the TaskTracker of a
-//! test run. It does nothing without the `planted-bugs` and `failpoints` features.
+//! Enables failpoints in this process, because `jst` also serves as the TaskTracker of a test run. It does
+//! nothing without the `failpoints` feature.
 
 /// Keeps the failpoints enabled. It must be held until the process exits.
 pub(crate) struct InjectionGuard {
@@ -10,7 +10,6 @@ pub(crate) struct InjectionGuard {
 /// Enables the faults that the environment selects for this process.
 #[cfg(feature = "failpoints")]
 pub(crate) fn arm() -> InjectionGuard {
-    tell_the_bug();
     std::panic::set_hook(Box::new(|panic| {
         eprintln!("PANIC {panic}");
         std::process::abort();
@@ -21,16 +20,5 @@ pub(crate) fn arm() -> InjectionGuard {
 /// Enables the faults that the environment selects for this process.
 #[cfg(not(feature = "failpoints"))]
 pub(crate) fn arm() -> InjectionGuard {
-    tell_the_bug();
     InjectionGuard {}
 }
-
-#[cfg(feature = "planted-bugs")]
-fn tell_the_bug() {
-    if let Some(planting) = raftsman::fault_injection::planted::chosen() {
-        eprintln!("PLANTED BUG {}: {}", planting.name, planting.description);
-    }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn tell_the_bug() {}

@@ -44,20 +44,20 @@ impl FencedStoreServer {
         let serving = Arc::clone(&effects);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(Arc::clone(&serving).answer(stream));
+                tokio::spawn(Arc::clone(&serving).serve_connection(stream));
             }
         });
         Ok(effects)
     }
 
-    async fn answer(self: Arc<FencedStoreServer>, stream: UnixStream) {
+    async fn serve_connection(self: Arc<FencedStoreServer>, stream: UnixStream) {
         let (reader, mut writer) = stream.into_split();
         let mut lines = BufReader::new(reader).lines();
         // A partial line from a killed TaskTracker does not count as a write.
         while let Ok(Some(line)) = lines.next_line().await {
             let Ok(write) = serde_json::from_str::<FencedWrite>(&line) else { return };
-            let answer: &[u8] = if self.write(write) { b"accepted\n" } else { b"stale\n" };
-            if writer.write_all(answer).await.is_err() {
+            let response: &[u8] = if self.write(write) { b"accepted\n" } else { b"stale\n" };
+            if writer.write_all(response).await.is_err() {
                 return;
             }
         }
@@ -102,9 +102,9 @@ impl FencedStoreClient {
         let mut line = serde_json::to_vec(write)?;
         line.push(b'\n');
         writer.write_all(&line).await?;
-        let answer =
+        let response =
             BufReader::new(reader).lines().next_line().await?.context("the store closed the connection")?;
-        Ok(answer == "accepted")
+        Ok(response == "accepted")
     }
 }
 
@@ -113,15 +113,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_smaller_token_than_one_that_was_accepted_is_stale_and_the_same_one_is_not() {
+    fn lower_token_is_rejected_and_equal_token_is_accepted() {
         let path = std::env::temp_dir().join(format!("jst-effects-{}.jsonl", std::process::id()));
         let effects =
             FencedStoreServer { record: Recorder::create(&path).unwrap(), greatest: Mutex::default() };
         let write =
             |run: &str, execution| effects.write(FencedWrite { job: "j".into(), run: run.into(), execution });
-        let answers =
+        let responses =
             [write("1.0/1", 7), write("1.0/1", 9), write("1.0/1", 7), write("1.0/1", 9), write("1.0/2", 7)];
         std::fs::remove_file(&path).unwrap();
-        assert_eq!(answers, [true, true, false, true, true]);
+        assert_eq!(responses, [true, true, false, true, true]);
     }
 }

@@ -20,11 +20,11 @@ use crate::host::network::Host;
 const CLIENT_PORT: u16 = 5870;
 const PEER_PORT: u16 = 5871;
 /// Longer than the default drain timeout of 25 s.
-const STOP_PATIENCE: Duration = Duration::from_secs(40);
-const DEATH_PATIENCE: Duration = Duration::from_secs(20);
+const STOP_TIMEOUT: Duration = Duration::from_secs(40);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The time that SIGSTOP needs to take effect.
-const FREEZE: Duration = Duration::from_millis(20);
-const LISTEN_PATIENCE: Duration = Duration::from_secs(30);
+const SIGSTOP_DELAY: Duration = Duration::from_millis(20);
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct JobTracker {
@@ -38,10 +38,10 @@ pub(crate) struct JobTracker {
     pub(crate) throttle: String,
     /// The file that sets the offset of the wall clock, if the process uses libfaketime.
     pub(crate) clock: Option<std::path::PathBuf>,
-    recipe: ProcessSpec,
+    spec: ProcessSpec,
     /// The binary for the next start.
     program: Mutex<PathBuf>,
-    life: Mutex<Option<ProcessState>>,
+    state: Mutex<Option<ProcessState>>,
     faults: Arc<FaultRecorder>,
 }
 
@@ -107,23 +107,23 @@ impl JobTracker {
             args.extend(["--set".to_owned(), setting.clone()]);
         }
         let mut env = options.env.clone();
-        let clock = env.iter().any(|(name, _)| name == crate::host::clock_skew::MARK).then(|| {
+        let clock = env.iter().any(|(name, _)| name == crate::host::clock_skew::MARKER_VARIABLE).then(|| {
             let file = dir.join(format!("{}.clock", host.name));
-            env.push((crate::host::clock_skew::FILE.into(), text(&file).into()));
+            env.push((crate::host::clock_skew::FILE_VARIABLE.into(), text(&file).into()));
             file
         });
         if let Some(file) = &clock {
-            fs::write(file, crate::host::clock_skew::RIGHT)?;
+            fs::write(file, crate::host::clock_skew::NO_OFFSET)?;
         }
         let throttle = host.namespace.clone();
         let name = host.name.clone();
-        let recipe = ProcessSpec { host, program: options.binary.clone(), args, env, log: log.to_owned() };
-        let (program, life) = (Mutex::new(options.binary.clone()), Mutex::new(None));
-        Ok(JobTracker { name, client, peer, disk, throttle, clock, recipe, program, life, faults })
+        let spec = ProcessSpec { host, program: options.binary.clone(), args, env, log: log.to_owned() };
+        let (program, state) = (Mutex::new(options.binary.clone()), Mutex::new(None));
+        Ok(JobTracker { name, client, peer, disk, throttle, clock, spec, program, state, faults })
     }
 
     /// Sets the binary for later starts.
-    pub(crate) async fn becomes(&self, program: &Path) {
+    pub(crate) async fn set_binary(&self, program: &Path) {
         program.clone_into(&mut *self.program.lock().await);
     }
 
@@ -142,39 +142,39 @@ impl JobTracker {
     /// If the process keeps running but does not listen in time.
     pub(crate) async fn start_armed(&self, env: &[(String, String)]) -> anyhow::Result<()> {
         match self.start_with(true, env).await {
-            Err(error) if self.lives().await => Err(error),
+            Err(error) if self.is_running().await => Err(error),
             Ok(()) | Err(_) => Ok(()),
         }
     }
 
-    async fn start_with(&self, may_end: bool, env: &[(String, String)]) -> anyhow::Result<()> {
-        let mut life = self.life.lock().await;
-        if life.as_ref().is_some_and(|life| !life.process.has_ended()) {
+    async fn start_with(&self, may_exit: bool, env: &[(String, String)]) -> anyhow::Result<()> {
+        let mut state = self.state.lock().await;
+        if state.as_ref().is_some_and(|state| !state.process.has_ended()) {
             return Ok(());
         }
-        let recipe = ProcessSpec { program: self.program.lock().await.clone(), ..self.recipe.clone() };
-        crate::commands::negative_control::remove_sync_record(&recipe.env, &self.disk.mount().join("data"));
-        let process = Arc::new(recipe.start_with(env)?);
-        let expected = Arc::new(AtomicBool::new(may_end));
-        self.report_an_unexpected_end(Arc::clone(&process), Arc::clone(&expected));
-        *life = Some(ProcessState { process: Arc::clone(&process), expected });
-        drop(life);
+        let spec = ProcessSpec { program: self.program.lock().await.clone(), ..self.spec.clone() };
+        crate::commands::negative_control::remove_sync_record(&spec.env, &self.disk.mount().join("data"));
+        let process = Arc::new(spec.start_with(env)?);
+        let expected = Arc::new(AtomicBool::new(may_exit));
+        self.report_unexpected_exit(Arc::clone(&process), Arc::clone(&expected));
+        *state = Some(ProcessState { process: Arc::clone(&process), expected });
+        drop(state);
         let listens = async {
             while tokio::net::TcpStream::connect(&self.client).await.is_err() && !process.has_ended() {
                 sleep(Duration::from_millis(20)).await;
             }
         };
-        timeout(LISTEN_PATIENCE, listens)
+        timeout(LISTEN_TIMEOUT, listens)
             .await
             .with_context(|| format!("{} did not start listening in time", self.name))?;
         anyhow::ensure!(!process.has_ended(), "{} exited during startup; see its log", self.name);
         Ok(())
     }
 
-    fn report_an_unexpected_end(&self, process: Arc<Process>, expected: Arc<AtomicBool>) {
+    fn report_unexpected_exit(&self, process: Arc<Process>, expected: Arc<AtomicBool>) {
         let (faults, name) = (Arc::clone(&self.faults), self.name.clone());
         tokio::spawn(async move {
-            let status = process.its_end().await;
+            let status = process.exited().await;
             if !expected.load(Ordering::SeqCst) {
                 println!("  {name} exited unexpectedly: {status}");
                 faults.open("unexpected_end", status.to_string(), vec![name]).happened();
@@ -182,27 +182,27 @@ impl JobTracker {
         });
     }
 
-    pub(crate) async fn lives(&self) -> bool {
-        self.life.lock().await.as_ref().is_some_and(|life| !life.process.has_ended())
+    pub(crate) async fn is_running(&self) -> bool {
+        self.state.lock().await.as_ref().is_some_and(|state| !state.process.has_ended())
     }
 
     pub(crate) async fn pid(&self) -> Option<u32> {
-        let life = self.life.lock().await;
-        life.as_ref().filter(|life| !life.process.has_ended()).map(|life| life.process.pid())
+        let state = self.state.lock().await;
+        state.as_ref().filter(|state| !state.process.has_ended()).map(|state| state.process.pid())
     }
 
     /// Allows the current process to exit without being reported.
-    pub(crate) async fn expect_end(&self) {
-        if let Some(life) = self.life.lock().await.as_ref() {
-            life.expected.store(true, Ordering::SeqCst);
+    pub(crate) async fn expect_exit(&self) {
+        if let Some(state) = self.state.lock().await.as_ref() {
+            state.expected.store(true, Ordering::SeqCst);
         }
     }
 
     /// Waits for the process to exit, and returns whether it did so in time.
-    pub(crate) async fn ended_within(&self, patience: Duration) -> bool {
-        let process = self.life.lock().await.as_ref().map(|life| Arc::clone(&life.process));
+    pub(crate) async fn exited_within(&self, time_limit: Duration) -> bool {
+        let process = self.state.lock().await.as_ref().map(|state| Arc::clone(&state.process));
         match process {
-            Some(process) => process.end(patience).await.is_some(),
+            Some(process) => process.end(time_limit).await.is_some(),
             None => true,
         }
     }
@@ -212,9 +212,9 @@ impl JobTracker {
     /// # Errors
     /// If the process does not exit in time.
     pub(crate) async fn kill(&self) -> anyhow::Result<()> {
-        self.expect_end().await;
+        self.expect_exit().await;
         self.signal(Signal::KILL).await;
-        anyhow::ensure!(self.ended_within(DEATH_PATIENCE).await, "{} did not exit after SIGKILL", self.name);
+        anyhow::ensure!(self.exited_within(EXIT_TIMEOUT).await, "{} did not exit after SIGKILL", self.name);
         Ok(())
     }
 
@@ -223,15 +223,15 @@ impl JobTracker {
     /// # Errors
     /// If the process does not exit in time.
     pub(crate) async fn stop(&self) -> anyhow::Result<()> {
-        self.expect_end().await;
+        self.expect_exit().await;
         self.signal(Signal::TERM).await;
-        anyhow::ensure!(self.ended_within(STOP_PATIENCE).await, "{} did not exit after SIGTERM", self.name);
+        anyhow::ensure!(self.exited_within(STOP_TIMEOUT).await, "{} did not exit after SIGTERM", self.name);
         Ok(())
     }
 
     pub(crate) async fn signal(&self, signal: Signal) {
-        if let Some(life) = self.life.lock().await.as_ref() {
-            life.process.signal(signal);
+        if let Some(state) = self.state.lock().await.as_ref() {
+            state.process.signal(signal);
         }
     }
 
@@ -240,9 +240,9 @@ impl JobTracker {
     /// # Errors
     /// If the host does not support this.
     pub(crate) async fn lose_power(&self) -> anyhow::Result<()> {
-        self.expect_end().await;
+        self.expect_exit().await;
         self.signal(Signal::STOP).await;
-        sleep(FREEZE).await;
+        sleep(SIGSTOP_DELAY).await;
         self.disk.cut().await?;
         self.kill().await
     }
@@ -254,6 +254,6 @@ impl JobTracker {
     pub(crate) async fn remount(&self) -> anyhow::Result<()> {
         self.kill().await?;
         self.disk.unmount().await?;
-        self.disk.mount_it().await
+        self.disk.attach().await
     }
 }

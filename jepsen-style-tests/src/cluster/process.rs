@@ -62,10 +62,10 @@ impl ProcessSpec {
             command.spawn().with_context(|| format!("cannot start {}", self.program.display()))?;
         let pid = child.id().and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw);
         let pid = pid.context("a process that was just started has a pid")?;
-        let (tell, ended) = watch::channel(None);
+        let (sender, ended) = watch::channel(None);
         tokio::spawn(async move {
             if let Ok(status) = child.wait().await {
-                let _ = tell.send(Some(status));
+                let _ = sender.send(Some(status));
             }
         });
         Ok(Process { pid, ended })
@@ -90,7 +90,7 @@ impl Process {
     }
 
     /// Completes when the process exits. It has no deadline, so only background monitors use it.
-    pub(crate) async fn its_end(&self) -> ExitStatus {
+    pub(crate) async fn exited(&self) -> ExitStatus {
         let mut ended = self.ended.clone();
         let status = ended.wait_for(Option::is_some).await.map_or(None, |status| *status);
         match status {

@@ -20,16 +20,16 @@ pub(crate) const KILLED: &str = "tracker-killed";
 /// The number of concurrent executions per TaskTracker.
 pub(crate) const CONCURRENCY: u32 = 16;
 /// The time that SIGSTOP needs to take effect.
-const FREEZE: Duration = Duration::from_millis(20);
-const DEATH_PATIENCE: Duration = Duration::from_secs(20);
+const SIGSTOP_DELAY: Duration = Duration::from_millis(20);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
 pub(crate) struct Tracker {
     pub(crate) name: String,
-    recipe: ProcessSpec,
+    spec: ProcessSpec,
     /// The disk that holds the FailStore.
     disk: Disk,
-    life: Mutex<Option<ProcessState>>,
+    state: Mutex<Option<ProcessState>>,
     faults: Arc<FaultRecorder>,
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct TrackerEnvironment<'a> {
     /// The parent of the data directories.
     pub(crate) dir: &'a Path,
     /// The directory for the records of the test run.
-    pub(crate) kept: &'a Path,
+    pub(crate) run_dir: &'a Path,
     /// The socket of the fenced store.
     pub(crate) effects: PathBuf,
     pub(crate) faults: Arc<FaultRecorder>,
@@ -70,31 +70,31 @@ impl Tracker {
     /// If the disk cannot be created.
     pub(crate) async fn make(
         host: Host,
-        who: Identity<'_>,
-        around: &TrackerEnvironment<'_>,
+        identity: Identity<'_>,
+        environment: &TrackerEnvironment<'_>,
     ) -> anyhow::Result<Tracker> {
         let name = host.name.clone();
-        let disk = Disk::make(around.dir, &name, Filesystem::Ext4).await?;
+        let disk = Disk::make(environment.dir, &name, Filesystem::Ext4).await?;
         let data = disk.mount().join("data");
-        let node = around.kept.join("nodes").join(&name);
+        let node = environment.run_dir.join("nodes").join(&name);
         std::fs::create_dir_all(&node).with_context(|| node.display().to_string())?;
         let exec = node.join("exec.jsonl");
         let mut args = vec!["test-tracker".to_owned()];
         for (flag, value) in [
-            ("--group", who.group),
-            ("--identity", who.name),
-            ("--addresses", &around.addresses),
+            ("--group", identity.group),
+            ("--identity", identity.name),
+            ("--addresses", &environment.addresses),
             ("--concurrency", &CONCURRENCY.to_string()),
             ("--data-dir", text(&data)),
             ("--exec", text(&exec)),
-            ("--effects", text(&around.effects)),
+            ("--effects", text(&environment.effects)),
         ] {
             args.extend([flag.to_owned(), value.to_owned()]);
         }
         let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
-        let (env, log) = (around.env.to_vec(), node.join("tasktracker.log"));
-        let recipe = ProcessSpec { host, program, args, env, log };
-        Ok(Tracker { name, recipe, disk, life: Mutex::new(None), faults: Arc::clone(&around.faults) })
+        let (env, log) = (environment.env.to_vec(), node.join("tasktracker.log"));
+        let spec = ProcessSpec { host, program, args, env, log };
+        Ok(Tracker { name, spec, disk, state: Mutex::new(None), faults: Arc::clone(&environment.faults) })
     }
 
     /// Starts the process unless it is running.
@@ -102,9 +102,9 @@ impl Tracker {
     /// # Errors
     /// If the process cannot be started.
     pub(crate) async fn start(&self) -> anyhow::Result<()> {
-        let mut life = self.life.lock().await;
-        if life.as_ref().is_none_or(|life| life.process.has_ended()) {
-            *life = Some(self.begin()?);
+        let mut state = self.state.lock().await;
+        if state.as_ref().is_none_or(|state| state.process.has_ended()) {
+            *state = Some(self.begin()?);
         }
         Ok(())
     }
@@ -118,7 +118,7 @@ impl Tracker {
         self.kill().await?;
         let armed = self.begin_with(env, true)?;
         let process = Arc::clone(&armed.process);
-        *self.life.lock().await = Some(armed);
+        *self.state.lock().await = Some(armed);
         Ok(process)
     }
 
@@ -126,35 +126,35 @@ impl Tracker {
         self.begin_with(&[], false)
     }
 
-    fn begin_with(&self, env: &[(String, String)], may_end: bool) -> anyhow::Result<ProcessState> {
-        let process = Arc::new(self.recipe.start_with(env)?);
-        let expected = Arc::new(AtomicBool::new(may_end));
-        let life = ProcessState { process: Arc::clone(&process), expected: Arc::clone(&expected) };
+    fn begin_with(&self, env: &[(String, String)], may_exit: bool) -> anyhow::Result<ProcessState> {
+        let process = Arc::new(self.spec.start_with(env)?);
+        let expected = Arc::new(AtomicBool::new(may_exit));
+        let state = ProcessState { process: Arc::clone(&process), expected: Arc::clone(&expected) };
         let (faults, name) = (Arc::clone(&self.faults), self.name.clone());
         tokio::spawn(async move {
-            let status = process.its_end().await;
+            let status = process.exited().await;
             if !expected.load(Ordering::SeqCst) {
                 faults.open(KILLED, status.to_string(), vec![name]).happened();
             }
         });
-        Ok(life)
+        Ok(state)
     }
 
     /// Restarts the process if it has exited, for example because a job killed it.
     ///
     /// # Errors
     /// If the process cannot be started.
-    pub(crate) async fn revive(&self) -> anyhow::Result<()> {
-        let mut life = self.life.lock().await;
-        if life.as_ref().is_some_and(|life| life.process.has_ended()) {
-            *life = Some(self.begin()?);
+    pub(crate) async fn restart_if_exited(&self) -> anyhow::Result<()> {
+        let mut state = self.state.lock().await;
+        if state.as_ref().is_some_and(|state| state.process.has_ended()) {
+            *state = Some(self.begin()?);
         }
         Ok(())
     }
 
     pub(crate) async fn signal(&self, signal: Signal) {
-        if let Some(life) = self.life.lock().await.as_ref() {
-            life.process.signal(signal);
+        if let Some(state) = self.state.lock().await.as_ref() {
+            state.process.signal(signal);
         }
     }
 
@@ -172,11 +172,11 @@ impl Tracker {
     /// If the host does not support this.
     pub(crate) async fn lose_power(&self) -> anyhow::Result<()> {
         self.signal(Signal::STOP).await;
-        sleep(FREEZE).await;
+        sleep(SIGSTOP_DELAY).await;
         self.disk.cut().await?;
         self.kill().await?;
         self.disk.unmount().await?;
-        self.disk.mount_it().await
+        self.disk.attach().await
     }
 
     /// Sends SIGTERM. The process drains and exits.
@@ -188,14 +188,10 @@ impl Tracker {
     }
 
     async fn end_by(&self, signal: Signal) -> anyhow::Result<()> {
-        if let Some(ProcessState { process, expected }) = self.life.lock().await.take() {
+        if let Some(ProcessState { process, expected }) = self.state.lock().await.take() {
             expected.store(true, Ordering::SeqCst);
             process.signal(signal);
-            anyhow::ensure!(
-                process.end(DEATH_PATIENCE).await.is_some(),
-                "{} did not exit in time",
-                self.name
-            );
+            anyhow::ensure!(process.end(EXIT_TIMEOUT).await.is_some(), "{} did not exit in time", self.name);
         }
         Ok(())
     }

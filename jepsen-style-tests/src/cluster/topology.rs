@@ -27,7 +27,7 @@ pub(crate) const CLIENTS: [&str; 2] = ["c1", "c2"];
 /// How often the harness checks for TaskTrackers that a job has killed.
 const REVIVE_EVERY: Duration = Duration::from_millis(500);
 /// Allows for an election and a log replay on a busy host.
-const AGREE_PATIENCE: Duration = Duration::from_secs(30);
+const AGREE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -55,50 +55,50 @@ impl Cluster {
     /// # Errors
     /// If the host does not support this, or the cluster does not start.
     pub(crate) async fn boot(
-        place: &Sandbox,
-        kept: &Path,
+        sandbox: &Sandbox,
+        run_dir: &Path,
         options: &Options,
         effects: PathBuf,
     ) -> anyhow::Result<Arc<Cluster>> {
         let guests: &[&str] = if options.has_guests { &GUESTS } else { &[] };
         let names = NODES.into_iter().chain(TRACKERS).chain([TWIN]).chain(CLIENTS);
         let names: Vec<&str> = names.chain(guests.iter().copied()).collect();
-        let network = Network::build(place, &names).await?;
-        let faults = Arc::new(FaultRecorder::create(&kept.join("nemesis.jsonl"))?);
+        let network = Network::build(sandbox, &names).await?;
+        let faults = Arc::new(FaultRecorder::create(&run_dir.join("nemesis.jsonl"))?);
         let mut nodes = Vec::new();
         for name in NODES.iter().chain(guests) {
-            let dir = kept.join("nodes").join(name);
+            let dir = run_dir.join("nodes").join(name);
             std::fs::create_dir_all(&dir)?;
             let log = dir.join("jobtracker.log");
             let host = network.host(name).clone();
-            let node = JobTracker::make(host, place.dir(), &log, options, Arc::clone(&faults)).await?;
+            let node = JobTracker::make(host, sandbox.dir(), &log, options, Arc::clone(&faults)).await?;
             nodes.push(Arc::new(node));
         }
         let guests = nodes.split_off(NODES.len());
         let addresses: Vec<&str> = nodes.iter().map(|node| node.client.as_str()).collect();
-        let around = TrackerEnvironment {
+        let environment = TrackerEnvironment {
             addresses: addresses.join(","),
-            dir: place.dir(),
-            kept,
+            dir: sandbox.dir(),
+            run_dir,
             effects,
             faults: Arc::clone(&faults),
             env: &options.tracker_env,
         };
         let mut trackers = Vec::new();
         for (name, group) in TRACKERS.into_iter().zip(options.groups) {
-            let who = Identity { group, name };
-            trackers.push(Arc::new(Tracker::make(network.host(name).clone(), who, &around).await?));
+            let identity = Identity { group, name };
+            trackers.push(Arc::new(Tracker::make(network.host(name).clone(), identity, &environment).await?));
         }
-        let who = Identity { group: options.groups[0], name: TRACKERS[0] };
-        let twin = Arc::new(Tracker::make(network.host(TWIN).clone(), who, &around).await?);
-        let submitters = CLIENTS.iter().map(|name| Submitter::make(network.host(name).clone(), &around));
+        let identity = Identity { group: options.groups[0], name: TRACKERS[0] };
+        let twin = Arc::new(Tracker::make(network.host(TWIN).clone(), identity, &environment).await?);
+        let submitters = CLIENTS.iter().map(|name| Submitter::make(network.host(name).clone(), &environment));
         let submitters = submitters.collect::<anyhow::Result<Vec<_>>>()?;
         for node in &nodes {
             node.start().await?;
         }
         let admin = AdminClient::of(&nodes, &guests);
         admin.init().await?;
-        admin.agree(AGREE_PATIENCE).await?;
+        admin.await_common_leader(AGREE_TIMEOUT).await?;
         for tracker in &trackers {
             tracker.start().await?;
         }
@@ -126,7 +126,7 @@ impl Cluster {
             loop {
                 sleep(REVIVE_EVERY).await;
                 for tracker in &cluster.trackers {
-                    if let Err(error) = tracker.revive().await {
+                    if let Err(error) = tracker.restart_if_exited().await {
                         println!("  cannot restart {}: {error:#}", tracker.name);
                     }
                 }
@@ -143,7 +143,7 @@ impl Cluster {
     pub(crate) async fn known_leader(&self) -> Option<Arc<JobTracker>> {
         let name = self.admin.leader().await?;
         let leader = self.nodes.iter().find(|node| node.name == name)?;
-        leader.lives().await.then(|| Arc::clone(leader))
+        leader.is_running().await.then(|| Arc::clone(leader))
     }
 
     /// Restores all networks, processes, clocks and disks. The nemeses have already healed their faults, so
@@ -165,7 +165,7 @@ impl Cluster {
             if node.clock.is_some() {
                 crate::host::clock_skew::offset(node, 0)?;
             }
-            if !node.lives().await {
+            if !node.is_running().await {
                 let left = self.faults.open("restart", "was down at the end".into(), vec![node.name.clone()]);
                 left.start(FaultOutcome::Installed);
                 node.start().await?;

@@ -16,7 +16,7 @@ use crate::history::format::{Event, EventKind, RunInfo, Save, SaveEvent};
 use crate::workflows::evidence::EVIDENCE_FILE;
 
 /// The first logical process id for submissions through a FailStore.
-const FIRST_OF_SAVES: u64 = 1 << 40;
+const FIRST_SAVE_PROCESS: u64 = 1 << 40;
 
 /// The arguments of `jst check`.
 #[derive(Debug, clap::Args)]
@@ -32,9 +32,9 @@ impl CheckArgs {
     /// Returns the exit code: 0 for valid, 1 for invalid and 2 for unknown.
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
         if self.dir.join(EVIDENCE_FILE).exists() {
-            return Ok(exit_code(super::workflows::judge(&self.dir)?));
+            return Ok(exit_code(super::workflows::check_directory(&self.dir)?));
         }
-        Ok(exit_code(judge(&self.dir, self.report)?))
+        Ok(exit_code(check_directory(&self.dir, self.report)?))
     }
 }
 
@@ -52,18 +52,18 @@ pub(crate) fn exit_code(verdict: Verdict) -> ExitCode {
 ///
 /// # Errors
 /// If the test run cannot be read, or the results cannot be written.
-pub(crate) fn judge(dir: &Path, report: bool) -> anyhow::Result<Verdict> {
+pub(crate) fn check_directory(dir: &Path, report: bool) -> anyhow::Result<Verdict> {
     let evidence = load(dir)?;
-    let case = Analysis::new(&evidence);
-    let (verdict, judged) = check(&case);
-    print!("{}", table(verdict, &judged));
+    let analysis = Analysis::new(&evidence);
+    let (verdict, findings) = check(&analysis);
+    print!("{}", table(verdict, &findings));
     let path = dir.join("results.json");
     let mut file = fs::File::create(&path).with_context(|| format!("creating {}", path.display()))?;
-    serde_json::to_writer_pretty(&mut file, &results(&evidence, verdict, &judged))?;
+    serde_json::to_writer_pretty(&mut file, &results(&evidence, verdict, &findings))?;
     file.write_all(b"\n")?;
     if report {
         let path = dir.join("report.html");
-        let html = crate::report::render(&case, verdict, &judged);
+        let html = crate::report::render(&analysis, verdict, &findings);
         fs::write(&path, html).with_context(|| format!("writing {}", path.display()))?;
         println!("{}", path.display());
     }
@@ -82,7 +82,8 @@ struct Results<'a> {
 struct RuleResult<'a> {
     id: &'a str,
     name: &'a str,
-    promise: &'a str,
+    #[serde(rename = "promise")]
+    guarantee: &'a str,
     verdict: Verdict,
     checked: u64,
     violations: u64,
@@ -91,11 +92,11 @@ struct RuleResult<'a> {
     doubts: &'a [String],
 }
 
-fn results<'a>(evidence: &'a Evidence, verdict: Verdict, judged: &'a [RuleFinding]) -> Results<'a> {
-    let rules = judged.iter().map(|RuleFinding { rule, finding }| RuleResult {
+fn results<'a>(evidence: &'a Evidence, verdict: Verdict, findings: &'a [RuleFinding]) -> Results<'a> {
+    let rules = findings.iter().map(|RuleFinding { rule, finding }| RuleResult {
         id: rule.id,
         name: rule.name,
-        promise: rule.promise,
+        guarantee: rule.guarantee,
         verdict: finding.verdict(),
         checked: finding.checked,
         violations: finding.violations,
@@ -106,7 +107,7 @@ fn results<'a>(evidence: &'a Evidence, verdict: Verdict, judged: &'a [RuleFindin
     Results { verdict, run: &evidence.info, rules: rules.collect() }
 }
 
-pub(crate) fn word(verdict: Verdict) -> &'static str {
+pub(crate) fn verdict_name(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Valid => "valid",
         Verdict::NotExercised => "not exercised",
@@ -116,15 +117,15 @@ pub(crate) fn word(verdict: Verdict) -> &'static str {
 }
 
 /// Formats one line per rule. A rule that is not valid also gets its first violation or doubt.
-pub(crate) fn table(verdict: Verdict, judged: &[RuleFinding]) -> String {
-    let rows = judged.iter().map(|RuleFinding { rule, finding }| table_row(rule.id, rule.name, finding));
-    rows.collect::<String>() + &format!("verdict: {}\n", word(verdict))
+pub(crate) fn table(verdict: Verdict, findings: &[RuleFinding]) -> String {
+    let rows = findings.iter().map(|RuleFinding { rule, finding }| table_row(rule.id, rule.name, finding));
+    rows.collect::<String>() + &format!("verdict: {}\n", verdict_name(verdict))
 }
 
 /// Returns the lines of one rule in the table.
 pub(super) fn table_row(id: &str, name: &str, finding: &Finding) -> String {
-    let counts: Vec<String> = finding.counts.iter().map(|(what, n)| format!("{n} {what}")).collect();
-    let mut text = format!("{id:<3} {name:<22} {:<13} ", word(finding.verdict()));
+    let counts: Vec<String> = finding.counts.iter().map(|(label, n)| format!("{n} {label}")).collect();
+    let mut text = format!("{id:<3} {name:<22} {:<13} ", verdict_name(finding.verdict()));
     text += &format!("{:>7} checked  {}\n", finding.checked, counts.join(", "));
     if finding.violations > 0 {
         text += &format!("    {} violations, the first: {}\n", finding.violations, finding.examples[0]);
@@ -142,20 +143,20 @@ fn load(dir: &Path) -> anyhow::Result<Evidence> {
     let text = fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
     let info: RunInfo = serde_json::from_str(&text).with_context(|| format!("reading {}", path.display()))?;
     let mut unreadable = Vec::new();
-    let mut history: Vec<Event> = lines(&dir.join("history.jsonl"), IfMissing::IsWrong, &mut unreadable);
-    let execs = lines(&dir.join("exec.jsonl"), IfMissing::IsEmpty, &mut unreadable);
-    let effects = lines(&dir.join("effects.jsonl"), IfMissing::IsEmpty, &mut unreadable);
-    let heard = lines(&dir.join("heard.jsonl"), IfMissing::IsEmpty, &mut unreadable);
-    let faults = lines(&dir.join("nemesis.jsonl"), IfMissing::IsEmpty, &mut unreadable);
-    let saves: Vec<Save> = lines(&dir.join("saves.jsonl"), IfMissing::IsEmpty, &mut unreadable);
-    let digests = lines(&dir.join("digests.jsonl"), IfMissing::IsEmpty, &mut unreadable);
+    let mut history: Vec<Event> = lines(&dir.join("history.jsonl"), IfMissing::Error, &mut unreadable);
+    let execs = lines(&dir.join("exec.jsonl"), IfMissing::Empty, &mut unreadable);
+    let effects = lines(&dir.join("effects.jsonl"), IfMissing::Empty, &mut unreadable);
+    let feedback = lines(&dir.join("heard.jsonl"), IfMissing::Empty, &mut unreadable);
+    let faults = lines(&dir.join("nemesis.jsonl"), IfMissing::Empty, &mut unreadable);
+    let saves: Vec<Save> = lines(&dir.join("saves.jsonl"), IfMissing::Empty, &mut unreadable);
+    let digests = lines(&dir.join("digests.jsonl"), IfMissing::Empty, &mut unreadable);
     history.extend(as_operations(&saves));
     history.sort_by_key(|event| event.t);
     let mut logs = BTreeMap::new();
     let mut crashes = Vec::new();
     for node in info.nodes.iter().chain(&info.guests) {
         let of_node = dir.join("nodes").join(node);
-        let log = lines(&of_node.join("log.jsonl"), IfMissing::IsWrong, &mut unreadable);
+        let log = lines(&of_node.join("log.jsonl"), IfMissing::Error, &mut unreadable);
         logs.insert(node.clone(), log);
         for name in ["jobtracker.log", "stderr.log"] {
             crashes.extend(crash_markers(node, &of_node.join(name)));
@@ -164,14 +165,26 @@ fn load(dir: &Path) -> anyhow::Result<Evidence> {
     for (name, log) in task_trackers(dir) {
         crashes.extend(crash_markers(&name, &log));
     }
-    Ok(Evidence { info, history, execs, effects, heard, faults, saves, logs, digests, crashes, unreadable })
+    Ok(Evidence {
+        info,
+        history,
+        execs,
+        effects,
+        feedback,
+        faults,
+        saves,
+        logs,
+        digests,
+        crashes,
+        unreadable,
+    })
 }
 
 /// Converts submissions through a FailStore to submits with an unknown outcome, for the rules other than F2.
 /// They may be applied long after the call has returned.
 fn as_operations(saves: &[Save]) -> Vec<Event> {
     let invoked = saves.iter().filter(|save| save.ev == SaveEvent::Invoke);
-    let events = invoked.zip(FIRST_OF_SAVES..).flat_map(|(save, p)| {
+    let events = invoked.zip(FIRST_SAVE_PROCESS..).flat_map(|(save, p)| {
         let event = |kind, v| Event {
             t: save.t,
             p,
@@ -185,8 +198,8 @@ fn as_operations(saves: &[Save]) -> Vec<Event> {
             rdx: None,
             err: None,
         };
-        let asked = serde_json::json!({ "spec": save.spec });
-        [event(EventKind::Invoke, asked), event(EventKind::Info, serde_json::Value::Null)]
+        let arguments = serde_json::json!({ "spec": save.spec });
+        [event(EventKind::Invoke, arguments), event(EventKind::Info, serde_json::Value::Null)]
     });
     events.collect()
 }
@@ -205,8 +218,8 @@ fn task_trackers(dir: &Path) -> Vec<(String, PathBuf)> {
 /// Whether a missing file is an error or is treated as empty.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum IfMissing {
-    IsWrong,
-    IsEmpty,
+    Error,
+    Empty,
 }
 
 fn lines<T: DeserializeOwned>(path: &Path, missing: IfMissing, unreadable: &mut Vec<String>) -> Vec<T> {
@@ -214,7 +227,7 @@ fn lines<T: DeserializeOwned>(path: &Path, missing: IfMissing, unreadable: &mut 
         Ok(text) => text,
         Err(error) => {
             let absent = error.kind() == std::io::ErrorKind::NotFound;
-            if !absent || missing == IfMissing::IsWrong {
+            if !absent || missing == IfMissing::Error {
                 unreadable.push(format!("{}: {error}", path.display()));
             }
             return Vec::new();

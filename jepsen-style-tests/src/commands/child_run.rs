@@ -19,8 +19,8 @@ use crate::workload::Workload;
 #[derive(Clone, Debug)]
 pub(crate) struct RunRequest {
     pub(crate) workload: Workload,
-    pub(crate) families: Vec<Nemesis>,
-    pub(crate) told: Vec<PlannedFault>,
+    pub(crate) nemeses: Vec<Nemesis>,
+    pub(crate) explicit_faults: Vec<PlannedFault>,
     pub(crate) seed: u64,
     pub(crate) time: Duration,
     pub(crate) env: Vec<(String, String)>,
@@ -33,8 +33,8 @@ pub(crate) struct RunRequest {
 pub(crate) struct RunOutcome {
     /// The verdict is also unknown if the test run did not complete.
     pub(crate) verdict: Verdict,
-    /// The violated rules, each with its first violation.
-    pub(crate) broken: Vec<(String, String)>,
+    /// The codes of the violated rules.
+    pub(crate) violated: Vec<String>,
     /// The statistics and problems that the harness recorded without the checker.
     pub(crate) summary: Summary,
     pub(crate) dir: PathBuf,
@@ -49,7 +49,6 @@ struct Results {
 struct RuleResult {
     id: String,
     verdict: Verdict,
-    examples: Vec<String>,
 }
 
 impl RunRequest {
@@ -65,11 +64,11 @@ impl RunRequest {
         let mut command = tokio::process::Command::new(program);
         command.args(["run", "--workload", &self.workload.name(), "--seed", &self.seed.to_string()]);
         command.args(["--time", &self.time.as_secs().to_string()]);
-        if !self.families.is_empty() {
-            let families: Vec<String> = self.families.iter().map(|family| family.name()).collect();
-            command.args(["--nemesis", &families.join(",")]);
+        if !self.nemeses.is_empty() {
+            let nemeses: Vec<String> = self.nemeses.iter().map(|nemesis| nemesis.name()).collect();
+            command.args(["--nemesis", &nemeses.join(",")]);
         }
-        for plan in &self.told {
+        for plan in &self.explicit_faults {
             command.args(["--fault", &plan.to_string()]);
         }
         for (name, value) in &self.env {
@@ -82,17 +81,17 @@ impl RunRequest {
         let status = command.status().await?;
         let (summary, results) = (Summary::read(dir), read::<Results>(&dir.join("results.json")));
         let (Ok(summary), Ok(results)) = (summary, results) else {
-            let (verdict, broken) = (Verdict::Unknown, Vec::new());
-            return Ok(RunOutcome { verdict, broken, summary: Summary::default(), dir: dir.to_owned() });
+            let (verdict, violated) = (Verdict::Unknown, Vec::new());
+            return Ok(RunOutcome { verdict, violated, summary: Summary::default(), dir: dir.to_owned() });
         };
         let verdict = match status.code() {
             Some(0) => Verdict::Valid,
             Some(1) => Verdict::Invalid,
             _ => Verdict::Unknown,
         };
-        let broken = results.rules.into_iter().filter(|rule| rule.verdict == Verdict::Invalid);
-        let broken = broken.map(|rule| (rule.id, rule.examples.into_iter().next().unwrap_or_default()));
-        Ok(RunOutcome { verdict, broken: broken.collect(), summary, dir: dir.to_owned() })
+        let violated = results.rules.into_iter().filter(|rule| rule.verdict == Verdict::Invalid);
+        let violated = violated.map(|rule| rule.id);
+        Ok(RunOutcome { verdict, violated: violated.collect(), summary, dir: dir.to_owned() })
     }
 }
 
@@ -104,9 +103,10 @@ impl RunOutcome {
     }
 
     /// Lists the violated rules, such as `A2, B1`, and the problems that the harness found.
-    pub(crate) fn said(&self) -> String {
-        let rules: Vec<&str> = self.broken.iter().map(|(id, _)| id.as_str()).collect();
-        let all: Vec<&str> = rules.into_iter().chain(self.summary.wrong.iter().map(String::as_str)).collect();
+    pub(crate) fn problems_text(&self) -> String {
+        let rules: Vec<&str> = self.violated.iter().map(String::as_str).collect();
+        let all: Vec<&str> =
+            rules.into_iter().chain(self.summary.problems.iter().map(String::as_str)).collect();
         all.join(", ")
     }
 }

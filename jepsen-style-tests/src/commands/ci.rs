@@ -1,4 +1,4 @@
-//! `jst ci`: runs a seeded sample of cluster tests, failpoints and planted bugs within a time budget. Tests
+//! `jst ci`: runs a seeded sample of cluster tests and failpoints within a time budget. Tests
 //! that this host does not support are skipped and counted. A test run with an unknown verdict is repeated
 //! once, and both runs are kept.
 
@@ -11,20 +11,18 @@ use tokio::time::Instant;
 use crate::checker::Verdict;
 use crate::cluster::binary_info;
 use crate::commands::child_run::{RunOutcome, RunRequest};
-use crate::commands::doctor::ask;
+use crate::commands::doctor::probe_nemeses;
 use crate::commands::failpoints::FailpointsArgs;
-use crate::commands::planted::PlantedArgs;
-use crate::commands::soak::{NemesisDeck, draw};
+use crate::commands::soak::{NemesisDeck, plan_run};
 use crate::nemesis::Nemesis;
 use crate::workload::Workload;
 
-/// Under faults; booting, draining and reading back take as long again.
+/// The duration of fault injection. Startup, draining and the final reads take about as long again.
 const TIME: Duration = Duration::from_secs(25);
-/// What a run takes at most before it is over, as far as its begin is concerned.
-const RUN_TAKES: Duration = Duration::from_secs(80);
+/// A test run starts only if this much of the time budget remains.
+const RUN_DURATION_MAX: Duration = Duration::from_secs(80);
 const FAILPOINTS: usize = 10;
 const FAILPOINTS_TIME_S: u64 = 70;
-const BUGS: usize = 2;
 /// The workloads of workflows, gates and calendars share one short test run, in which the leader is killed twice and a
 /// TaskTracker once.
 const WORKFLOW_ARGUMENTS: &str = "workflows --time 12 --nemesis snapshot --fault kill:at=2500,hold=1000 \
@@ -33,8 +31,7 @@ const WORKFLOW_ARGUMENTS: &str = "workflows --time 12 --nemesis snapshot --fault
 /// The arguments of `jst ci`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct CiArgs {
-    /// Time budget in seconds. A cluster test starts only if it can finish within it. Planted bugs take
-    /// additional time.
+    /// Time budget in seconds. A cluster test starts only if it can finish within it.
     #[arg(long, default_value_t = 480)]
     seconds: u64,
     /// Seed for all random choices.
@@ -43,12 +40,9 @@ pub(crate) struct CiArgs {
     /// Path of the `raftsman` binary as it is shipped.
     #[arg(long, env = "JST_BINARY")]
     pub(crate) binary: Option<PathBuf>,
-    /// Path of a `raftsman` binary built with the `planted-bugs` and `failpoints` features.
+    /// Path of a `raftsman` binary built with the `failpoints` feature.
     #[arg(long, env = "JST_HURT_BINARY")]
     hurt_binary: PathBuf,
-    /// Path of a `raftsman-simulation` binary built with the `planted-bugs` feature.
-    #[arg(long, env = "JST_HURT_SIMULATION")]
-    simulation: Option<PathBuf>,
     /// Directory in which the test runs are stored.
     #[arg(long, default_value = "runs/ci")]
     dir: PathBuf,
@@ -63,7 +57,7 @@ struct TestCounts {
 }
 
 impl CiArgs {
-    /// Does it; says whether nothing failed.
+    /// Runs the tests and returns whether none of them failed.
     ///
     /// # Errors
     /// If a run cannot be started at all.
@@ -73,24 +67,23 @@ impl CiArgs {
         let (allowed, no_cluster) = self.allowed(&mut count).await?;
         match no_cluster {
             None => self.clusters(binary, &allowed, &mut count).await?,
-            Some(why) => count.skip(format!("all runs of real clusters: {why}")),
+            Some(reason) => count.skip(format!("all runs of real clusters: {reason}")),
         }
-        self.bugs(no_cluster.is_none(), &mut count).await?;
-        count.tell();
+        count.print();
         Ok(count.failed.is_empty())
     }
 
-    /// The faults that can be had; and why there can be no cluster, if so.
+    /// Returns the nemeses that this host supports, and the reason if it cannot run a cluster at all.
     async fn allowed(&self, count: &mut TestCounts) -> anyhow::Result<(Vec<Nemesis>, Option<&'static str>)> {
-        let findings = ask(Nemesis::of_the_shipped()).await?;
+        let findings = probe_nemeses(Nemesis::for_shipped_binary()).await?;
         let mut allowed = Vec::new();
         for finding in findings {
             match finding.problem {
-                None => allowed.push(finding.family),
-                Some(problem) => count.skip(format!("{}: {problem}", finding.family.name())),
+                None => allowed.push(finding.nemesis),
+                Some(problem) => count.skip(format!("{}: {problem}", finding.nemesis.name())),
             }
         }
-        // A kill needs no more than a stage: namespaces and mounts.
+        // The kill nemesis needs only namespaces and mounts, which every cluster needs.
         let no_cluster =
             (!allowed.contains(&Nemesis::Kill)).then_some("no namespaces or mounts; see jst doctor");
         Ok((allowed, no_cluster))
@@ -102,8 +95,8 @@ impl CiArgs {
         allowed: &[Nemesis],
         count: &mut TestCounts,
     ) -> anyhow::Result<()> {
-        let began = Instant::now();
-        let until = Duration::from_secs(self.seconds);
+        let started = Instant::now();
+        let budget = Duration::from_secs(self.seconds);
         match binary_info::failpoints(&self.hurt_binary).await {
             Ok(_) => self.failpoints(count).await?,
             Err(error) => count.skip(format!("{FAILPOINTS} failpoints: {error:#}")),
@@ -113,40 +106,40 @@ impl CiArgs {
         Rng::with_seed(self.seed).shuffle(&mut workloads);
         let mut deck = NemesisDeck::of(self.seed, allowed.to_vec());
         for (number, workload) in workloads.into_iter().cycle().enumerate() {
-            if began.elapsed() + RUN_TAKES > until {
+            if started.elapsed() + RUN_DURATION_MAX > budget {
                 break;
             }
             let seed = self.seed.wrapping_add(number as u64);
-            let order = draw(seed, Some(workload), &mut deck);
-            let launch = RunRequest {
+            let drawn = plan_run(seed, Some(workload), &mut deck);
+            let request = RunRequest {
                 workload,
-                families: order.families,
-                told: Vec::new(),
+                nemeses: drawn.nemeses,
+                explicit_faults: Vec::new(),
                 seed,
                 time: TIME,
                 env: Vec::new(),
                 write_back: false,
             };
-            self.one(binary, &launch, count).await?;
+            self.cluster_test(binary, &request, count).await?;
         }
         Ok(())
     }
 
-    /// Once more if nobody knows what it was. A place that a slow machine did not reach in time is no fault of the product's:
-    /// `jst failpoints` fails for it.
+    /// Tests a sample of failpoints, and repeats it once if the verdict is unknown. A failpoint that a slow host
+    /// does not reach in time is skipped here, whereas `jst failpoints` reports it as a failure.
     async fn failpoints(&self, count: &mut TestCounts) -> anyhow::Result<()> {
-        let some = |dir: &str| {
+        let sample = |dir: &str| {
             FailpointsArgs::some(FAILPOINTS, self.seed, FAILPOINTS_TIME_S, self.dir.join(dir))
                 .run(&self.hurt_binary)
         };
-        let mut outcome = some("failpoints").await?;
+        let mut outcome = sample("failpoints").await?;
         if outcome.invalid.is_empty() && !outcome.unknown.is_empty() {
-            println!("  the failpoints are unknown; once more");
-            outcome = some("failpoints-again").await?;
+            println!("  the failpoint tests were inconclusive; repeating them");
+            outcome = sample("failpoints-again").await?;
         }
         outcome.unreached.iter().for_each(|name| count.skip(format!("failpoint {name}: not reached")));
-        let well = outcome.invalid.is_empty() && outcome.unknown.is_empty();
-        count.note(format!("{FAILPOINTS} failpoints"), well);
+        let passed = outcome.invalid.is_empty() && outcome.unknown.is_empty();
+        count.record(format!("{FAILPOINTS} failpoints"), passed);
         Ok(())
     }
 
@@ -162,61 +155,57 @@ impl CiArgs {
                 break;
             }
         }
-        count.note(format!("workflows-{}", self.seed), exit_code == Some(0));
+        count.record(format!("workflows-{}", self.seed), exit_code == Some(0));
         Ok(())
     }
 
-    /// Once more if nobody knows what it was.
-    async fn one(&self, binary: &Path, launch: &RunRequest, count: &mut TestCounts) -> anyhow::Result<()> {
-        let name = format!("{}-{}", launch.workload.name(), launch.seed);
-        let mut ran = launch.run(binary, &self.dir.join(&name)).await?;
-        let mut told = name.clone();
-        if ran.verdict == Verdict::Unknown {
-            println!("  {name} is unknown; once more");
-            told = format!("{name} (unknown at first)");
-            ran = launch.run(binary, &self.dir.join(format!("{name}-again"))).await?;
+    /// Performs one test run, and repeats it once if the verdict is unknown.
+    async fn cluster_test(
+        &self,
+        binary: &Path,
+        request: &RunRequest,
+        count: &mut TestCounts,
+    ) -> anyhow::Result<()> {
+        let name = format!("{}-{}", request.workload.name(), request.seed);
+        let mut outcome = request.run(binary, &self.dir.join(&name)).await?;
+        let mut label = name.clone();
+        if outcome.verdict == Verdict::Unknown {
+            println!("  {name} was inconclusive; repeating it");
+            label = format!("{name} (unknown at first)");
+            outcome = request.run(binary, &self.dir.join(format!("{name}-again"))).await?;
         }
-        let well = is_valid(&ran);
-        count.note(if well { told } else { format!("{told}: {:?} {}", ran.verdict, ran.said()) }, well);
-        Ok(())
-    }
-
-    async fn bugs(&self, clusters: bool, count: &mut TestCounts) -> anyhow::Result<()> {
-        let mut lanes = vec!["world".to_owned()];
-        lanes.extend(clusters.then(|| "process".to_owned()));
-        lanes.extend(self.simulation.is_some().then(|| "simulation".to_owned()));
-        let dir = self.dir.join("planted");
-        let hunt = PlantedArgs::some(BUGS, lanes, self.seed, self.simulation.clone(), dir);
-        if let Err(error) = binary_info::planted_bugs(&self.hurt_binary).await {
-            count.skip(format!("{BUGS} planted bugs: {error:#}"));
-            return Ok(());
-        }
-        let tally = hunt.hunt_all(&self.hurt_binary).await?;
-        print!("{}", tally.table());
-        for (bug, caught) in tally.verdicts() {
-            count.note(format!("planted bug {bug}"), caught);
-        }
+        let passed = is_valid(&outcome);
+        count.record(
+            if passed {
+                label
+            } else {
+                format!("{label}: {:?} {}", outcome.verdict, outcome.problems_text())
+            },
+            passed,
+        );
         Ok(())
     }
 }
 
-fn is_valid(ran: &RunOutcome) -> bool {
-    ran.verdict == Verdict::Valid
+fn is_valid(outcome: &RunOutcome) -> bool {
+    outcome.verdict == Verdict::Valid
 }
 
 impl TestCounts {
-    fn skip(&mut self, what: String) {
-        println!("SKIPPED {what}");
-        self.skipped.push(what);
+    fn skip(&mut self, test: String) {
+        println!("SKIPPED {test}");
+        self.skipped.push(test);
     }
 
-    fn note(&mut self, what: String, well: bool) {
-        if well { &mut self.passed } else { &mut self.failed }.push(what);
+    fn record(&mut self, test: String, passed: bool) {
+        if passed { &mut self.passed } else { &mut self.failed }.push(test);
     }
 
-    fn tell(&self) {
-        for (word, all) in [("passed", &self.passed), ("FAILED", &self.failed), ("skipped", &self.skipped)] {
-            all.iter().for_each(|what| println!("{word:<8} {what}"));
+    fn print(&self) {
+        for (status, tests) in
+            [("passed", &self.passed), ("FAILED", &self.failed), ("skipped", &self.skipped)]
+        {
+            tests.iter().for_each(|test| println!("{status:<8} {test}"));
         }
         let [passed, failed, skipped] = [&self.passed, &self.failed, &self.skipped].map(Vec::len);
         println!("{passed} passed, {failed} failed, {skipped} skipped");

@@ -12,19 +12,19 @@ use tokio::time::{Instant, timeout};
 use crate::cluster::process::ProcessSpec;
 use crate::host::cpu_limit::CpuLimit;
 use crate::host::disk::{Disk, Filesystem, text};
-use crate::host::network::{Network, both_ways};
+use crate::host::network::{Network, both_directions};
 use crate::host::packet_delay::Delay;
 use crate::host::sandbox::Sandbox;
 use crate::host::system_command::run;
 use crate::nemesis::Nemesis;
 
 const HOSTS: [&str; 2] = ["h1", "h2"];
-const PATIENCE: Duration = Duration::from_secs(10);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of testing whether this host supports one nemesis.
 #[derive(Debug)]
 pub(crate) struct ProbeResult {
-    pub(crate) family: Nemesis,
+    pub(crate) nemesis: Nemesis,
     /// The reason why the nemesis is unsupported, if it is.
     pub(crate) problem: Option<String>,
 }
@@ -38,38 +38,39 @@ pub(crate) fn is_root() -> bool {
 ///
 /// # Errors
 /// If the temporary directory cannot be created.
-pub(crate) async fn ask(families: Vec<Nemesis>) -> anyhow::Result<Vec<ProbeResult>> {
-    let examined = tokio::task::spawn_blocking(move || {
+pub(crate) async fn probe_nemeses(nemeses: Vec<Nemesis>) -> anyhow::Result<Vec<ProbeResult>> {
+    let probing = tokio::task::spawn_blocking(move || {
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(examine(&families))
+            runtime.block_on(probe_all(&nemeses))
         });
         thread.join().map_err(|_| anyhow::anyhow!("the probing thread panicked"))?
     });
-    examined.await?
+    probing.await?
 }
 
 /// Tries the host features that each nemesis needs.
 ///
 /// # Errors
 /// If the temporary directory cannot be created.
-async fn examine(families: &[Nemesis]) -> anyhow::Result<Vec<ProbeResult>> {
+async fn probe_all(nemeses: &[Nemesis]) -> anyhow::Result<Vec<ProbeResult>> {
     if !is_root() {
-        let skipped = |family: &Nemesis| ProbeResult { family: *family, problem: Some("needs root".into()) };
-        return Ok(families.iter().map(skipped).collect());
+        let skipped =
+            |nemesis: &Nemesis| ProbeResult { nemesis: *nemesis, problem: Some("needs root".into()) };
+        return Ok(nemeses.iter().map(skipped).collect());
     }
-    let place = Sandbox::take()?;
-    let stage = TestBed::set(&place).await;
+    let sandbox = Sandbox::take()?;
+    let test_bed = TestBed::create(&sandbox).await;
     let mut findings = Vec::new();
-    for family in families {
-        let tried = match &stage {
-            Ok(stage) => match timeout(PATIENCE, stage.try_out(*family)).await {
+    for nemesis in nemeses {
+        let tried = match &test_bed {
+            Ok(test_bed) => match timeout(PROBE_TIMEOUT, test_bed.probe(*nemesis)).await {
                 Ok(tried) => tried,
                 Err(_) => Err(anyhow::anyhow!("the probe timed out")),
             },
             Err(error) => Err(anyhow::anyhow!("{error:#}")),
         };
-        findings.push(ProbeResult { family: *family, problem: tried.err().map(|error| one_line(&error)) });
+        findings.push(ProbeResult { nemesis: *nemesis, problem: tried.err().map(|error| one_line(&error)) });
     }
     Ok(findings)
 }
@@ -83,13 +84,13 @@ struct TestBed {
 
 impl TestBed {
     /// Fails if the host has no network namespaces, which every nemesis needs.
-    async fn set(place: &Sandbox) -> anyhow::Result<TestBed> {
-        let network = Network::build(place, &HOSTS).await?;
-        Ok(TestBed { network, dir: place.dir().to_owned(), throttle: place.namespace("doctor") })
+    async fn create(sandbox: &Sandbox) -> anyhow::Result<TestBed> {
+        let network = Network::build(sandbox, &HOSTS).await?;
+        Ok(TestBed { network, dir: sandbox.dir().to_owned(), throttle: sandbox.namespace("doctor") })
     }
 
-    async fn try_out(&self, family: Nemesis) -> anyhow::Result<()> {
-        match family {
+    async fn probe(&self, nemesis: Nemesis) -> anyhow::Result<()> {
+        match nemesis {
             Nemesis::Kill
             | Nemesis::TrackerKill
             | Nemesis::TrackerTwin
@@ -127,7 +128,7 @@ impl TestBed {
     async fn signals(&self, signals: &[Signal]) -> anyhow::Result<()> {
         let process = self.sleeper()?;
         signals.iter().for_each(|signal| process.signal(*signal));
-        process.end(PATIENCE).await.context("a process survived SIGKILL").map(drop)
+        process.end(PROBE_TIMEOUT).await.context("a process survived SIGKILL").map(drop)
     }
 
     /// Returns the round-trip time between the two hosts, or an error if packets are dropped.
@@ -140,19 +141,19 @@ impl TestBed {
     }
 
     async fn partition(&self) -> anyhow::Result<()> {
-        let ways = both_ways(&[HOSTS[0].to_owned()], &[HOSTS[1].to_owned()]);
+        let directions = both_directions(&[HOSTS[0].to_owned()], &[HOSTS[1].to_owned()]);
         self.ping().await.context("the two hosts cannot reach each other")?;
-        self.network.close(&ways).await?;
+        self.network.close(&directions).await?;
         let closed = self.ping().await;
-        self.network.open(&ways).await?;
+        self.network.open(&directions).await?;
         anyhow::ensure!(closed.is_err(), "packets arrive though they should be dropped");
         self.ping().await.map(drop)
     }
 
     async fn loss(&self) -> anyhow::Result<()> {
-        let ways = both_ways(&[HOSTS[0].to_owned()], &[HOSTS[1].to_owned()]);
-        self.network.lose(&ways, 50).await?;
-        self.network.lose(&ways, 0).await
+        let directions = both_directions(&[HOSTS[0].to_owned()], &[HOSTS[1].to_owned()]);
+        self.network.lose(&directions, 50).await?;
+        self.network.lose(&directions, 0).await
     }
 
     async fn delay(&self) -> anyhow::Result<()> {
@@ -166,15 +167,15 @@ impl TestBed {
     /// Checks that a power loss preserves synced data and discards unsynced data.
     async fn power(&self) -> anyhow::Result<()> {
         let disk = self.disk("power").await?;
-        let [kept, lost] = ["kept", "lost"].map(|name| disk.mount().join(name));
-        fs::write(&kept, "kept")?;
+        let [synced, unsynced] = ["kept", "lost"].map(|name| disk.mount().join(name));
+        fs::write(&synced, "kept")?;
         run(&["sync", "-f", text(disk.mount())]).await?;
-        fs::write(&lost, "lost")?;
+        fs::write(&unsynced, "lost")?;
         disk.cut().await?;
         disk.unmount().await?;
-        disk.mount_it().await?;
-        anyhow::ensure!(fs::read(&kept).is_ok_and(|bytes| bytes == b"kept"), "synced data was lost");
-        anyhow::ensure!(!fs::read(&lost).is_ok_and(|bytes| bytes == b"lost"), "unsynced data survived");
+        disk.attach().await?;
+        anyhow::ensure!(fs::read(&synced).is_ok_and(|bytes| bytes == b"kept"), "synced data was lost");
+        anyhow::ensure!(!fs::read(&unsynced).is_ok_and(|bytes| bytes == b"lost"), "unsynced data survived");
         disk.unmount().await
     }
 
@@ -222,12 +223,12 @@ impl TestBed {
         let mut words: Vec<String> =
             environment.into_iter().map(|(name, value)| format!("{name}={value}")).collect();
         words.push("FAKETIME=+3600".into());
-        let mut told: Vec<&str> = words.iter().map(String::as_str).collect();
-        told.insert(0, "env");
-        told.extend(["date", "+%s"]);
-        let faked: i64 = run(&told).await?.trim().parse()?;
-        let right: i64 = run(&["date", "+%s"]).await?.trim().parse()?;
-        anyhow::ensure!((faked - right - 3600).abs() < 60, "the clock did not move");
+        let mut command: Vec<&str> = words.iter().map(String::as_str).collect();
+        command.insert(0, "env");
+        command.extend(["date", "+%s"]);
+        let faked: i64 = run(&command).await?.trim().parse()?;
+        let actual: i64 = run(&["date", "+%s"]).await?.trim().parse()?;
+        anyhow::ensure!((faked - actual - 3600).abs() < 60, "the clock did not move");
         Ok(())
     }
 }

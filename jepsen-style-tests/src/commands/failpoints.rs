@@ -12,7 +12,7 @@ use crate::cluster::binary_info;
 use crate::commands::child_run::{RunOutcome, RunRequest};
 use crate::generator::schedule::{FaultTarget, PlannedFault};
 use crate::nemesis::Nemesis;
-use crate::nemesis::failpoint::{struck, wants_a_long_log};
+use crate::nemesis::failpoint::{attempts, needs_compacted_log};
 use crate::workload::Workload;
 
 /// The number of attempts before a failpoint counts as not reached.
@@ -58,7 +58,7 @@ struct FailpointResult {
 }
 
 impl FailpointResult {
-    fn is_open(&self) -> bool {
+    fn is_pending(&self) -> bool {
         self.panicked == 0 && self.tries < TRIES_MAX
     }
 }
@@ -74,7 +74,7 @@ pub(crate) struct FailpointsSummary {
 
 impl FailpointsSummary {
     /// Returns whether every failpoint was reached and every test run was valid.
-    pub(crate) fn is_well(&self) -> bool {
+    pub(crate) fn has_passed(&self) -> bool {
         self.unreached.is_empty() && self.invalid.is_empty() && self.unknown.is_empty()
     }
 }
@@ -91,25 +91,28 @@ impl FailpointsArgs {
     /// If the binary has no failpoints, a requested one does not exist, or a test run tried none.
     pub(crate) async fn run(self, binary: &Path) -> anyhow::Result<FailpointsSummary> {
         let all = binary_info::failpoints(binary).await?;
-        let mut places = self.chosen(&all)?;
+        let mut failpoints = self.chosen(&all)?;
         let mut rng = Rng::with_seed(self.seed);
         let (mut runs, mut outcome) = (0, FailpointsSummary::default());
-        while places.values().any(FailpointResult::is_open) {
+        while failpoints.values().any(FailpointResult::is_pending) {
             let seed = self.seed + runs;
             let dir = self.dir.join(format!("failpoints-{seed}"));
-            let ran = self.launch(&places, seed, &mut rng).run(binary, &dir).await?;
+            let ran = self.launch(&failpoints, seed, &mut rng).run(binary, &dir).await?;
             runs += 1;
-            let said = || format!("failpoints-{seed}: {:?} {}", ran.verdict, ran.said());
+            let describe = || format!("failpoints-{seed}: {:?} {}", ran.verdict, ran.problems_text());
             match ran.verdict {
                 Verdict::Valid => {}
-                Verdict::Unknown => outcome.unknown.push(said()),
-                Verdict::Invalid | Verdict::NotExercised => outcome.invalid.push(said()),
+                Verdict::Unknown => outcome.unknown.push(describe()),
+                Verdict::Invalid | Verdict::NotExercised => outcome.invalid.push(describe()),
             }
-            anyhow::ensure!(note(&mut places, &ran), "failpoints-{seed}: no failpoint was tried");
+            anyhow::ensure!(
+                count_attempts(&mut failpoints, &ran),
+                "failpoints-{seed}: no failpoint was tried"
+            );
         }
-        let unreached = places.iter().filter(|(_, place)| place.panicked == 0);
+        let unreached = failpoints.iter().filter(|(_, failpoint)| failpoint.panicked == 0);
         outcome.unreached = unreached.map(|(name, _)| name.clone()).collect();
-        tell(&places, runs, &outcome);
+        print_summary(&failpoints, runs, &outcome);
         Ok(outcome)
     }
 
@@ -123,36 +126,36 @@ impl FailpointsArgs {
             Rng::with_seed(self.seed).shuffle(&mut names);
             names.truncate(some);
         }
-        let place = |(number, name): (usize, &String)| {
+        let failpoint = |(number, name): (usize, &String)| {
             (name.clone(), FailpointResult { number, ..FailpointResult::default() })
         };
-        Ok(names.into_iter().map(place).collect())
+        Ok(names.into_iter().map(failpoint).collect())
     }
 
     /// Schedules all pending failpoints back to back. Those that do not fit are left for the next test run.
-    fn launch(&self, places: &BTreeMap<String, FailpointResult>, seed: u64, rng: &mut Rng) -> RunRequest {
-        let open = places.iter().filter(|(_, place)| place.is_open());
-        let mut open: Vec<(bool, &FailpointResult)> =
-            open.map(|(name, place)| (wants_a_long_log(name), place)).collect();
-        rng.shuffle(&mut open);
-        open.sort_by_key(|(long, place)| (place.tries, *long));
-        let begin_s = if open.iter().any(|(long, _)| *long) { LONG_LOG_S } else { BASE_S };
-        let time_s = self.time.min(begin_s + EACH_S * open.len() as u64);
-        let plan = |(number, (long, place)): (usize, (bool, &FailpointResult))| PlannedFault {
-            family: Nemesis::Failpoint,
+    fn launch(&self, failpoints: &BTreeMap<String, FailpointResult>, seed: u64, rng: &mut Rng) -> RunRequest {
+        let pending = failpoints.iter().filter(|(_, failpoint)| failpoint.is_pending());
+        let mut pending: Vec<(bool, &FailpointResult)> =
+            pending.map(|(name, failpoint)| (needs_compacted_log(name), failpoint)).collect();
+        rng.shuffle(&mut pending);
+        pending.sort_by_key(|(long, failpoint)| (failpoint.tries, *long));
+        let begin_s = if pending.iter().any(|(long, _)| *long) { LONG_LOG_S } else { BASE_S };
+        let time_s = self.time.min(begin_s + EACH_S * pending.len() as u64);
+        let plan = |(number, (long, failpoint)): (usize, (bool, &FailpointResult))| PlannedFault {
+            nemesis: Nemesis::Failpoint,
             at: Duration::from_secs(if long { LONG_LOG_S } else { 0 })
                 + Duration::from_millis(500 + number as u64),
             hold: Duration::ZERO,
             aim: if rng.bool() { FaultTarget::Leader } else { FaultTarget::One(0) },
-            variant: place.number,
+            variant: failpoint.number,
             measure: rng.u32(..100),
         };
-        let told = open.into_iter().enumerate().map(plan).collect();
+        let explicit_faults = pending.into_iter().enumerate().map(plan).collect();
         let (workload, time) = (Workload::Mixed, Duration::from_secs(time_s));
         RunRequest {
             workload,
-            families: vec![Nemesis::Failpoint],
-            told,
+            nemeses: vec![Nemesis::Failpoint],
+            explicit_faults,
             seed,
             time,
             env: Vec::new(),
@@ -162,35 +165,35 @@ impl FailpointsArgs {
 }
 
 /// Counts the failpoint attempts of a test run, and returns whether there were any.
-fn note(places: &mut BTreeMap<String, FailpointResult>, ran: &RunOutcome) -> bool {
-    let struck = struck(&ran.faults());
-    for one in &struck {
-        let Some(place) = places.get_mut(&one.name) else { continue };
-        place.tries += 1;
-        place.panicked += u32::from(one.panicked);
-        place.verdicts.push(crate::commands::check::word(ran.verdict).to_owned());
+fn count_attempts(failpoints: &mut BTreeMap<String, FailpointResult>, ran: &RunOutcome) -> bool {
+    let attempts = attempts(&ran.faults());
+    for one in &attempts {
+        let Some(failpoint) = failpoints.get_mut(&one.name) else { continue };
+        failpoint.tries += 1;
+        failpoint.panicked += u32::from(one.panicked);
+        failpoint.verdicts.push(crate::commands::check::verdict_name(ran.verdict).to_owned());
     }
-    !struck.is_empty()
+    !attempts.is_empty()
 }
 
-fn tell(places: &BTreeMap<String, FailpointResult>, runs: u64, outcome: &FailpointsSummary) {
+fn print_summary(failpoints: &BTreeMap<String, FailpointResult>, runs: u64, outcome: &FailpointsSummary) {
     println!("{:<32} {:>5} {:>8}  verdicts", "failpoint", "tries", "panicked");
-    for (name, place) in places {
-        let reached = if place.panicked == 0 { "NOT REACHED " } else { "" };
+    for (name, failpoint) in failpoints {
+        let reached = if failpoint.panicked == 0 { "NOT REACHED " } else { "" };
         println!(
             "{name:<32} {:>5} {:>8}  {reached}{}",
-            place.tries,
-            place.panicked,
-            place.verdicts.join(", ")
+            failpoint.tries,
+            failpoint.panicked,
+            failpoint.verdicts.join(", ")
         );
     }
-    let reached = places.len() - outcome.unreached.len();
-    let panics: u32 = places.values().map(|place| place.panicked).sum();
-    let wrong: Vec<&String> = outcome.invalid.iter().chain(&outcome.unknown).collect();
-    wrong.iter().for_each(|wrong| println!("{wrong}"));
+    let reached = failpoints.len() - outcome.unreached.len();
+    let panics: u32 = failpoints.values().map(|failpoint| failpoint.panicked).sum();
+    let problems: Vec<&String> = outcome.invalid.iter().chain(&outcome.unknown).collect();
+    problems.iter().for_each(|problem| println!("{problem}"));
     println!(
         "failpoints: {reached} of {} reached, {panics} panics in {runs} runs, {} runs not valid",
-        places.len(),
-        wrong.len()
+        failpoints.len(),
+        problems.len()
     );
 }

@@ -8,7 +8,6 @@ pub(crate) mod doctor;
 pub(crate) mod failpoints;
 pub(crate) mod fuzz;
 pub(crate) mod negative_control;
-pub(crate) mod planted;
 pub(crate) mod run;
 pub(crate) mod soak;
 pub(crate) mod test_submitter;

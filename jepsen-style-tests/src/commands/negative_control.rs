@@ -50,7 +50,7 @@ impl NegativeControl {
     pub(crate) fn aim(self, plans: &mut [PlannedFault]) {
         plans
             .iter_mut()
-            .filter(|plan| plan.family == Nemesis::Power)
+            .filter(|plan| plan.nemesis == Nemesis::Power)
             .for_each(|plan| plan.aim = FaultTarget::All);
     }
 }

@@ -25,7 +25,7 @@ use crate::cluster::binary_info::failpoints;
 use crate::cluster::fenced_store::FencedStoreServer;
 use crate::cluster::jobtracker::{JobTracker, Options, Releases};
 use crate::cluster::topology::{CLIENTS, Cluster};
-use crate::commands::doctor::{ProbeResult, ask, is_root};
+use crate::commands::doctor::{ProbeResult, is_root, probe_nemeses};
 use crate::commands::negative_control::NegativeControl;
 use crate::generator::schedule::{PlannedFault, schedule};
 use crate::generator::spec::{GROUP, JobBehavior, Kind, job};
@@ -42,15 +42,19 @@ use crate::nemesis::{self, Nemesis};
 use crate::workload::{AcknowledgedJobs, Workload, WorkloadDriver};
 
 /// The number of clients in each client namespace.
-const PLAYERS: u64 = 8;
+const CLIENTS_PER_HOST: u64 = 8;
 const WARM_UP: Duration = Duration::from_secs(3);
 /// The time for electing a leader after healing. It only ends a stuck test run; the checker applies the
 /// guaranteed bound.
-const AGREE_PATIENCE: Duration = Duration::from_secs(60);
+const AGREE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Three TaskTracker session timeouts, plus the duration of the longest job.
-const DRAIN_PATIENCE: Duration = Duration::from_secs(60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time that one JobTracker has to list the feedback groups, before the next one is tried.
 const LIST_FEEDBACK_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time that a client thread has to finish its last operation and exit.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
+/// The time for reading all pages of one list. It ends a test run in which the page tokens never run out.
+const PAGING_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL: Duration = Duration::from_millis(250);
 const PAGE_ROWS: i32 = 500;
 
@@ -66,7 +70,7 @@ pub(crate) struct RunConfig {
     /// Additional environment variables for the JobTrackers and TaskTrackers.
     pub(crate) env: Vec<(String, String)>,
     /// The faults from `--fault`. If there are any, no random schedule is generated.
-    pub(crate) told: Vec<PlannedFault>,
+    pub(crate) explicit_faults: Vec<PlannedFault>,
     pub(crate) write_back: bool,
     pub(crate) control: Option<NegativeControl>,
     /// The release that the JobTrackers start with, for the `upgrade` nemesis.
@@ -86,149 +90,155 @@ pub(super) fn empty(directory: &Path) -> io::Result<()> {
 ///
 /// # Errors
 /// If the host does not support the test run, or the cluster does not start or recover.
-pub(crate) async fn run(order: &RunConfig) -> anyhow::Result<Summary> {
+pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     anyhow::ensure!(is_root(), "a test run needs root for namespaces and mounts; see jst doctor");
-    let failpoints = failpoints(&order.binary).await;
-    let (families, skipped) = allowed(&order.families(), failpoints.as_ref().err()).await?;
+    let failpoints = failpoints(&config.binary).await;
+    let (nemeses, skipped) = allowed(&config.all_nemeses(), failpoints.as_ref().err()).await?;
     anyhow::ensure!(
-        order.released.is_some() || !families.contains(&Nemesis::Upgrade),
+        config.released.is_some() || !nemeses.contains(&Nemesis::Upgrade),
         "the upgrade nemesis needs an older release; pass its binary with --released"
     );
-    empty(&order.dir.join("nodes")).with_context(|| order.dir.display().to_string())?;
-    let kept = fs::canonicalize(&order.dir)?;
-    let place = Sandbox::take()?;
-    let effects = FencedStoreServer::serve(&place.dir().join("effects"), &kept.join("effects.jsonl"))?;
-    let options = options(order, &families, failpoints.unwrap_or_default())?;
-    let canaries = StallDetector::sing()?;
+    empty(&config.dir.join("nodes")).with_context(|| config.dir.display().to_string())?;
+    let run_dir = fs::canonicalize(&config.dir)?;
+    let sandbox = Sandbox::take()?;
+    let effects = FencedStoreServer::serve(&sandbox.dir().join("effects"), &run_dir.join("effects.jsonl"))?;
+    let options = options(config, &nemeses, failpoints.unwrap_or_default())?;
+    let stalls = StallDetector::start()?;
     let (started_at, started_ns, began) = (wall_text(), monotonic_ns(), Instant::now());
-    let cluster = Cluster::boot(&place, &kept, &options, place.dir().join("effects")).await?;
-    let tails = LogExports::follow(&cluster, &kept)?;
-    let digested = Recorder::create(&kept.join("digests.jsonl"))?;
+    let cluster = Cluster::boot(&sandbox, &run_dir, &options, sandbox.dir().join("effects")).await?;
+    let exports = LogExports::follow(&cluster, &run_dir)?;
+    let digest_record = Recorder::create(&run_dir.join("digests.jsonl"))?;
     cluster.keep_trackers_alive();
-    if order.write_back || order.control.is_some() {
+    if config.write_back || config.control.is_some() {
         crate::commands::negative_control::write_back(&cluster);
     }
-    for ProbeResult { family, problem } in &skipped {
+    for ProbeResult { nemesis, problem } in &skipped {
         let problem = problem.clone().unwrap_or_default();
-        println!("  {} SKIPPED: {problem}", family.name());
-        cluster.faults.open(&family.name(), problem, Vec::new()).start(FaultOutcome::Skipped);
+        println!("  {} SKIPPED: {problem}", nemesis.name());
+        cluster.faults.open(&nemesis.name(), problem, Vec::new()).start(FaultOutcome::Skipped);
     }
-    let mut plans = match order.told.as_slice() {
-        [] => schedule(order.seed, &families, order.time),
-        told => told.iter().filter(|plan| families.contains(&plan.family)).cloned().collect(),
+    let mut plans = match config.explicit_faults.as_slice() {
+        [] => schedule(config.seed, &nemeses, config.time),
+        explicit_faults => {
+            explicit_faults.iter().filter(|plan| nemeses.contains(&plan.nemesis)).cloned().collect()
+        }
     };
-    if order.told.is_empty() {
-        plans.extend(order.workload.comes_anyway(order.time));
+    if config.explicit_faults.is_empty() {
+        plans.extend(config.workload.mandatory_faults(config.time));
         plans.sort_by_key(|plan| plan.at);
     }
-    if let Some(control) = order.control {
+    if let Some(control) = config.control {
         control.aim(&mut plans);
     }
-    fs::write(kept.join("schedule.txt"), plans.iter().map(|plan| format!("{plan:?}\n")).collect::<String>())?;
+    fs::write(
+        run_dir.join("schedule.txt"),
+        plans.iter().map(|plan| format!("{plan:?}\n")).collect::<String>(),
+    )?;
 
-    let shared = Arc::new(SharedClientState::new(Recorder::create(&kept.join("history.jsonl"))?));
+    let shared = Arc::new(SharedClientState::new(Recorder::create(&run_dir.join("history.jsonl"))?));
     let known = Arc::new(AcknowledgedJobs::default());
-    let (tell_stop, stop) = watch::channel(false);
-    let mut crowds = Vec::new();
+    let (stop_sender, stop) = watch::channel(false);
+    let mut client_threads = Vec::new();
     for (number, host) in CLIENTS.into_iter().enumerate() {
-        let crowd = ClientHost {
+        let client_host = ClientHost {
             host,
             namespace: cluster.network.host(host).namespace.clone(),
-            doors: cluster.nodes.iter().map(|node| (node.name.clone(), node.client.clone())).collect(),
-            mortality: cluster.clients[number].subscribe(),
-            seed: order.seed.wrapping_mul(97).wrapping_add(number as u64),
-            workload: order.workload,
+            endpoints: cluster.nodes.iter().map(|node| (node.name.clone(), node.client.clone())).collect(),
+            kill_signal: cluster.clients[number].subscribe(),
+            seed: config.seed.wrapping_mul(97).wrapping_add(number as u64),
+            workload: config.workload,
         };
         let (shared, known, stop) = (Arc::clone(&shared), Arc::clone(&known), stop.clone());
-        crowds.push(
+        client_threads.push(
             std::thread::Builder::new()
                 .name(host.into())
-                .spawn(move || crowd.play(&shared, &known, &stop))?,
+                .spawn(move || client_host.run(&shared, &known, &stop))?,
         );
     }
-    let (tell_ears, ears_stop) = watch::channel(false);
-    let heard = feedback_listener::record(&kept)?;
-    let mut ears = Vec::new();
-    if order.workload == Workload::Feedback {
+    let (listeners_stop_sender, listeners_stop) = watch::channel(false);
+    let feedback = feedback_listener::record(&run_dir)?;
+    let mut listeners = Vec::new();
+    if config.workload == Workload::Feedback {
         for host in CLIENTS {
             let namespace = cluster.network.host(host).namespace.clone();
             let addresses: Vec<&str> = cluster.nodes.iter().map(|node| node.client.as_str()).collect();
             let listener = FeedbackListener { host, namespace, addresses: addresses.join(",") };
-            ears.push(listener.start(&heard, ears_stop.clone())?);
+            listeners.push(listener.start(&feedback, listeners_stop.clone())?);
         }
     }
-    if order.workload.saves() {
+    if config.workload.saves() {
         for submitter in &cluster.submitters {
             submitter.start().await?;
         }
     }
     sleep(WARM_UP).await;
     let mut flood =
-        if order.workload.floods() { Some(flood::expect(&cluster, &shared).await?) } else { None };
+        if config.workload.floods() { Some(flood::prepare(&cluster, &shared).await?) } else { None };
     let faults_from_ns = monotonic_ns();
-    println!("  {:.1?} to boot and warm up; faults for {} s", began.elapsed(), order.time.as_secs());
+    println!("  {:.1?} to boot and warm up; faults for {} s", began.elapsed(), config.time.as_secs());
     let flooding = async {
         match &mut flood {
-            Some(flood) => flood::come(flood, &cluster, &shared, order).await,
+            Some(flood) => flood::generate_load(flood, &cluster, &shared, config).await,
             None => Ok(()),
         }
     };
-    tokio::join!(nemesis::play(&cluster, &plans, order.time), flooding).1?;
+    tokio::join!(nemesis::run(&cluster, &plans, config.time), flooding).1?;
     cluster.heal().await?;
     let healed_ns = monotonic_ns();
-    let agreed = cluster.admin.agree(AGREE_PATIENCE).await?;
+    let agreed = cluster.admin.await_common_leader(AGREE_TIMEOUT).await?;
     println!("  healed; all nodes agree on the leader after {agreed:.1?}");
     // The clients continue briefly, to show that the cluster serves requests again.
-    let mut closing = FinalPhase { cluster: &cluster, shared: &shared, tails: &tails, digests: &digested };
-    let serves = closing.serves_again().await?;
+    let mut final_phase =
+        FinalPhase { cluster: &cluster, shared: &shared, exports: &exports, digests: &digest_record };
+    let serves = final_phase.serves_again().await?;
     println!("  all nodes accept writes after {serves:.1?}");
     sleep(WARM_UP).await;
-    let _ = tell_stop.send(true);
-    for crowd in crowds {
-        join(crowd).await?;
+    let _ = stop_sender.send(true);
+    for client_host in client_threads {
+        join(client_host).await?;
     }
     for submitter in &cluster.submitters {
         submitter.stop().await?;
     }
-    closing.end_recurring().await?;
-    let mut undrained = closing.drain().await?;
+    final_phase.end_recurring().await?;
+    let mut undrained = final_phase.drain().await?;
     if let Some(flood) = &mut flood {
-        flood::ebb(flood, &cluster, &shared).await?;
-        undrained.extend(closing.drain().await?);
+        flood::await_recovery(flood, &cluster, &shared).await?;
+        undrained.extend(final_phase.drain().await?);
     }
-    let mut wrong = Vec::new();
-    if !ears.is_empty() {
-        wrong.extend(closing.all_heard().await?);
+    let mut problems = Vec::new();
+    if !listeners.is_empty() {
+        problems.extend(final_phase.await_feedback().await?);
     }
     let drained_ns = monotonic_ns();
     if !undrained.is_empty() {
         let named = undrained[..undrained.len().min(5)].join(", ");
-        wrong.push(format!("{} jobs are still active after {DRAIN_PATIENCE:?}: {named}", undrained.len()));
+        problems.push(format!("{} jobs are still active after {DRAIN_TIMEOUT:?}: {named}", undrained.len()));
     }
-    let closing_began = Instant::now();
-    wrong.extend(closing.read_all("drained").await?);
-    closing.lose_all_power().await?;
-    wrong.extend(closing.read_all("after-power").await?);
-    let _ = tell_ears.send(true);
-    for ear in ears {
-        join(ear).await?;
+    let final_phase_began = Instant::now();
+    problems.extend(final_phase.read_all("drained").await?);
+    final_phase.lose_all_power().await?;
+    problems.extend(final_phase.read_all("after-power").await?);
+    let _ = listeners_stop_sender.send(true);
+    for listener in listeners {
+        join(listener).await?;
     }
-    heard.flush()?;
+    feedback.flush()?;
     cluster.stop().await?;
-    tails.end()?;
-    println!("  {:.1?} to read back, lose power and stop", closing_began.elapsed());
-    digested.flush()?;
+    exports.end()?;
+    println!("  {:.1?} to read back, lose power and stop", final_phase_began.elapsed());
+    digest_record.flush()?;
 
-    let config = self::config(&order.binary, &options.settings).await?;
-    fs::write(kept.join("config.txt"), &config)?;
+    let effective = effective_config(&config.binary, &options.settings).await?;
+    fs::write(run_dir.join("config.txt"), &effective)?;
     let info = RunInfo {
-        workload: order.workload.name(),
-        nemeses: order.families().iter().map(|family| family.name()).collect(),
-        seed: order.seed,
-        time_s: order.time.as_secs(),
-        version: version(&order.binary).await?,
-        config_hash: config_hash(&order.binary, &options.settings).await?,
-        default_config_hash: config_hash(&order.binary, &[]).await?,
+        workload: config.workload.name(),
+        nemeses: config.all_nemeses().iter().map(|nemesis| nemesis.name()).collect(),
+        seed: config.seed,
+        time_s: config.time.as_secs(),
+        version: version(&config.binary).await?,
+        config_hash: config_hash(&config.binary, &options.settings).await?,
+        default_config_hash: config_hash(&config.binary, &[]).await?,
         started_at,
         started_ns,
         faults_from_ns,
@@ -237,58 +247,58 @@ pub(crate) async fn run(order: &RunConfig) -> anyhow::Result<Summary> {
         undrained,
         filesystem: options.filesystem.name().into(),
         settings: options.settings.clone(),
-        stalled_ms: canaries.stalled_ms(),
+        stalled_ms: stalls.stalled_ms(),
         nodes: cluster.nodes.iter().map(|node| node.name.clone()).collect(),
         guests: cluster.guests.iter().map(|node| node.name.clone()).collect(),
         flood,
-        rerun: order.rerun(),
+        rerun: config.rerun(),
     };
-    fs::write(kept.join("run.json"), serde_json::to_string_pretty(&info)?)?;
+    fs::write(run_dir.join("run.json"), serde_json::to_string_pretty(&info)?)?;
     shared.history.flush()?;
     effects.flush()?;
     cluster.faults.flush()?;
-    let faults = gather(&kept)?;
+    let faults = gather(&run_dir)?;
     let count = |counter: &std::sync::atomic::AtomicU64| counter.load(std::sync::atomic::Ordering::Relaxed);
     let mut summary = Summary {
-        answered: count(&shared.answered),
+        acknowledged: count(&shared.acknowledged),
         changes: count(&shared.changes),
-        refused: count(&shared.refused),
+        rejected: count(&shared.rejected),
         unknown: count(&shared.unknown),
-        inherited: count(&shared.inherited),
+        resent: count(&shared.resent),
         config_hash: info.default_config_hash,
-        wrong,
+        problems,
         ..Summary::default()
     };
     summary.count(&faults);
-    summary.write(&kept)?;
+    summary.write(&run_dir)?;
     Ok(summary)
 }
 
 /// Splits the nemeses into those that this host supports and those that it does not.
 pub(super) async fn allowed(
-    families: &[Nemesis],
+    nemeses: &[Nemesis],
     no_failpoints: Option<&anyhow::Error>,
 ) -> anyhow::Result<(Vec<Nemesis>, Vec<ProbeResult>)> {
-    let mut findings = ask(families.to_vec()).await?;
-    for finding in findings.iter_mut().filter(|finding| finding.family == Nemesis::Failpoint) {
+    let mut findings = probe_nemeses(nemeses.to_vec()).await?;
+    for finding in findings.iter_mut().filter(|finding| finding.nemesis == Nemesis::Failpoint) {
         finding.problem = finding.problem.take().or(no_failpoints.map(|error| format!("{error:#}")));
     }
-    let (fine, skipped): (Vec<_>, Vec<_>) =
+    let (supported, skipped): (Vec<_>, Vec<_>) =
         findings.into_iter().partition(|finding| finding.problem.is_none());
-    Ok((fine.into_iter().map(|finding| finding.family).collect(), skipped))
+    Ok((supported.into_iter().map(|finding| finding.nemesis).collect(), skipped))
 }
 
 /// Returns the settings that the JobTrackers need under these nemeses.
-pub(super) fn node_settings(families: &[Nemesis]) -> Vec<String> {
+pub(super) fn node_settings(nemeses: &[Nemesis]) -> Vec<String> {
     let mut settings = vec!["telemetry.log_filter=info,openraft=warn".to_owned()];
-    settings.extend(families.iter().flat_map(|family| family.settings()).map(|s| (*s).to_owned()));
+    settings.extend(nemeses.iter().flat_map(|nemesis| nemesis.settings()).map(|s| (*s).to_owned()));
     settings
 }
 
 /// Returns the environment variables that the JobTrackers need under these nemeses.
-pub(super) fn node_environment(families: &[Nemesis]) -> anyhow::Result<Vec<(String, String)>> {
+pub(super) fn node_environment(nemeses: &[Nemesis]) -> anyhow::Result<Vec<(String, String)>> {
     let mut env = Vec::new();
-    if families.contains(&Nemesis::Clock) {
+    if nemeses.contains(&Nemesis::Clock) {
         env.extend(
             crate::host::clock_skew::environment().context("libfaketime is not installed; see jst doctor")?,
         );
@@ -296,18 +306,18 @@ pub(super) fn node_environment(families: &[Nemesis]) -> anyhow::Result<Vec<(Stri
     Ok(env)
 }
 
-fn options(order: &RunConfig, families: &[Nemesis], failpoints: Vec<String>) -> anyhow::Result<Options> {
-    let settings = node_settings(families);
-    let mut env = order.env.clone();
-    if let Some(control) = order.control {
+fn options(config: &RunConfig, nemeses: &[Nemesis], failpoints: Vec<String>) -> anyhow::Result<Options> {
+    let settings = node_settings(nemeses);
+    let mut env = config.env.clone();
+    if let Some(control) = config.control {
         env.extend(control.environment()?);
     }
-    env.extend(node_environment(families)?);
-    let (tracker_env, filesystem) = (order.env.clone(), Filesystem::of_run(order.seed));
-    let upgraded = order.released.clone().filter(|_| families.contains(&Nemesis::Upgrade));
-    let releases = upgraded.map(|old| Releases { old, new: order.binary.clone() });
-    let binary = releases.as_ref().map_or(&order.binary, |releases| &releases.old).clone();
-    let (groups, has_guests) = (order.workload.groups(), families.contains(&Nemesis::Members));
+    env.extend(node_environment(nemeses)?);
+    let (tracker_env, filesystem) = (config.env.clone(), Filesystem::of_run(config.seed));
+    let upgraded = config.released.clone().filter(|_| nemeses.contains(&Nemesis::Upgrade));
+    let releases = upgraded.map(|old| Releases { old, new: config.binary.clone() });
+    let binary = releases.as_ref().map_or(&config.binary, |releases| &releases.old).clone();
+    let (groups, has_guests) = (config.workload.groups(), nemeses.contains(&Nemesis::Members));
     Ok(Options { binary, settings, env, tracker_env, failpoints, releases, filesystem, groups, has_guests })
 }
 
@@ -316,14 +326,14 @@ struct ClientHost {
     host: &'static str,
     namespace: String,
     /// Names and client addresses of the JobTrackers.
-    doors: Vec<(String, String)>,
+    endpoints: Vec<(String, String)>,
     seed: u64,
     workload: Workload,
-    mortality: KillSignal,
+    kill_signal: KillSignal,
 }
 
 impl ClientHost {
-    fn play(
+    fn run(
         self,
         shared: &Arc<SharedClientState>,
         known: &Arc<AcknowledgedJobs>,
@@ -333,29 +343,29 @@ impl ClientHost {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
             let mut rng = Rng::with_seed(self.seed);
-            let mut players = tokio::task::JoinSet::new();
-            for number in 0..PLAYERS {
+            let mut drivers = tokio::task::JoinSet::new();
+            for number in 0..CLIENTS_PER_HOST {
                 // Each client has its own connections, as separate processes would.
-                let door =
+                let endpoint =
                     |(node, address): &(String, String)| NodeChannel::new(node.clone(), address.clone());
-                let doors = self.doors.iter().map(door).collect();
+                let endpoints = self.endpoints.iter().map(endpoint).collect();
                 let name = format!("{}{number}", self.host);
-                let client = Client::new(Arc::clone(shared), name, doors, rng.fork());
-                let client = client.mortal(self.mortality.clone());
-                let mut player = WorkloadDriver {
+                let client = Client::new(Arc::clone(shared), name, endpoints, rng.fork());
+                let client = client.with_kill_signal(self.kill_signal.clone());
+                let mut driver = WorkloadDriver {
                     client,
                     known: Arc::clone(known),
                     workload: self.workload,
                     mix: self.workload.mix(),
                 };
-                let (stop, planted) =
-                    (stop.clone(), if number == 0 { self.workload.planted() / 2 } else { 0 });
-                players.spawn(async move {
-                    player.plant(planted).await;
-                    player.play(stop).await;
+                let (stop, initial_jobs) =
+                    (stop.clone(), if number == 0 { self.workload.initial_jobs() / 2 } else { 0 });
+                drivers.spawn(async move {
+                    driver.submit_initial_jobs(initial_jobs).await;
+                    driver.run(stop).await;
                 });
             }
-            players.join_all().await;
+            drivers.join_all().await;
         });
         Ok(())
     }
@@ -363,7 +373,10 @@ impl ClientHost {
 
 /// Waits for a client thread that has been signalled to stop, without blocking the runtime.
 pub(crate) async fn join(thread: std::thread::JoinHandle<anyhow::Result<()>>) -> anyhow::Result<()> {
+    let deadline = Instant::now() + JOIN_TIMEOUT;
     while !thread.is_finished() {
+        let name = thread.thread().name().unwrap_or_default();
+        anyhow::ensure!(Instant::now() < deadline, "the thread {name} did not stop within {JOIN_TIMEOUT:?}");
         sleep(Duration::from_millis(20)).await;
     }
     thread.join().map_err(|_| anyhow::anyhow!("a client's thread panicked"))?
@@ -373,15 +386,15 @@ pub(crate) async fn join(thread: std::thread::JoinHandle<anyhow::Result<()>>) ->
 struct FinalPhase<'a> {
     cluster: &'a Arc<Cluster>,
     shared: &'a Arc<SharedClientState>,
-    tails: &'a LogExports,
+    exports: &'a LogExports,
     digests: &'a Recorder,
 }
 
 impl FinalPhase<'_> {
     fn client(&self, name: String, node: &JobTracker) -> Client {
         let channel = self.cluster.admin.channel(&node.name);
-        let door = NodeChannel { node: node.name.clone(), address: node.client.clone(), channel };
-        Client::only(Arc::clone(self.shared), name, door)
+        let endpoint = NodeChannel { node: node.name.clone(), address: node.client.clone(), channel };
+        Client::only(Arc::clone(self.shared), name, endpoint)
     }
 
     /// Writes through each JobTracker, so that the history shows how long the healed cluster takes to
@@ -394,12 +407,13 @@ impl FinalPhase<'_> {
             loop {
                 let task_id = format!("again-{}-{number}", node.name);
                 let work = JobBehavior { ms: 1, failures: 0 };
-                if let CallOutcome::Answered { .. } = client.submit(job(task_id, Kind::Sleep, work)).await {
+                if let CallOutcome::Acknowledged { .. } = client.submit(job(task_id, Kind::Sleep, work)).await
+                {
                     break;
                 }
                 let waited = began.elapsed();
                 anyhow::ensure!(
-                    waited < AGREE_PATIENCE,
+                    waited < AGREE_TIMEOUT,
                     "{} still accepts no job after {waited:.1?}",
                     node.name
                 );
@@ -415,7 +429,8 @@ impl FinalPhase<'_> {
         let mut client = self.client("close".into(), &self.cluster.nodes[0]);
         let mut cancelled = 0;
         for job in
-            all(&mut client, &[pb::JobState::Waiting, pb::JobState::Ready, pb::JobState::Executing]).await?
+            list_all_jobs(&mut client, &[pb::JobState::Waiting, pb::JobState::Ready, pb::JobState::Executing])
+                .await?
         {
             if matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat) {
                 let task_id = job.spec.map(|spec| spec.task_id).unwrap_or_default();
@@ -424,7 +439,7 @@ impl FinalPhase<'_> {
                 cancelled += 1;
             }
         }
-        for job in all(&mut client, &[pb::JobState::Suspended]).await? {
+        for job in list_all_jobs(&mut client, &[pb::JobState::Suspended]).await? {
             let recurs = matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat);
             let task_id = job.spec.map(|spec| spec.task_id).unwrap_or_default();
             let task = JobHandle { node_group: GROUP.into(), task_id, job_id: Some(job.job_id) };
@@ -452,16 +467,16 @@ impl FinalPhase<'_> {
                 pb::JobState::Executing,
                 pb::JobState::Suspended,
             ];
-            let live = all(&mut client, &states).await;
+            let live = list_all_jobs(&mut client, &states).await;
             match live {
                 Ok(live) if live.is_empty() => {
                     println!("  drained after {:.1?}", began.elapsed());
                     return Ok(Vec::new());
                 }
-                Ok(live) if began.elapsed() > DRAIN_PATIENCE => {
+                Ok(live) if began.elapsed() > DRAIN_TIMEOUT => {
                     return Ok(live.iter().map(|job| format!("{} {:?}", job.job_id, job.state())).collect());
                 }
-                Err(error) if began.elapsed() > DRAIN_PATIENCE => return Err(error),
+                Err(error) if began.elapsed() > DRAIN_TIMEOUT => return Err(error),
                 Ok(_) | Err(_) => sleep(POLL).await,
             }
         }
@@ -469,17 +484,17 @@ impl FinalPhase<'_> {
 
     /// Waits until the JobClients have acknowledged all feedback. Returns a description of the problem on a
     /// timeout.
-    async fn all_heard(&mut self) -> anyhow::Result<Option<String>> {
+    async fn await_feedback(&mut self) -> anyhow::Result<Option<String>> {
         let began = Instant::now();
         loop {
             let mut left = None;
             for node in &self.cluster.nodes {
                 let mut client = JobClientServiceClient::new(self.cluster.admin.channel(&node.name));
-                let asked = pb::ListFeedbackGroupsRequest { consistency: 0 };
-                if let Ok(Ok(answer)) =
-                    timeout(LIST_FEEDBACK_TIMEOUT, client.list_feedback_groups(asked)).await
+                let request = pb::ListFeedbackGroupsRequest { consistency: 0 };
+                if let Ok(Ok(response)) =
+                    timeout(LIST_FEEDBACK_TIMEOUT, client.list_feedback_groups(request)).await
                 {
-                    let groups = answer.into_inner().groups;
+                    let groups = response.into_inner().groups;
                     left = Some(
                         groups.iter().map(|group| group.pending + group.dead + group.dropped).sum::<u64>(),
                     );
@@ -491,9 +506,9 @@ impl FinalPhase<'_> {
                     println!("  all feedback was acknowledged after {:.1?}", began.elapsed());
                     return Ok(None);
                 }
-                left if began.elapsed() > DRAIN_PATIENCE => {
+                left if began.elapsed() > DRAIN_TIMEOUT => {
                     return Ok(Some(format!(
-                        "{left:?} feedback items are unacknowledged after {DRAIN_PATIENCE:?}"
+                        "{left:?} feedback items are unacknowledged after {DRAIN_TIMEOUT:?}"
                     )));
                 }
                 _ => sleep(POLL).await,
@@ -507,19 +522,19 @@ impl FinalPhase<'_> {
         let mut counts = Vec::new();
         for (number, node) in self.cluster.nodes.iter().enumerate() {
             let mut client = self.client(format!("{when}-{}", node.name), node);
-            let jobs = all(&mut client, &[]).await?;
+            let jobs = list_all_jobs(&mut client, &[]).await?;
             counts.push(jobs.len());
             for (at, job) in jobs.iter().enumerate() {
                 let recurs = matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat);
                 if recurs && at % self.cluster.nodes.len() == number {
-                    read_ledger(&mut client, job).await?;
+                    read_run_history(&mut client, job).await?;
                 }
             }
         }
         println!("  {when}: {counts:?} jobs read per node");
-        match digests(self.cluster, self.digests, when, AGREE_PATIENCE).await {
+        match digests(self.cluster, self.digests, when, AGREE_TIMEOUT).await {
             Ok(index) => {
-                self.tails.reach(index.unwrap_or(0), AGREE_PATIENCE).await;
+                self.exports.reach(index.unwrap_or(0), AGREE_TIMEOUT).await;
                 Ok(None)
             }
             Err(error) => Ok(Some(format!("{error:#}"))),
@@ -542,44 +557,50 @@ impl FinalPhase<'_> {
             node.start().await?;
         }
         open.stop(FaultOutcome::Installed, "");
-        let agreed = self.cluster.admin.agree(AGREE_PATIENCE).await?;
+        let agreed = self.cluster.admin.await_common_leader(AGREE_TIMEOUT).await?;
         println!("  restarted after a power loss; all nodes agree on the leader after {agreed:.1?}");
         Ok(())
     }
 }
 
-async fn all(client: &mut Client, states: &[pb::JobState]) -> anyhow::Result<Vec<pb::StoredJob>> {
+async fn list_all_jobs(client: &mut Client, states: &[pb::JobState]) -> anyhow::Result<Vec<pb::StoredJob>> {
     let mut request = pb::ListJobsRequest {
         states: states.iter().map(|state| (*state).into()).collect(),
         page_size: PAGE_ROWS,
         ..pb::ListJobsRequest::default()
     };
     let mut jobs = Vec::new();
+    let deadline = Instant::now() + PAGING_TIMEOUT;
     loop {
+        anyhow::ensure!(Instant::now() < deadline, "the list of jobs did not end within {PAGING_TIMEOUT:?}");
         match client.list(request.clone()).await {
-            CallOutcome::Answered { answer, .. } => {
-                jobs.extend(answer.jobs);
-                if answer.next_page_token.is_empty() {
+            CallOutcome::Acknowledged { response, .. } => {
+                jobs.extend(response.jobs);
+                if response.next_page_token.is_empty() {
                     return Ok(jobs);
                 }
-                request.page_token = answer.next_page_token;
+                request.page_token = response.next_page_token;
             }
-            CallOutcome::Refused(fault) | CallOutcome::Unknown(fault) => {
-                return Err(fault).context("cannot list all jobs");
+            CallOutcome::Rejected(error) | CallOutcome::Unknown(error) => {
+                return Err(error).context("cannot list all jobs");
             }
         }
     }
 }
 
-async fn read_ledger(client: &mut Client, job: &pb::StoredJob) -> anyhow::Result<()> {
+async fn read_run_history(client: &mut Client, job: &pb::StoredJob) -> anyhow::Result<()> {
     let task_id = job.spec.as_ref().map(|spec| spec.task_id.clone()).unwrap_or_default();
     let mut token = String::new();
+    let deadline = Instant::now() + PAGING_TIMEOUT;
     loop {
+        anyhow::ensure!(Instant::now() < deadline, "a run history did not end within {PAGING_TIMEOUT:?}");
         match client.runs(&task_id, &job.job_id, &token).await {
-            CallOutcome::Answered { answer, .. } if answer.next_page_token.is_empty() => return Ok(()),
-            CallOutcome::Answered { answer, .. } => token = answer.next_page_token,
-            CallOutcome::Refused(fault) | CallOutcome::Unknown(fault) => {
-                return Err(fault).context("cannot read a run history");
+            CallOutcome::Acknowledged { response, .. } if response.next_page_token.is_empty() => {
+                return Ok(());
+            }
+            CallOutcome::Acknowledged { response, .. } => token = response.next_page_token,
+            CallOutcome::Rejected(error) | CallOutcome::Unknown(error) => {
+                return Err(error).context("cannot read a run history");
             }
         }
     }
@@ -590,7 +611,7 @@ async fn version(binary: &Path) -> anyhow::Result<String> {
 }
 
 /// Returns the effective configuration, as the product prints it.
-async fn config(binary: &Path, settings: &[String]) -> anyhow::Result<String> {
+async fn effective_config(binary: &Path, settings: &[String]) -> anyhow::Result<String> {
     of_config(binary, &["show", "--effective"], settings).await
 }
 
@@ -598,33 +619,34 @@ async fn config_hash(binary: &Path, settings: &[String]) -> anyhow::Result<Strin
     Ok(of_config(binary, &["hash"], settings).await?.trim().to_owned())
 }
 
-async fn of_config(binary: &Path, verb: &[&str], settings: &[String]) -> anyhow::Result<String> {
-    let mut words = [&[text(binary), "config"], verb].concat();
-    settings.iter().for_each(|setting| words.extend(["--set", setting]));
-    crate::host::system_command::run(&words).await
+async fn of_config(binary: &Path, subcommand: &[&str], settings: &[String]) -> anyhow::Result<String> {
+    let mut command = [&[text(binary), "config"], subcommand].concat();
+    settings.iter().for_each(|setting| command.extend(["--set", setting]));
+    crate::host::system_command::run(&command).await
 }
 
 impl RunConfig {
     /// Returns the nemeses from `--nemesis` and `--fault`.
-    fn families(&self) -> Vec<Nemesis> {
-        let mut families = self.nemeses.clone();
-        for plan in &self.told {
-            if !families.contains(&plan.family) {
-                families.push(plan.family);
+    fn all_nemeses(&self) -> Vec<Nemesis> {
+        let mut nemeses = self.nemeses.clone();
+        for plan in &self.explicit_faults {
+            if !nemeses.contains(&plan.nemesis) {
+                nemeses.push(plan.nemesis);
             }
         }
-        families
+        nemeses
     }
 
     /// Returns the command that repeats this test run.
     pub(crate) fn rerun(&self) -> String {
-        let nemeses: Vec<String> = self.nemeses.iter().map(|family| family.name()).collect();
+        let nemeses: Vec<String> = self.nemeses.iter().map(|nemesis| nemesis.name()).collect();
         let env: String = self.env.iter().map(|(name, value)| format!(" --env {name}={value}")).collect();
-        let told: String = self.told.iter().map(|plan| format!(" --fault {plan}")).collect();
+        let explicit_faults: String =
+            self.explicit_faults.iter().map(|plan| format!(" --fault {plan}")).collect();
         let control =
             self.control.map_or_else(String::new, |control| format!(" --control {}", control.name()));
         format!(
-            "jst run --workload {}{} --seed {} --time {}{env}{told}{control}{}",
+            "jst run --workload {}{} --seed {} --time {}{env}{explicit_faults}{control}{}",
             self.workload.name(),
             if nemeses.is_empty() { String::new() } else { format!(" --nemesis {}", nemeses.join(",")) },
             self.seed,
@@ -636,12 +658,12 @@ impl RunConfig {
 
 /// Merges the records of all TaskTrackers and of all submitters into one file each, and sorts the faults by
 /// time.
-fn gather(kept: &Path) -> anyhow::Result<Vec<Fault>> {
-    gather_one::<Exec>(kept, "exec.jsonl", |line| line.t)?;
-    gather_one::<Save>(kept, "saves.jsonl", |line| line.t)?;
-    let mut faults = lines::<Fault>(&kept.join("nemesis.jsonl"))?;
+fn gather(run_dir: &Path) -> anyhow::Result<Vec<Fault>> {
+    gather_one::<Exec>(run_dir, "exec.jsonl", |line| line.t)?;
+    gather_one::<Save>(run_dir, "saves.jsonl", |line| line.t)?;
+    let mut faults = lines::<Fault>(&run_dir.join("nemesis.jsonl"))?;
     faults.sort_by_key(|line| line.t);
-    let record = Recorder::create(&kept.join("nemesis.jsonl"))?;
+    let record = Recorder::create(&run_dir.join("nemesis.jsonl"))?;
     for line in &faults {
         record.append(|_| line);
     }
@@ -651,19 +673,19 @@ fn gather(kept: &Path) -> anyhow::Result<Vec<Fault>> {
 
 /// Merges the hosts' files with this name in time order.
 fn gather_one<T: serde::Serialize + serde::de::DeserializeOwned>(
-    kept: &Path,
+    run_dir: &Path,
     name: &str,
     at: impl Fn(&T) -> u64,
 ) -> anyhow::Result<()> {
     let mut seen: Vec<T> = Vec::new();
-    for entry in fs::read_dir(kept.join("nodes"))? {
+    for entry in fs::read_dir(run_dir.join("nodes"))? {
         let path = entry?.path().join(name);
         if path.exists() {
             seen.extend(lines::<T>(&path)?);
         }
     }
     seen.sort_by_key(at);
-    let record = Recorder::create(&kept.join(name))?;
+    let record = Recorder::create(&run_dir.join(name))?;
     for line in &seen {
         record.append(|_| line);
     }
@@ -673,6 +695,6 @@ fn gather_one<T: serde::Serialize + serde::de::DeserializeOwned>(
 /// Reads a file of JSON lines. It skips incomplete lines, which a killed process can leave behind.
 pub(super) fn lines<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<Vec<T>> {
     let text = fs::read_to_string(path).with_context(|| path.display().to_string())?;
-    let whole = text.lines().filter(|line| line.ends_with('}'));
-    whole.map(|line| serde_json::from_str(line).with_context(|| line.to_owned())).collect()
+    let complete = text.lines().filter(|line| line.ends_with('}'));
+    complete.map(|line| serde_json::from_str(line).with_context(|| line.to_owned())).collect()
 }

@@ -13,14 +13,14 @@ use fastrand::Rng;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::commands::doctor::ask;
+use crate::commands::doctor::probe_nemeses;
 use crate::history::summary::Summary;
 use crate::host::timestamps::wall_text;
 use crate::nemesis::Nemesis;
 use crate::workload::Workload;
 
 /// The number of nemeses per test run.
-const FAMILIES: std::ops::RangeInclusive<usize> = 3..=5;
+const NEMESES_PER_RUN: std::ops::RangeInclusive<usize> = 3..=5;
 
 /// The header of the summary table.
 const HEAD: &str = "| began | commit | runs | operations | faults | verdicts |\n|---|---|---|---|---|---|\n";
@@ -73,9 +73,9 @@ struct SoakTotals {
     valid: u64,
     invalid: Vec<String>,
     unknown: Vec<String>,
-    figures: Summary,
+    summary: Summary,
     /// The number of test runs in which each nemesis was active.
-    families: BTreeMap<String, u64>,
+    nemeses: BTreeMap<String, u64>,
 }
 
 /// The result of one test run.
@@ -83,9 +83,9 @@ struct SoakRunResult {
     name: String,
     dir: PathBuf,
     verdict: Verdict,
-    families: Vec<Nemesis>,
+    nemeses: Vec<Nemesis>,
     /// `None` if the test run did not complete.
-    figures: Option<Summary>,
+    summary: Option<Summary>,
 }
 
 impl SoakArgs {
@@ -99,15 +99,15 @@ impl SoakArgs {
         let started_at = wall_text();
         let mut total = SoakTotals::default();
         let mut seed = self.seed;
-        let mut under_way = JoinSet::new();
+        let mut in_flight = JoinSet::new();
         loop {
             let time_is_left = began.elapsed() < Duration::from_secs_f64(self.hours * 3600.0)
                 && self.runs.is_none_or(|runs| seed - self.seed < runs);
-            if time_is_left && under_way.len() < self.jobs.max(1) {
-                let order = draw(seed, self.workload, &mut deck);
-                under_way.spawn(self.one(binary, seed, order)?);
+            if time_is_left && in_flight.len() < self.jobs.max(1) {
+                let run = plan_run(seed, self.workload, &mut deck);
+                in_flight.spawn(self.one(binary, seed, run)?);
                 seed += 1;
-            } else if let Some(ended) = under_way.join_next().await {
+            } else if let Some(ended) = in_flight.join_next().await {
                 self.count(ended??, &mut total)?;
             } else {
                 break;
@@ -116,19 +116,20 @@ impl SoakArgs {
         let row = self.row(&started_at, seed, &total);
         println!("{row}");
         append(&self.results, &row)?;
-        bars(&total).iter().for_each(|bar| println!("{bar}"));
+        targets(&total).iter().for_each(|target| println!("{target}"));
         Ok(total.invalid.is_empty() && total.unknown.is_empty())
     }
 
     async fn allowed(&self) -> anyhow::Result<Vec<Nemesis>> {
-        let wanted = if self.nemesis.is_empty() { Nemesis::of_the_shipped() } else { self.nemesis.clone() };
-        let findings = ask(wanted.clone()).await?;
+        let wanted =
+            if self.nemesis.is_empty() { Nemesis::for_shipped_binary() } else { self.nemesis.clone() };
+        let findings = probe_nemeses(wanted.clone()).await?;
         for finding in findings.iter().filter(|finding| finding.problem.is_some()) {
-            println!("skipped: {}", finding.family.name());
+            println!("skipped: {}", finding.nemesis.name());
         }
         let allowed =
-            findings.iter().filter(|finding| finding.problem.is_none()).map(|finding| finding.family);
-        let allowed: Vec<Nemesis> = allowed.filter(|family| wanted.contains(family)).collect();
+            findings.iter().filter(|finding| finding.problem.is_none()).map(|finding| finding.nemesis);
+        let allowed: Vec<Nemesis> = allowed.filter(|nemesis| wanted.contains(nemesis)).collect();
         anyhow::ensure!(!allowed.is_empty(), "this host supports none of the nemeses; see jst doctor");
         Ok(allowed)
     }
@@ -138,38 +139,38 @@ impl SoakArgs {
         &self,
         binary: &Path,
         seed: u64,
-        order: PlannedRun,
+        run: PlannedRun,
     ) -> anyhow::Result<impl Future<Output = anyhow::Result<SoakRunResult>> + use<>> {
-        let name = format!("{}-{seed}", order.workload.name());
+        let name = format!("{}-{seed}", run.workload.name());
         let dir = self.dir.join(&name);
-        let families: Vec<String> = order.families.iter().map(|family| family.name()).collect();
+        let nemeses: Vec<String> = run.nemeses.iter().map(|nemesis| nemesis.name()).collect();
         let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
         let mut command = tokio::process::Command::new(program);
-        command.args(["run", "--workload", &order.workload.name()]);
-        if !families.is_empty() {
-            command.args(["--nemesis", &families.join(",")]);
+        command.args(["run", "--workload", &run.workload.name()]);
+        if !nemeses.is_empty() {
+            command.args(["--nemesis", &nemeses.join(",")]);
         }
         command.args(["--seed", &seed.to_string(), "--time", &self.time.to_string()]);
         command.arg("--binary").arg(binary).arg("--dir").arg(&dir).kill_on_drop(true);
         Ok(async move {
             let verdict = verdict(command.status().await?);
-            let figures = Summary::read(&dir).ok();
-            Ok(SoakRunResult { name, dir, verdict, families: order.families, figures })
+            let summary = Summary::read(&dir).ok();
+            Ok(SoakRunResult { name, dir, verdict, nemeses: run.nemeses, summary })
         })
     }
 
     fn count(&self, outcome: SoakRunResult, total: &mut SoakTotals) -> anyhow::Result<()> {
-        let SoakRunResult { name, dir, verdict, families, figures } = outcome;
+        let SoakRunResult { name, dir, verdict, nemeses, summary } = outcome;
         total.runs += 1;
         // Without a summary, the test run may never have been checked.
-        let Some(figures) = figures else {
+        let Some(summary) = summary else {
             total.unknown.push(name);
             return Ok(());
         };
-        for family in families.iter().filter(|family| came_about(**family, &figures)) {
-            *total.families.entry(family.name()).or_default() += 1;
+        for nemesis in nemeses.iter().filter(|nemesis| was_active(**nemesis, &summary)) {
+            *total.nemeses.entry(nemesis.name()).or_default() += 1;
         }
-        total.figures.add(figures);
+        total.summary.add(summary);
         match verdict {
             Verdict::Valid => {
                 total.valid += 1;
@@ -184,24 +185,24 @@ impl SoakArgs {
     }
 
     fn row(&self, started_at: &str, next_seed: u64, total: &SoakTotals) -> String {
-        let SoakTotals { runs, valid, invalid, unknown, figures, .. } = total;
+        let SoakTotals { runs, valid, invalid, unknown, summary, .. } = total;
         format!(
             "| {started_at} | {}, configuration {} | {runs} × {} s, seeds {} to {} | {} acknowledged, \
              including {} writes, {} resent after a client kill, {} rejected, {} unknown | {} power \
              losses, {} leader kills: {} | {valid} valid, {} invalid{}, {} unknown{} |",
             self.commit,
-            figures.config_hash,
+            summary.config_hash,
             self.time,
             self.seed,
             next_seed.saturating_sub(1),
-            figures.answered,
-            figures.changes,
-            figures.inherited,
-            figures.refused,
-            figures.unknown,
-            figures.power_cuts(),
-            figures.leader_kills(),
-            figures.faults_text(),
+            summary.acknowledged,
+            summary.changes,
+            summary.resent,
+            summary.rejected,
+            summary.unknown,
+            summary.power_cuts(),
+            summary.leader_kills(),
+            summary.faults_text(),
             invalid.len(),
             listed(invalid),
             unknown.len(),
@@ -214,7 +215,7 @@ impl SoakArgs {
 #[derive(Debug)]
 pub(crate) struct PlannedRun {
     pub(crate) workload: Workload,
-    pub(crate) families: Vec<Nemesis>,
+    pub(crate) nemeses: Vec<Nemesis>,
 }
 
 /// Deals nemeses like shuffled cards, so that all are used equally often. The first seed of the soak test
@@ -234,7 +235,7 @@ impl NemesisDeck {
     /// Adds distinct nemeses to `taken` until it has `count` of them.
     fn deal(&mut self, count: usize, taken: &mut Vec<Nemesis>) {
         while taken.len() < count.min(self.all.len()) {
-            match self.left.iter().rposition(|family| !taken.contains(family)) {
+            match self.left.iter().rposition(|nemesis| !taken.contains(nemesis)) {
                 Some(i) => taken.push(self.left.remove(i)),
                 None => {
                     let mut fresh = self.all.clone();
@@ -249,51 +250,51 @@ impl NemesisDeck {
 
 /// Chooses the workloads in round-robin order. Each gets its required nemeses, leader kills and some nemeses
 /// from the deck. A flood gets no faults, because it is compared with a baseline.
-pub(crate) fn draw(seed: u64, only: Option<Workload>, deck: &mut NemesisDeck) -> PlannedRun {
+pub(crate) fn plan_run(seed: u64, only: Option<Workload>, deck: &mut NemesisDeck) -> PlannedRun {
     let turn = usize::try_from(seed % Workload::SOAKED.len() as u64).expect("a small number");
     let workload = only.unwrap_or(Workload::SOAKED[turn]);
     if workload.floods() {
-        return PlannedRun { workload, families: Vec::new() };
+        return PlannedRun { workload, nemeses: Vec::new() };
     }
     let mut rng = Rng::with_seed(seed);
-    let wanted = workload.must_have().iter().chain(&[Nemesis::Kill]).copied();
-    let mut families: Vec<Nemesis> = wanted.filter(|family| deck.all.contains(family)).collect();
-    deck.deal(rng.usize(FAMILIES), &mut families);
-    PlannedRun { workload, families }
+    let wanted = workload.required_nemeses().iter().chain(&[Nemesis::Kill]).copied();
+    let mut nemeses: Vec<Nemesis> = wanted.filter(|nemesis| deck.all.contains(nemesis)).collect();
+    deck.deal(rng.usize(NEMESES_PER_RUN), &mut nemeses);
+    PlannedRun { workload, nemeses }
 }
 
 /// Returns whether a nemesis was active. One that only changes settings always is. Others may have run out of
 /// time or failed.
-fn came_about(family: Nemesis, figures: &Summary) -> bool {
-    let name = family.name();
+fn was_active(nemesis: Nemesis, summary: &Summary) -> bool {
+    let name = nemesis.name();
     let of = format!("{name} of ");
-    family.lane().is_none() || figures.faults.keys().any(|kind| *kind == name || kind.starts_with(&of))
+    nemesis.track().is_none() || summary.faults.keys().any(|kind| *kind == name || kind.starts_with(&of))
 }
 
 /// Describes the coverage targets of a soak test, and whether each was met.
-fn bars(total: &SoakTotals) -> Vec<String> {
-    let fewest = Nemesis::of_the_shipped()
+fn targets(total: &SoakTotals) -> Vec<String> {
+    let fewest = Nemesis::for_shipped_binary()
         .iter()
-        .map(|family| (total.families.get(&family.name()).copied().unwrap_or(0), family.name()))
+        .map(|nemesis| (total.nemeses.get(&nemesis.name()).copied().unwrap_or(0), nemesis.name()))
         .min();
     let (fewest, which) = fewest.unwrap_or_default();
-    let bars = [
+    let targets = [
         ("valid runs".to_owned(), total.valid, 60),
-        ("power losses".to_owned(), total.figures.power_cuts(), 60),
-        ("leader kills".to_owned(), total.figures.leader_kills(), 150),
-        ("operations acknowledged".to_owned(), total.figures.answered, 300_000),
+        ("power losses".to_owned(), total.summary.power_cuts(), 60),
+        ("leader kills".to_owned(), total.summary.leader_kills(), 150),
+        ("operations acknowledged".to_owned(), total.summary.acknowledged, 300_000),
         (format!("runs of the rarest nemesis, {which}"), fewest, 5),
     ];
-    let mut told: Vec<String> = bars
+    let mut lines: Vec<String> = targets
         .into_iter()
-        .map(|(what, is, least)| {
-            let word = if is >= least { "met" } else { "NOT MET" };
-            format!("target {word}: {is} {what}, at least {least}")
+        .map(|(label, actual, minimum)| {
+            let status = if actual >= minimum { "met" } else { "NOT MET" };
+            format!("target {status}: {actual} {label}, at least {minimum}")
         })
         .collect();
-    let well = total.invalid.is_empty() && total.unknown.is_empty();
-    told.push(format!("target {}: all runs valid", if well { "met" } else { "NOT MET" }));
-    told
+    let all_valid = total.invalid.is_empty() && total.unknown.is_empty();
+    lines.push(format!("target {}: all runs valid", if all_valid { "met" } else { "NOT MET" }));
+    lines
 }
 
 enum Verdict {
@@ -331,26 +332,26 @@ mod tests {
     use crate::generator::schedule::{FaultTarget, schedule};
 
     #[test]
-    fn in_six_rounds_every_workload_and_every_family_has_its_turns_and_a_seed_always_draws_the_same() {
+    fn six_rounds_cover_every_workload_and_nemesis_deterministically() {
         let runs = 6 * Workload::SOAKED.len() as u64;
         for first in [1, 1000, 77_777] {
             let drawn = || {
                 let mut deck = NemesisDeck::of(first, Nemesis::ALL.to_vec());
-                (first..first + runs).map(|seed| draw(seed, None, &mut deck)).collect::<Vec<PlannedRun>>()
+                (first..first + runs).map(|seed| plan_run(seed, None, &mut deck)).collect::<Vec<PlannedRun>>()
             };
-            let orders = drawn();
+            let planned_runs = drawn();
             for workload in Workload::SOAKED {
-                assert!(orders.iter().filter(|order| order.workload == workload).count() >= 6);
+                assert!(planned_runs.iter().filter(|run| run.workload == workload).count() >= 6);
             }
-            for order in &orders {
-                assert!(FAMILIES.contains(&order.families.len()), "{order:?}");
-                assert!(order.families.contains(&Nemesis::Kill), "{order:?}");
+            for run in &planned_runs {
+                assert!(NEMESES_PER_RUN.contains(&run.nemeses.len()), "{run:?}");
+                assert!(run.nemeses.contains(&Nemesis::Kill), "{run:?}");
             }
-            for family in Nemesis::ALL {
-                let runs = orders.iter().filter(|order| order.families.contains(family)).count();
-                assert!(runs >= 6, "first seed {first}: {family:?} in {runs} runs");
+            for nemesis in Nemesis::ALL {
+                let runs = planned_runs.iter().filter(|run| run.nemeses.contains(nemesis)).count();
+                assert!(runs >= 6, "first seed {first}: {nemesis:?} in {runs} runs");
             }
-            assert_eq!(format!("{:?}", drawn()), format!("{orders:?}"));
+            assert_eq!(format!("{:?}", drawn()), format!("{planned_runs:?}"));
         }
     }
 
@@ -358,11 +359,11 @@ mod tests {
     fn sixty_runs_of_forty_seconds_kill_enough_leaders() {
         let mut deck = NemesisDeck::of(1, Nemesis::ALL.to_vec());
         let planned = (1..=60).flat_map(|seed| {
-            let order = draw(seed, None, &mut deck);
-            schedule(seed, &order.families, Duration::from_secs(40))
+            let run = plan_run(seed, None, &mut deck);
+            schedule(seed, &run.nemeses, Duration::from_secs(40))
         });
         let kills = planned.filter(|plan| {
-            plan.family == Nemesis::Kill && matches!(plan.aim, FaultTarget::Leader | FaultTarget::All)
+            plan.nemesis == Nemesis::Kill && matches!(plan.aim, FaultTarget::Leader | FaultTarget::All)
         });
         let kills = kills.count();
         println!("{kills} leader kills are planned");
@@ -370,21 +371,21 @@ mod tests {
     }
 
     #[test]
-    fn a_soak_says_which_bars_it_met() {
-        let figures = Summary { answered: 300_000, ..Summary::default() };
+    fn soak_reports_which_targets_it_met() {
+        let summary = Summary { acknowledged: 300_000, ..Summary::default() };
         let total = SoakTotals {
             runs: 60,
             valid: 59,
             invalid: vec!["cron-7".into()],
-            figures,
+            summary,
             ..SoakTotals::default()
         };
-        let told = bars(&total);
-        assert!(told.contains(&"target NOT MET: 59 valid runs, at least 60".to_owned()), "{told:?}");
+        let lines = targets(&total);
+        assert!(lines.contains(&"target NOT MET: 59 valid runs, at least 60".to_owned()), "{lines:?}");
         assert!(
-            told.contains(&"target met: 300000 operations acknowledged, at least 300000".to_owned()),
-            "{told:?}"
+            lines.contains(&"target met: 300000 operations acknowledged, at least 300000".to_owned()),
+            "{lines:?}"
         );
-        assert!(told.contains(&"target NOT MET: all runs valid".to_owned()), "{told:?}");
+        assert!(lines.contains(&"target NOT MET: all runs valid".to_owned()), "{lines:?}");
     }
 }

@@ -53,10 +53,10 @@ impl TestSubmitter {
             let file = Mutex::new(file.with_context(|| self.saves.display().to_string())?);
             let options = FailStoreOptions::at(self.fail_store).save_after(SAVE_AFTER);
             let client = JobClient::builder().addresses(self.addresses).fail_store(options).open()?;
-            let book = Arc::new(SaveRecorder { client: self.client, file });
+            let recorder = Arc::new(SaveRecorder { client: self.client, file });
             let mut callers = tokio::task::JoinSet::new();
             for caller in 0..CALLERS {
-                callers.spawn(call(client.clone(), Arc::clone(&book), caller));
+                callers.spawn(call(client.clone(), Arc::clone(&recorder), caller));
             }
             raftsman::shutdown_signal().await;
             // Submissions in flight get no result, and may or may not be applied.
@@ -70,17 +70,17 @@ impl TestSubmitter {
     }
 }
 
-async fn call(client: JobClient, book: Arc<SaveRecorder>, caller: usize) {
+async fn call(client: JobClient, recorder: Arc<SaveRecorder>, caller: usize) {
     for n in 0_u64.. {
-        let task_id = format!("s{}-{}-{caller}-{n}", book.client, std::process::id());
+        let task_id = format!("s{}-{}-{caller}-{n}", recorder.client, std::process::id());
         let job = job(task_id.clone(), Kind::Sleep, JobBehavior { ms: fastrand::u64(0..60), failures: 0 });
-        book.write(&task_id, SaveEvent::Invoke, to_json(&job), None);
+        recorder.write(&task_id, SaveEvent::Invoke, to_json(&job), None);
         let (ev, err) = match client.submit_job(job).await {
             Ok(job) if job.outcome() == SubmitOutcome::SavedLocally => (SaveEvent::Saved, None),
             Ok(_) => (SaveEvent::Committed, None),
             Err(error) => (SaveEvent::Failed, Some(error.to_string())),
         };
-        book.write(&task_id, ev, serde_json::Value::Null, err);
+        recorder.write(&task_id, ev, serde_json::Value::Null, err);
         sleep(Duration::from_millis(fastrand::u64(0..2 * GAP_MS))).await;
     }
 }

@@ -62,7 +62,7 @@ impl TestTracker {
         runtime.block_on(async {
             let file = OpenOptions::new().create(true).append(true).open(&self.exec);
             let file = file.with_context(|| self.exec.display().to_string())?;
-            let witness = Arc::new(ExecRecorder { tracker: self.identity.clone(), file: Mutex::new(file) });
+            let recorder = Arc::new(ExecRecorder { tracker: self.identity.clone(), file: Mutex::new(file) });
             let store = FencedStoreClient::at(self.effects);
             let labels = labels_of(&self.identity);
             let mut builder = TaskTracker::builder(self.group)
@@ -72,7 +72,7 @@ impl TestTracker {
                 .concurrency(self.concurrency)
                 .drain_timeout(DRAIN);
             for kind in Kind::ALL {
-                let runner = Runner { kind, witness: Arc::clone(&witness), store: store.clone() };
+                let runner = Runner { kind, recorder: Arc::clone(&recorder), store: store.clone() };
                 builder = builder.register_raw(kind.name(), runner);
             }
             if self.workflows {
@@ -94,7 +94,7 @@ struct ExecRecorder {
 }
 
 impl ExecRecorder {
-    fn saw(&self, context: &JobContext, ev: ExecEvent) {
+    fn record(&self, context: &JobContext, ev: ExecEvent) {
         let planned = context.planned_time();
         let mut file = self.file.lock().expect("no thread panics while it writes a line");
         let line = Exec {
@@ -119,7 +119,7 @@ impl ExecRecorder {
 #[derive(Clone)]
 struct Runner {
     kind: Kind,
-    witness: Arc<ExecRecorder>,
+    recorder: Arc<ExecRecorder>,
     store: FencedStoreClient,
 }
 
@@ -127,13 +127,17 @@ impl RawRunner for Runner {
     fn run_raw(&self, context: JobContext, payload: Bytes) -> RawRun<'_> {
         let runner = self.clone();
         Box::pin(async move {
-            runner.witness.saw(&context, ExecEvent::Begin);
+            runner.recorder.record(&context, ExecEvent::Begin);
             let work: JobBehavior =
                 serde_json::from_slice(&payload).map_err(|error| JobError::fail(error.to_string()))?;
             match runner.kind {
                 // The SDK drops a future that ignores an interrupt, but it cannot drop a separate task.
-                Kind::Stubborn => tokio::spawn(async move { runner.disobey(&context, work).await }).await?,
-                Kind::Sleep | Kind::Fail | Kind::Effect | Kind::Poison => runner.obey(&context, work).await,
+                Kind::Stubborn => {
+                    tokio::spawn(async move { runner.run_ignoring_interrupts(&context, work).await }).await?
+                }
+                Kind::Sleep | Kind::Fail | Kind::Effect | Kind::Poison => {
+                    runner.run_until_interrupted(&context, work).await
+                }
             }
         })
     }
@@ -141,22 +145,22 @@ impl RawRunner for Runner {
 
 impl Runner {
     /// Runs the job until it finishes or is interrupted.
-    async fn obey(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
+    async fn run_until_interrupted(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
         tokio::select! {
             done = self.work(context, work) => done,
             () = context.cancelled() => {
-                self.witness.saw(context, ExecEvent::Interrupted);
+                self.recorder.record(context, ExecEvent::Interrupted);
                 Err(JobError::Cancelled.into())
             }
         }
     }
 
     /// Records an interrupt, but runs the job to its end.
-    async fn disobey(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
+    async fn run_ignoring_interrupts(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
         let mut working = std::pin::pin!(self.work(context, work));
         tokio::select! {
             done = &mut working => return done,
-            () = context.cancelled() => self.witness.saw(context, ExecEvent::Interrupted),
+            () = context.cancelled() => self.recorder.record(context, ExecEvent::Interrupted),
         }
         working.await
     }
@@ -170,7 +174,7 @@ impl Runner {
             }
             Kind::Sleep | Kind::Fail => sleep(Duration::from_millis(work.ms)).await,
         }
-        self.witness.saw(context, ExecEvent::End);
+        self.recorder.record(context, ExecEvent::End);
         if context.attempt() <= work.failures {
             anyhow::bail!("attempt {} fails; {} failures are planned", context.attempt(), work.failures);
         }
@@ -188,7 +192,7 @@ impl Runner {
         loop {
             let accepted = self.store.write(&write).await?;
             if !accepted && self.kind == Kind::Effect {
-                self.witness.saw(context, ExecEvent::End);
+                self.recorder.record(context, ExecEvent::End);
                 return Err(JobError::fail("a newer execution has written to the store"));
             }
             if Instant::now() >= end {
@@ -196,7 +200,7 @@ impl Runner {
             }
             sleep(WRITE_EVERY.min(end.saturating_duration_since(Instant::now()))).await;
         }
-        self.witness.saw(context, ExecEvent::End);
+        self.recorder.record(context, ExecEvent::End);
         Ok(Bytes::new())
     }
 }

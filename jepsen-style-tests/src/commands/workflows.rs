@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use crate::checker::Verdict;
 use crate::cluster::jobtracker::Options;
 use crate::cluster::topology::{Cluster, TRACKERS};
-use crate::commands::check::{table_row, word};
+use crate::commands::check::{table_row, verdict_name};
 use crate::commands::doctor::is_root;
 use crate::commands::run::{allowed, empty, lines, node_environment, node_settings};
 use crate::generator::schedule::{PlannedFault, schedule};
@@ -97,7 +97,7 @@ impl WorkflowsArgs {
         let dir = fs::canonicalize(dir)?;
         let evidence = self.record(binary, seed, &dir).await?;
         fs::write(dir.join(EVIDENCE_FILE), serde_json::to_vec(&evidence)?)?;
-        judge(&dir)
+        check_directory(&dir)
     }
 
     async fn record(&self, binary: &Path, seed: u64, dir: &Path) -> anyhow::Result<WorkflowEvidence> {
@@ -106,14 +106,14 @@ impl WorkflowsArgs {
         if faults.is_empty() {
             faults = schedule(seed, &nemeses, time);
         }
-        faults.retain(|fault| nemeses.contains(&fault.family));
+        faults.retain(|fault| nemeses.contains(&fault.nemesis));
         fs::write(
             dir.join("schedule.txt"),
             faults.iter().map(|fault| format!("{fault}\n")).collect::<String>(),
         )?;
 
         let sandbox = Sandbox::take()?;
-        let (stalls, started) = (StallDetector::sing()?, Instant::now());
+        let (stalls, started) = (StallDetector::start()?, Instant::now());
         let options = options(binary, seed, &nemeses)?;
         // No step writes to the fenced store, so nothing has to listen on its socket.
         let cluster = Cluster::boot(&sandbox, dir, &options, sandbox.dir().join("effects")).await?;
@@ -127,10 +127,10 @@ impl WorkflowsArgs {
 
         let phase = watch::Sender::new(Phase::Submitting);
         let clients = self.start_clients(&cluster, seed, &phase);
-        nemesis::play(&cluster, &faults, time).await;
+        nemesis::run(&cluster, &faults, time).await;
         phase.send_replace(Phase::Draining);
         cluster.heal().await?;
-        cluster.admin.agree(AGREE_TIMEOUT).await?;
+        cluster.admin.await_common_leader(AGREE_TIMEOUT).await?;
         let cases = drain(clients, &phase).await;
 
         let digest_record = Recorder::create(&dir.join("digests.jsonl"))?;
@@ -145,13 +145,13 @@ impl WorkflowsArgs {
         let mut summary = Summary::default();
         summary.count(&lines::<Fault>(&dir.join("nemesis.jsonl"))?);
         println!("  {:.1?} in total; faults: {}", started.elapsed(), summary.faults_text());
-        summary.wrong.extend(compared.err().map(|error| format!("{error:#}")));
+        summary.problems.extend(compared.err().map(|error| format!("{error:#}")));
         Ok(WorkflowEvidence {
             workloads: self.workload.clone(),
             cases,
             observations: observations(dir)?,
             log: self.log_events(dir)?,
-            cluster_problems: summary.wrong,
+            cluster_problems: summary.problems,
             // As for the other workloads, the limit is 5% of the test run.
             was_overloaded: Duration::from_millis(stalls.stalled_ms()) > started.elapsed() / 20,
         })
@@ -175,7 +175,7 @@ impl WorkflowsArgs {
     /// Returns the requested nemeses that this host supports.
     async fn supported_nemeses(&self) -> anyhow::Result<Vec<Nemesis>> {
         let mut requested = self.nemesis.clone();
-        requested.extend(self.fault.iter().map(|fault| fault.family));
+        requested.extend(self.fault.iter().map(|fault| fault.nemesis));
         if requested.is_empty() {
             requested = DEFAULT_NEMESES.to_vec();
         }
@@ -186,7 +186,7 @@ impl WorkflowsArgs {
         }
         let (supported, skipped) = allowed(&requested, None).await?;
         for probe in skipped {
-            println!("  {} SKIPPED: {}", probe.family.name(), probe.problem.unwrap_or_default());
+            println!("  {} SKIPPED: {}", probe.nemesis.name(), probe.problem.unwrap_or_default());
         }
         anyhow::ensure!(!supported.is_empty(), "this host supports none of the nemeses; see jst doctor");
         Ok(supported)
@@ -217,7 +217,7 @@ impl WorkflowsArgs {
 ///
 /// # Errors
 /// If the evidence cannot be read.
-pub(crate) fn judge(dir: &Path) -> anyhow::Result<Verdict> {
+pub(crate) fn check_directory(dir: &Path) -> anyhow::Result<Verdict> {
     let path = dir.join(EVIDENCE_FILE);
     let context = || format!("reading {}", path.display());
     let evidence: WorkflowEvidence =
@@ -227,7 +227,7 @@ pub(crate) fn judge(dir: &Path) -> anyhow::Result<Verdict> {
         print!("{}", table_row(id, name, finding));
     }
     let verdict = Verdict::combine(findings.iter().map(|(_, _, finding)| finding.verdict()));
-    println!("verdict: {}", word(verdict));
+    println!("verdict: {}", verdict_name(verdict));
     Ok(verdict)
 }
 

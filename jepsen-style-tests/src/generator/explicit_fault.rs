@@ -14,16 +14,16 @@ impl FromStr for PlannedFault {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> anyhow::Result<PlannedFault> {
-        let (family, rest) = text.split_once(':').unwrap_or((text, ""));
-        let family = <Nemesis as clap::ValueEnum>::from_str(family, false);
-        let family = family.map_err(|_| anyhow::anyhow!("{text}: unknown nemesis"))?;
+        let (nemesis, rest) = text.split_once(':').unwrap_or((text, ""));
+        let nemesis = <Nemesis as clap::ValueEnum>::from_str(nemesis, false);
+        let nemesis = nemesis.map_err(|_| anyhow::anyhow!("{text}: unknown nemesis"))?;
         anyhow::ensure!(
-            family.lane().is_some(),
+            nemesis.track().is_some(),
             "{text}: this nemesis applies to the whole test run; use --nemesis"
         );
         let aim = FaultTarget::Leader;
         let mut plan =
-            PlannedFault { family, at: Duration::ZERO, hold: Duration::ZERO, aim, variant: 0, measure: 0 };
+            PlannedFault { nemesis, at: Duration::ZERO, hold: Duration::ZERO, aim, variant: 0, measure: 0 };
         for pair in rest.split(',').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair
                 .split_once('=')
@@ -57,14 +57,14 @@ impl FromStr for PlannedFault {
 
 impl fmt::Display for PlannedFault {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let PlannedFault { family, at, hold, aim, variant, measure } = self;
+        let PlannedFault { nemesis, at, hold, aim, variant, measure } = self;
         let aim = match aim {
             FaultTarget::Leader => "leader".to_owned(),
             FaultTarget::All => "all".to_owned(),
             FaultTarget::One(number) => number.to_string(),
         };
-        let (family, at, hold) = (family.name(), at.as_millis(), hold.as_millis());
-        write!(out, "{family}:at={at},hold={hold},aim={aim},variant={variant},measure={measure}")
+        let (nemesis, at, hold) = (nemesis.name(), at.as_millis(), hold.as_millis());
+        write!(out, "{nemesis}:at={at},hold={hold},aim={aim},variant={variant},measure={measure}")
     }
 }
 
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_told_fault_is_written_as_it_is_read() {
+    fn explicit_fault_round_trips() {
         let text = "tracker-cut:at=4000,hold=5500,aim=2,variant=1,measure=3";
         assert_eq!(text.parse::<PlannedFault>().unwrap().to_string(), text);
         let short: PlannedFault = "kill:at=5".parse().unwrap();
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_refused() {
+    fn invalid_faults_are_rejected() {
         for wrong in ["nothing", "snapshot", "kill:at", "kill:at=soon", "kill:aim=3", "kill:speed=1"] {
             assert!(wrong.parse::<PlannedFault>().is_err(), "{wrong}");
         }

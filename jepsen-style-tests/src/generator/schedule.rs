@@ -33,7 +33,7 @@ pub(crate) enum FaultTarget {
 /// One fault in the schedule.
 #[derive(Clone, Debug)]
 pub(crate) struct PlannedFault {
-    pub(crate) family: Nemesis,
+    pub(crate) nemesis: Nemesis,
     pub(crate) at: Duration,
     pub(crate) hold: Duration,
     pub(crate) aim: FaultTarget,
@@ -58,41 +58,41 @@ impl FaultTrack {
 }
 
 /// Returns the faults of one test run, in time order.
-pub(crate) fn schedule(seed: u64, families: &[Nemesis], time: Duration) -> Vec<PlannedFault> {
+pub(crate) fn schedule(seed: u64, nemeses: &[Nemesis], time: Duration) -> Vec<PlannedFault> {
     let mut plans = Vec::new();
-    for (number, lane) in FaultTrack::ALL.into_iter().enumerate() {
-        let mine: Vec<Nemesis> =
-            families.iter().copied().filter(|family| family.lane() == Some(lane)).collect();
-        if !mine.is_empty() {
+    for (number, track) in FaultTrack::ALL.into_iter().enumerate() {
+        let on_track: Vec<Nemesis> =
+            nemeses.iter().copied().filter(|nemesis| nemesis.track() == Some(track)).collect();
+        if !on_track.is_empty() {
             let mut rng = Rng::with_seed(seed.wrapping_mul(31).wrapping_add(number as u64));
-            plans.extend(one_lane(&mut rng, &mine, time));
+            plans.extend(schedule_track(&mut rng, &on_track, time));
         }
     }
     plans.sort_by_key(|plan| plan.at);
     plans
 }
 
-fn one_lane(rng: &mut Rng, families: &[Nemesis], time: Duration) -> Vec<PlannedFault> {
+fn schedule_track(rng: &mut Rng, nemeses: &[Nemesis], time: Duration) -> Vec<PlannedFault> {
     let mut plans = Vec::new();
     let mut at = FIRST + gap(rng);
     // Use each nemesis once before choosing at random, so that even a short test run has them all.
-    let mut order: Vec<Nemesis> = families.to_vec();
+    let mut order: Vec<Nemesis> = nemeses.to_vec();
     rng.shuffle(&mut order);
     while at < time {
-        let family = order.pop().unwrap_or_else(|| {
-            let kill = families.contains(&Nemesis::Kill) && rng.u8(..10) < KILLS;
-            if kill { Nemesis::Kill } else { families[rng.usize(..families.len())] }
+        let nemesis = order.pop().unwrap_or_else(|| {
+            let kill = nemeses.contains(&Nemesis::Kill) && rng.u8(..10) < KILLS;
+            if kill { Nemesis::Kill } else { nemeses[rng.usize(..nemeses.len())] }
         });
-        let (shortest, longest) = family.hold_ms();
+        let (shortest, longest) = nemesis.hold_ms();
         let hold = Duration::from_millis(rng.u64(shortest..=longest));
         let aim = match rng.u8(..10) {
             0..=5 => FaultTarget::Leader,
-            7.. if family == Nemesis::Kill => FaultTarget::Leader,
-            6 if family.may_hit_all() => FaultTarget::All,
+            7.. if nemesis == Nemesis::Kill => FaultTarget::Leader,
+            6 if nemesis.may_hit_all() => FaultTarget::All,
             _ => FaultTarget::One(rng.usize(..3)),
         };
         let plan =
-            PlannedFault { family, at, hold, aim, variant: rng.usize(..1000), measure: rng.u32(..100) };
+            PlannedFault { nemesis, at, hold, aim, variant: rng.usize(..1000), measure: rng.u32(..100) };
         at += hold + gap(rng);
         plans.push(plan);
     }
@@ -109,22 +109,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_gives_the_same_faults_and_another_one_gives_others() {
+    fn seed_determines_the_schedule() {
         let of = |seed| format!("{:?}", schedule(seed, Nemesis::ALL, Duration::from_secs(60)));
         assert_eq!(of(7), of(7));
         assert_ne!(of(7), of(8));
     }
 
     #[test]
-    fn faults_of_one_lane_do_not_overlap_and_each_family_comes_in_a_long_run() {
+    fn long_schedule_has_every_nemesis_and_no_overlap_within_a_track() {
         let plans = schedule(3, Nemesis::ALL, Duration::from_secs(3600));
-        for lane in FaultTrack::ALL {
-            let mine: Vec<&PlannedFault> =
-                plans.iter().filter(|plan| plan.family.lane() == Some(lane)).collect();
-            assert!(mine.windows(2).all(|pair| pair[0].at + pair[0].hold <= pair[1].at));
+        for track in FaultTrack::ALL {
+            let on_track: Vec<&PlannedFault> =
+                plans.iter().filter(|plan| plan.nemesis.track() == Some(track)).collect();
+            assert!(on_track.windows(2).all(|pair| pair[0].at + pair[0].hold <= pair[1].at));
         }
-        for family in Nemesis::ALL.iter().filter(|family| family.lane().is_some()) {
-            assert!(plans.iter().any(|plan| plan.family == *family), "{family:?}");
+        for nemesis in Nemesis::ALL.iter().filter(|nemesis| nemesis.track().is_some()) {
+            assert!(plans.iter().any(|plan| plan.nemesis == *nemesis), "{nemesis:?}");
         }
     }
 }

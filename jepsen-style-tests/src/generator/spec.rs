@@ -68,7 +68,7 @@ pub(crate) fn in_ms(ms: u64) -> prost_types::Timestamp {
     prost_types::Timestamp { seconds: at_ms / 1000, nanos }
 }
 
-pub(crate) fn span_ms(ms: u64) -> prost_types::Duration {
+pub(crate) fn duration_ms(ms: u64) -> prost_types::Duration {
     let nanos = i32::try_from(ms % 1000).expect("less than 1000") * 1_000_000;
     prost_types::Duration { seconds: i64::try_from(ms / 1000).unwrap_or(i64::MAX), nanos }
 }
@@ -82,8 +82,10 @@ pub(crate) fn time_text(at: Option<&prost_types::Timestamp>) -> Value {
     at.map_or(Value::Null, |at| Value::String(text_of_ns(ns_of(at))))
 }
 
-fn ms_of(span: Option<&prost_types::Duration>) -> Value {
-    span.map_or(Value::Null, |span| json!(span.seconds * 1000 + i64::from(span.nanos) / 1_000_000))
+fn ms_of(duration: Option<&prost_types::Duration>) -> Value {
+    duration.map_or(Value::Null, |duration| {
+        json!(duration.seconds * 1000 + i64::from(duration.nanos) / 1_000_000)
+    })
 }
 
 /// The job as JSON.
@@ -122,7 +124,10 @@ pub(crate) fn to_json(job: &pb::Job) -> Value {
     put("max_retries", json!(job.retry.as_ref().map_or(0, |retry| retry.retries_max)));
     put("rely_on_prev_cycle", json!(job.rely_on_previous_cycle.unwrap_or(true)));
     put("misfire", misfire(job.misfire.as_ref()));
-    put("misfire_after_ms", job.misfire_after.as_ref().map_or(json!(60_000), |span| ms_of(Some(span))));
+    put(
+        "misfire_after_ms",
+        job.misfire_after.as_ref().map_or(json!(60_000), |duration| ms_of(Some(duration))),
+    );
     put("run_timeout_ms", ms_of(job.run_timeout.as_ref()));
     put("start_deadline_ms", ms_of(job.start_deadline.as_ref()));
     put(

@@ -154,7 +154,8 @@ pub(crate) struct Fault {
     pub(crate) id: u64,
     pub(crate) f: FaultEdge,
     /// The kind of fault, such as `kill`, `pause` or `partition`.
-    pub(crate) what: String,
+    #[serde(rename = "what")]
+    pub(crate) kind: String,
     /// The variant of the fault, such as `the leader: +30 s`.
     #[serde(default)]
     pub(crate) detail: String,
@@ -262,7 +263,7 @@ pub(crate) struct Flood {
 
 impl Flood {
     /// Returns whether a node group takes part in the flood.
-    pub(crate) fn is_of(&self, group: &str) -> bool {
+    pub(crate) fn includes(&self, group: &str) -> bool {
         self.groups.iter().any(|one| one == group)
     }
 }

@@ -24,8 +24,8 @@ use crate::host::timestamps::{monotonic_ns, text_of_ns};
 
 /// A record may hold a whole batch of jobs.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-const BETWEEN_TRIES: Duration = Duration::from_millis(100);
-const DIGEST_PATIENCE: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+const DIGEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time limit for opening an export, after which it is retried. hyper may never complete a request that is
 /// being queued while its JobTracker is killed.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -34,7 +34,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Debug)]
 pub(crate) struct LogExports {
     /// The exports of the temporary members are last.
-    tails: Vec<Arc<LogExport>>,
+    exports: Vec<Arc<LogExport>>,
     guests: usize,
     tasks: Vec<JoinHandle<()>>,
 }
@@ -65,31 +65,31 @@ impl LogExports {
     ///
     /// # Errors
     /// If a file cannot be created.
-    pub(crate) fn follow(cluster: &Cluster, kept: &Path) -> anyhow::Result<LogExports> {
-        let mut tails = LogExports { tails: Vec::new(), guests: cluster.guests.len(), tasks: Vec::new() };
+    pub(crate) fn follow(cluster: &Cluster, run_dir: &Path) -> anyhow::Result<LogExports> {
+        let mut exports = LogExports { exports: Vec::new(), guests: cluster.guests.len(), tasks: Vec::new() };
         for node in cluster.nodes.iter().chain(&cluster.guests) {
-            let record = Recorder::create(&kept.join("nodes").join(&node.name).join("log.jsonl"))?;
+            let record = Recorder::create(&run_dir.join("nodes").join(&node.name).join("log.jsonl"))?;
             let channel = cluster.admin.channel(&node.name);
-            let tail = LogExport { node: node.name.clone(), channel, record, last: AtomicU64::new(0) };
-            let tail = Arc::new(tail);
-            tails.tasks.push(tokio::spawn(Arc::clone(&tail).forever()));
-            tails.tails.push(tail);
+            let export = LogExport { node: node.name.clone(), channel, record, last: AtomicU64::new(0) };
+            let export = Arc::new(export);
+            exports.tasks.push(tokio::spawn(Arc::clone(&export).forever()));
+            exports.exports.push(export);
         }
-        Ok(tails)
+        Ok(exports)
     }
 
     /// Waits until every export has reached `index`. Temporary members are exempt, because they have left the
     /// cluster.
-    pub(crate) async fn reach(&self, index: u64, patience: Duration) {
+    pub(crate) async fn reach(&self, index: u64, time_limit: Duration) {
         let began = Instant::now();
-        for tail in &self.tails[..self.tails.len() - self.guests] {
-            while tail.last.load(Ordering::SeqCst) < index && !tail.has_ended(&self.tasks) {
-                if began.elapsed() > patience {
-                    let last = tail.last.load(Ordering::SeqCst);
-                    println!("  the export of {} ends at {last} before {index}", tail.node);
+        for export in &self.exports[..self.exports.len() - self.guests] {
+            while export.last.load(Ordering::SeqCst) < index && !export.has_ended(&self.tasks) {
+                if began.elapsed() > time_limit {
+                    let last = export.last.load(Ordering::SeqCst);
+                    println!("  the export of {} ends at {last} before {index}", export.node);
                     break;
                 }
-                sleep(BETWEEN_TRIES).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -98,7 +98,7 @@ impl LogExports {
     /// If the disk of the harness is full.
     pub(crate) fn end(self) -> anyhow::Result<()> {
         self.tasks.iter().for_each(JoinHandle::abort);
-        self.tails.iter().try_for_each(|tail| tail.record.flush())
+        self.exports.iter().try_for_each(|export| export.record.flush())
     }
 }
 
@@ -115,7 +115,7 @@ impl LogExport {
             {
                 return println!("  {} exports no log", self.node);
             }
-            sleep(BETWEEN_TRIES).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -166,44 +166,44 @@ pub(crate) async fn digests(
     cluster: &Cluster,
     record: &Recorder,
     when: &str,
-    patience: Duration,
+    time_limit: Duration,
 ) -> anyhow::Result<Option<u64>> {
     let began = Instant::now();
     let mut at_least_index = 1;
     loop {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for node in &cluster.nodes {
             match digest(cluster.admin.channel(&node.name), at_least_index).await {
-                Ok(answer) => answers.push((node.name.as_str(), answer)),
+                Ok(response) => responses.push((node.name.as_str(), response)),
                 Err(status) if status.code() == Code::Unimplemented => return Ok(None),
                 Err(_) => {}
             }
         }
-        let greatest = answers.iter().map(|(_, answer)| answer.index).max().unwrap_or(1);
-        let together = answers.iter().all(|(_, answer)| answer.index == greatest);
-        if together && answers.len() == cluster.nodes.len() {
-            for (node, answer) in &answers {
-                let now = answer.now.map(|at| text_of_ns(ns_of(&at))).unwrap_or_default();
-                let (index, digest) = (answer.index, answer.digest.as_str());
+        let greatest = responses.iter().map(|(_, response)| response.index).max().unwrap_or(1);
+        let together = responses.iter().all(|(_, response)| response.index == greatest);
+        if together && responses.len() == cluster.nodes.len() {
+            for (node, response) in &responses {
+                let now = response.now.map(|at| text_of_ns(ns_of(&at))).unwrap_or_default();
+                let (index, digest) = (response.index, response.digest.as_str());
                 record.append(|_| DigestLine { t: monotonic_ns(), when, node, index, digest, now });
             }
-            let same = answers.iter().all(|(_, answer)| answer.digest == answers[0].1.digest);
-            anyhow::ensure!(same, "{when}: the digests at {greatest} differ: {answers:?}");
-            println!("  {when}: all nodes have digest {} at {greatest}", answers[0].1.digest);
+            let same = responses.iter().all(|(_, response)| response.digest == responses[0].1.digest);
+            anyhow::ensure!(same, "{when}: the digests at {greatest} differ: {responses:?}");
+            println!("  {when}: all nodes have digest {} at {greatest}", responses[0].1.digest);
             return Ok(Some(greatest));
         }
         anyhow::ensure!(
-            began.elapsed() < patience,
-            "{when}: the JobTrackers did not reach the same index: {answers:?}"
+            began.elapsed() < time_limit,
+            "{when}: the JobTrackers did not reach the same index: {responses:?}"
         );
         at_least_index = greatest;
-        sleep(BETWEEN_TRIES).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
 async fn digest(channel: Channel, at_least_index: u64) -> Result<pb::DigestResponse, tonic::Status> {
     let mut cluster = ClusterServiceClient::new(channel);
-    let asked = cluster.digest(pb::DigestRequest { at_least_index });
-    let answered = timeout(DIGEST_PATIENCE, asked).await;
-    Ok(answered.map_err(|_| tonic::Status::deadline_exceeded("the digest request timed out"))??.into_inner())
+    let call = cluster.digest(pb::DigestRequest { at_least_index });
+    let result = timeout(DIGEST_TIMEOUT, call).await;
+    Ok(result.map_err(|_| tonic::Status::deadline_exceeded("the digest request timed out"))??.into_inner())
 }

@@ -60,7 +60,7 @@ pub(crate) struct ActiveFault<'a> {
     id: u64,
     /// The time before the injection started, so that the fault's window covers the injection.
     opened_ns: u64,
-    what: String,
+    kind: String,
     detail: String,
     targets: Vec<String>,
 }
@@ -73,9 +73,9 @@ impl FaultRecorder {
     }
 
     /// Creates the record of a fault that is about to be injected.
-    pub(crate) fn open(&self, what: &str, detail: String, targets: Vec<String>) -> ActiveFault<'_> {
+    pub(crate) fn open(&self, kind: &str, detail: String, targets: Vec<String>) -> ActiveFault<'_> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
-        ActiveFault { record: self, id, opened_ns: monotonic_ns(), what: what.into(), detail, targets }
+        ActiveFault { record: self, id, opened_ns: monotonic_ns(), kind: kind.into(), detail, targets }
     }
 
     /// # Errors
@@ -107,7 +107,7 @@ impl ActiveFault<'_> {
             t: t.unwrap_or(now),
             id: self.id,
             f,
-            what: self.what.clone(),
+            kind: self.kind.clone(),
             detail: detail.into(),
             targets: self.targets.clone(),
             outcome,

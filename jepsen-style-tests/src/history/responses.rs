@@ -22,62 +22,62 @@ pub(crate) fn submitted(result: &pb::SubmitResult) -> Value {
     }
 }
 
-pub(crate) fn cancelled(answer: &pb::CancelResponse) -> Value {
-    match answer.outcome() {
-        pb::CancelOutcome::Cancelled => json!({ "cancelled": answer.job_id }),
-        pb::CancelOutcome::CancelRequested => json!({ "cancel_requested": answer.job_id }),
+pub(crate) fn cancelled(response: &pb::CancelResponse) -> Value {
+    match response.outcome() {
+        pb::CancelOutcome::Cancelled => json!({ "cancelled": response.job_id }),
+        pb::CancelOutcome::CancelRequested => json!({ "cancel_requested": response.job_id }),
         pb::CancelOutcome::AlreadyFinished => {
-            json!({ "already_finished": { "job": answer.job_id, "fate": state(answer.finished_as()) } })
+            json!({ "already_finished": { "job": response.job_id, "fate": state(response.finished_as()) } })
         }
         pb::CancelOutcome::NotFound => json!("not_found"),
         pb::CancelOutcome::Unspecified => Value::Null,
     }
 }
 
-pub(crate) fn terminated(answer: &pb::TerminateResponse) -> Value {
-    match answer.outcome() {
-        pb::TerminateOutcome::Requested => json!({ "terminating": answer.execution.to_string() }),
+pub(crate) fn terminated(response: &pb::TerminateResponse) -> Value {
+    match response.outcome() {
+        pb::TerminateOutcome::Requested => json!({ "terminating": response.execution.to_string() }),
         other => json!(lower(other.as_str_name(), "TERMINATE_OUTCOME_")),
     }
 }
 
-pub(crate) fn retried(answer: &pb::RetryResponse) -> Value {
-    match answer.outcome() {
-        pb::RetryOutcome::Accepted => json!({ "retried": answer.run_id }),
+pub(crate) fn retried(response: &pb::RetryResponse) -> Value {
+    match response.outcome() {
+        pb::RetryOutcome::Accepted => json!({ "retried": response.run_id }),
         other => json!(lower(other.as_str_name(), "RETRY_OUTCOME_")),
     }
 }
 
-pub(crate) fn suspended(answer: &pb::SuspendResponse) -> Value {
-    match answer.outcome() {
-        pb::SuspendOutcome::AlreadyFinished => finished(&answer.job_id, answer.finished_as()),
-        other => about(&answer.job_id, other.as_str_name(), "SUSPEND_OUTCOME_"),
+pub(crate) fn suspended(response: &pb::SuspendResponse) -> Value {
+    match response.outcome() {
+        pb::SuspendOutcome::AlreadyFinished => finished(&response.job_id, response.finished_as()),
+        other => action_outcome(&response.job_id, other.as_str_name(), "SUSPEND_OUTCOME_"),
     }
 }
 
-pub(crate) fn resumed(answer: &pb::ResumeResponse) -> Value {
-    match answer.outcome() {
-        pb::ResumeOutcome::AlreadyFinished => finished(&answer.job_id, answer.finished_as()),
-        other => about(&answer.job_id, other.as_str_name(), "RESUME_OUTCOME_"),
+pub(crate) fn resumed(response: &pb::ResumeResponse) -> Value {
+    match response.outcome() {
+        pb::ResumeOutcome::AlreadyFinished => finished(&response.job_id, response.finished_as()),
+        other => action_outcome(&response.job_id, other.as_str_name(), "RESUME_OUTCOME_"),
     }
 }
 
-pub(crate) fn triggered(answer: &pb::TriggerResponse) -> Value {
-    about(&answer.run_id, answer.outcome().as_str_name(), "TRIGGER_OUTCOME_")
+pub(crate) fn triggered(response: &pb::TriggerResponse) -> Value {
+    action_outcome(&response.run_id, response.outcome().as_str_name(), "TRIGGER_OUTCOME_")
 }
 
-pub(crate) fn deleted(answer: &pb::DeleteResponse) -> Value {
-    match answer.outcome() {
-        pb::DeleteOutcome::Executing => json!({ "still_executing": answer.run_id }),
-        other => about(&answer.job_id, other.as_str_name(), "DELETE_OUTCOME_"),
+pub(crate) fn deleted(response: &pb::DeleteResponse) -> Value {
+    match response.outcome() {
+        pb::DeleteOutcome::Executing => json!({ "still_executing": response.run_id }),
+        other => action_outcome(&response.job_id, other.as_str_name(), "DELETE_OUTCOME_"),
     }
 }
 
 /// Encodes the outcome of an action, with the id of the affected job or run.
-fn about(what: &str, outcome: &str, prefix: &str) -> Value {
+fn action_outcome(id: &str, outcome: &str, prefix: &str) -> Value {
     match lower(outcome, prefix).as_str() {
         "not_found" => json!("not_found"),
-        word => json!({ word: what }),
+        name => json!({ name: id }),
     }
 }
 

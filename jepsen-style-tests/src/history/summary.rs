@@ -17,18 +17,20 @@ const FILE: &str = "summary.json";
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Summary {
     /// The number of acknowledged operations, including reads.
-    pub(crate) answered: u64,
+    #[serde(rename = "answered")]
+    pub(crate) acknowledged: u64,
     /// The number of acknowledged operations that were writes.
     #[serde(default)]
     pub(crate) changes: u64,
     /// The number of requests that were resent because their client was killed while they were in flight.
-    #[serde(default)]
-    pub(crate) inherited: u64,
+    #[serde(default, rename = "inherited")]
+    pub(crate) resent: u64,
     /// The hash of the default configuration.
     #[serde(default)]
     pub(crate) config_hash: String,
     /// The number of operations that were definitely not applied.
-    pub(crate) refused: u64,
+    #[serde(rename = "refused")]
+    pub(crate) rejected: u64,
     /// The number of operations with an unknown outcome.
     pub(crate) unknown: u64,
     /// The number of injected faults, by kind and target.
@@ -37,7 +39,8 @@ pub(crate) struct Summary {
     pub(crate) indeterminate: u64,
     /// The problems that the harness found without the checker: unfinished jobs, different digests and
     /// unexpected exits.
-    pub(crate) wrong: Vec<String>,
+    #[serde(rename = "wrong")]
+    pub(crate) problems: Vec<String>,
 }
 
 impl Summary {
@@ -47,9 +50,13 @@ impl Summary {
             if fault.outcome == FaultOutcome::Indeterminate {
                 self.indeterminate += 1;
             }
-            if fault.what == "unexpected_end" {
-                self.wrong.push(format!("{} exited unexpectedly: {}", fault.targets.join(" "), fault.detail));
-            } else if fault.what != KILLED
+            if fault.kind == "unexpected_end" {
+                self.problems.push(format!(
+                    "{} exited unexpectedly: {}",
+                    fault.targets.join(" "),
+                    fault.detail
+                ));
+            } else if fault.kind != KILLED
                 && fault.f == FaultEdge::Start
                 && fault.outcome == FaultOutcome::Installed
             {
@@ -74,14 +81,14 @@ impl Summary {
 
     /// Adds another run.
     pub(crate) fn add(&mut self, other: Summary) {
-        self.answered += other.answered;
+        self.acknowledged += other.acknowledged;
         self.changes += other.changes;
-        self.inherited += other.inherited;
+        self.resent += other.resent;
         self.config_hash = other.config_hash;
-        self.refused += other.refused;
+        self.rejected += other.rejected;
         self.unknown += other.unknown;
         self.indeterminate += other.indeterminate;
-        self.wrong.extend(other.wrong);
+        self.problems.extend(other.problems);
         for (kind, count) in other.faults {
             *self.faults.entry(kind).or_default() += count;
         }
@@ -110,11 +117,11 @@ impl Summary {
 /// Returns the category in which a fault is counted, such as `kill of the leader`, `power of all` or
 /// `partition`.
 fn kind(fault: &Fault) -> String {
-    let aimed = ["kill", "pause", "power"].contains(&fault.what.as_str());
+    let aimed = ["kill", "pause", "power"].contains(&fault.kind.as_str());
     match fault.detail.as_str() {
-        detail if aimed && detail.starts_with("all") => format!("{} of all", fault.what),
-        "the leader" if aimed => format!("{} of the leader", fault.what),
-        _ => fault.what.clone(),
+        detail if aimed && detail.starts_with("all") => format!("{} of all", fault.kind),
+        "the leader" if aimed => format!("{} of the leader", fault.kind),
+        _ => fault.kind.clone(),
     }
 }
 
@@ -122,13 +129,13 @@ fn kind(fault: &Fault) -> String {
 mod tests {
     use super::*;
 
-    fn fault(what: &str, detail: &str, outcome: FaultOutcome) -> Fault {
+    fn fault(kind: &str, detail: &str, outcome: FaultOutcome) -> Fault {
         let targets = vec!["n1".to_owned()];
-        Fault { t: 1, id: 1, f: FaultEdge::Start, what: what.into(), detail: detail.into(), targets, outcome }
+        Fault { t: 1, id: 1, f: FaultEdge::Start, kind: kind.into(), detail: detail.into(), targets, outcome }
     }
 
     #[test]
-    fn only_what_was_begun_counts_and_an_unexpected_end_is_a_finding() {
+    fn summary_counts_injected_faults_and_reports_unexpected_exits() {
         let mut summary = Summary::default();
         summary.count(&[
             fault("kill", "the leader", FaultOutcome::Installed),
@@ -138,6 +145,6 @@ mod tests {
             fault("unexpected_end", "signal: 6", FaultOutcome::Installed),
         ]);
         assert_eq!(summary.faults_text(), "kill 1, kill of the leader 1, power of all 1");
-        assert_eq!((summary.indeterminate, summary.wrong.len()), (1, 1));
+        assert_eq!((summary.indeterminate, summary.problems.len()), (1, 1));
     }
 }

@@ -10,10 +10,10 @@ use crate::cluster::jobtracker::JobTracker;
 
 const PRELOAD: &str = "LD_PRELOAD";
 /// This environment variable marks a process whose clock can be skewed.
-pub(crate) const MARK: &str = "FAKETIME_DONT_FAKE_MONOTONIC";
-pub(crate) const FILE: &str = "FAKETIME_TIMESTAMP_FILE";
+pub(crate) const MARKER_VARIABLE: &str = "FAKETIME_DONT_FAKE_MONOTONIC";
+pub(crate) const FILE_VARIABLE: &str = "FAKETIME_TIMESTAMP_FILE";
 /// No offset.
-pub(crate) const RIGHT: &str = "+0";
+pub(crate) const NO_OFFSET: &str = "+0";
 const LIBRARIES: [&str; 2] = [
     "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
     "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
@@ -22,7 +22,7 @@ const LIBRARIES: [&str; 2] = [
 /// Returns the environment variables that allow clock skew, or `None` if libfaketime is not installed.
 pub(crate) fn environment() -> Option<Vec<(String, String)>> {
     let library = LIBRARIES.into_iter().find(|library| Path::new(library).exists())?;
-    let settings = [(PRELOAD, library), ("FAKETIME_CACHE_DURATION", "1"), (MARK, "1")];
+    let settings = [(PRELOAD, library), ("FAKETIME_CACHE_DURATION", "1"), (MARKER_VARIABLE, "1")];
     Some(settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
 }
 

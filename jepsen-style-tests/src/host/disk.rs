@@ -73,7 +73,7 @@ impl Disk {
         fs::create_dir_all(&disk.mount)?;
         run(&["truncate", "-s", SIZE, text(&disk.image)]).await?;
         filesystem.format(&disk.image).await?;
-        disk.mount_it().await?;
+        disk.attach().await?;
         Ok(disk)
     }
 
@@ -83,7 +83,7 @@ impl Disk {
 
     /// # Errors
     /// If the image is already mounted or is damaged.
-    pub(crate) async fn mount_it(&self) -> anyhow::Result<()> {
+    pub(crate) async fn attach(&self) -> anyhow::Result<()> {
         run(&["mount", "-o", "loop", text(&self.image), text(&self.mount)]).await.map(drop)
     }
 
@@ -110,7 +110,7 @@ impl Disk {
     pub(crate) async fn empty(&self) -> anyhow::Result<()> {
         self.unmount().await?;
         self.filesystem.format(&self.image).await?;
-        self.mount_it().await
+        self.attach().await
     }
 
     /// Shuts the filesystem down. Unflushed data is lost, and every later operation fails with EIO.

@@ -12,7 +12,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::sync::Mutex;
 
 use crate::host::sandbox::Sandbox;
-use crate::host::system_command::{feed, run};
+use crate::host::system_command::{run, run_with_stdin};
 
 const ROUTER: &str = "router";
 
@@ -49,31 +49,31 @@ impl Network {
     ///
     /// # Errors
     /// If the host does not support network namespaces.
-    pub(crate) async fn build(place: &Sandbox, names: &[&str]) -> anyhow::Result<Arc<Network>> {
-        let router = place.namespace(ROUTER);
+    pub(crate) async fn build(sandbox: &Sandbox, names: &[&str]) -> anyhow::Result<Arc<Network>> {
+        let router = sandbox.namespace(ROUTER);
         let mut script = format!("netns add {router}\n");
         let mut hosts = BTreeMap::new();
         for (number, name) in (1..).zip(names) {
-            let namespace = place.namespace(name);
+            let namespace = sandbox.namespace(name);
             let ip = format!("10.77.{number}.2");
             writeln!(script, "netns add {namespace}")?;
             hosts.insert((*name).to_owned(), Host { name: (*name).to_owned(), namespace, ip });
         }
-        feed(&["ip", "-batch", "-"], &script).await?;
+        run_with_stdin(&["ip", "-batch", "-"], &script).await?;
         for (number, name) in (1..).zip(names) {
             let host = &hosts[*name].namespace;
             let outside = format!(
                 "link add name {name} type veth peer name eth0 netns {host}\n\
                  addr add 10.77.{number}.1/30 dev {name}\nlink set {name} up\n"
             );
-            feed(&["ip", "-n", &router, "-batch", "-"], &outside).await?;
+            run_with_stdin(&["ip", "-n", &router, "-batch", "-"], &outside).await?;
             let inside = format!(
                 "addr add 10.77.{number}.2/30 dev eth0\nlink set eth0 up\nlink set lo up\n\
                  route add default via 10.77.{number}.1\n"
             );
-            feed(&["ip", "-n", host, "-batch", "-"], &inside).await?;
+            run_with_stdin(&["ip", "-n", host, "-batch", "-"], &inside).await?;
         }
-        feed(&["ip", "-n", &router, "-batch", "-"], "link set lo up\n").await?;
+        run_with_stdin(&["ip", "-n", &router, "-batch", "-"], "link set lo up\n").await?;
         enter(&router)?;
         run(&["sysctl", "-qw", "net.ipv4.ip_forward=1"]).await?;
         let network = Network { hosts, rules: Mutex::default() };
@@ -91,9 +91,9 @@ impl Network {
     ///
     /// # Errors
     /// If the rules cannot be changed.
-    pub(crate) async fn close(&self, ways: &[Direction]) -> anyhow::Result<()> {
+    pub(crate) async fn close(&self, directions: &[Direction]) -> anyhow::Result<()> {
         let mut rules = self.rules.lock().await;
-        ways.iter().for_each(|way| *rules.closed.entry(way.clone()).or_default() += 1);
+        directions.iter().for_each(|direction| *rules.closed.entry(direction.clone()).or_default() += 1);
         self.write(&rules).await
     }
 
@@ -101,10 +101,10 @@ impl Network {
     ///
     /// # Errors
     /// If the rules cannot be changed.
-    pub(crate) async fn open(&self, ways: &[Direction]) -> anyhow::Result<()> {
+    pub(crate) async fn open(&self, directions: &[Direction]) -> anyhow::Result<()> {
         let mut rules = self.rules.lock().await;
-        for way in ways {
-            if let Some(holders) = rules.closed.get_mut(way) {
+        for direction in directions {
+            if let Some(holders) = rules.closed.get_mut(direction) {
                 *holders -= 1;
             }
         }
@@ -116,10 +116,10 @@ impl Network {
     ///
     /// # Errors
     /// If the rules cannot be changed.
-    pub(crate) async fn lose(&self, ways: &[Direction], percent: u8) -> anyhow::Result<()> {
+    pub(crate) async fn lose(&self, directions: &[Direction], percent: u8) -> anyhow::Result<()> {
         let mut rules = self.rules.lock().await;
-        for way in ways {
-            rules.lossy.insert(way.clone(), percent);
+        for direction in directions {
+            rules.lossy.insert(direction.clone(), percent);
         }
         rules.lossy.retain(|_, percent| *percent > 0);
         self.write(&rules).await
@@ -147,7 +147,7 @@ impl Network {
             writeln!(script, "  iifname \"{from}\" oifname \"{to}\" numgen random mod 100 < {percent} drop")?;
         }
         script.push_str(" }\n}\n");
-        feed(&["nft", "-f", "-"], &script).await.map(drop)
+        run_with_stdin(&["nft", "-f", "-"], &script).await.map(drop)
     }
 }
 
@@ -162,13 +162,13 @@ pub(crate) fn enter(namespace: &str) -> anyhow::Result<()> {
 }
 
 /// Returns both directions between each host of one set and each host of the other.
-pub(crate) fn both_ways(some: &[String], others: &[String]) -> Vec<Direction> {
-    let there = one_way(some, others);
-    let back = one_way(others, some);
+pub(crate) fn both_directions(some: &[String], others: &[String]) -> Vec<Direction> {
+    let there = one_direction(some, others);
+    let back = one_direction(others, some);
     there.into_iter().chain(back).collect()
 }
 
 /// Returns the directions from each host of one set to each host of the other.
-pub(crate) fn one_way(from: &[String], to: &[String]) -> Vec<Direction> {
+pub(crate) fn one_direction(from: &[String], to: &[String]) -> Vec<Direction> {
     from.iter().flat_map(|from| to.iter().map(|to| (from.clone(), to.clone()))).collect()
 }

@@ -17,7 +17,7 @@ use crate::host::timestamps::monotonic_ns;
 const QUEUE: u16 = 0;
 /// How long the loop sleeps when it is idle. It must poll, because the queue has neither a receive timeout
 /// nor a file descriptor to wait on. A blocking receive would hold back due packets and miss the stop signal.
-const REST: Duration = Duration::from_micros(300);
+const IDLE_SLEEP: Duration = Duration::from_micros(300);
 
 /// Each packet waits `base_ms` and up to `jitter_ms` more, so packets overtake one another.
 #[derive(Clone, Copy, Debug)]
@@ -84,7 +84,7 @@ impl Delay {
                 busy = true;
             }
             if !busy {
-                std::thread::sleep(REST);
+                std::thread::sleep(IDLE_SLEEP);
             }
         }
     }
@@ -110,9 +110,9 @@ impl Drop for ActiveDelay {
 }
 
 async fn change(how: &str, rule: &[String]) -> anyhow::Result<()> {
-    let words: Vec<&str> =
+    let argv: Vec<&str> =
         ["iptables", "-t", "mangle", how].into_iter().chain(rule.iter().map(String::as_str)).collect();
-    run(&words).await.map(drop)
+    run(&argv).await.map(drop)
 }
 
 /// A queued packet and the time of its release.

@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use crate::host::cpu_limit::CpuLimit;
-use crate::host::system_command::run_now;
+use crate::host::system_command::run_blocking;
 
 const PREFIX: &str = "jst-";
 /// The number of attempts to unmount a disk that a killed process has not released yet.
@@ -29,12 +29,12 @@ impl Sandbox {
     /// If the directory cannot be created.
     pub(crate) fn take() -> anyhow::Result<Sandbox> {
         let pid = std::process::id();
-        let place =
+        let sandbox =
             Sandbox { id: format!("{pid:x}"), dir: std::env::temp_dir().join(format!("{PREFIX}{pid:x}")) };
-        place.remove();
-        fs::create_dir_all(&place.dir).with_context(|| place.dir.display().to_string())?;
-        fs::write(place.dir.join("pid"), pid.to_string())?;
-        Ok(place)
+        sandbox.remove();
+        fs::create_dir_all(&sandbox.dir).with_context(|| sandbox.dir.display().to_string())?;
+        fs::write(sandbox.dir.join("pid"), pid.to_string())?;
+        Ok(sandbox)
     }
 
     /// Returns the directory for images, mounts and sockets.
@@ -58,11 +58,11 @@ impl Sandbox {
             unmount(&mount);
         }
         for namespace in &namespaces {
-            complain(run_now(&["ip", "netns", "del", namespace]).map(drop));
+            log_error(run_blocking(&["ip", "netns", "del", namespace]).map(drop));
         }
         CpuLimit::remove_all(&ours);
         if self.dir.exists() {
-            complain(fs::remove_dir_all(&self.dir).with_context(|| self.dir.display().to_string()));
+            log_error(fs::remove_dir_all(&self.dir).with_context(|| self.dir.display().to_string()));
         }
     }
 }
@@ -89,8 +89,8 @@ pub(crate) fn clean() -> anyhow::Result<Vec<String>> {
         // A directory without a pid file is not a sandbox.
         let Ok(owner) = fs::read_to_string(dir.join("pid")) else { continue };
         let owner = owner.parse().ok();
-        let lives = owner.and_then(Pid::from_raw).is_some_and(|pid| test_kill_process(pid).is_ok());
-        if !lives {
+        let is_running = owner.and_then(Pid::from_raw).is_some_and(|pid| test_kill_process(pid).is_ok());
+        if !is_running {
             cleaned.push(id.to_owned());
             drop(Sandbox { id: id.to_owned(), dir: dir.clone() });
         }
@@ -99,12 +99,12 @@ pub(crate) fn clean() -> anyhow::Result<Vec<String>> {
 }
 
 fn namespaces() -> Vec<String> {
-    let listed = run_now(&["ip", "netns", "list"]).unwrap_or_default();
+    let listed = run_blocking(&["ip", "netns", "list"]).unwrap_or_default();
     listed.lines().filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect()
 }
 
 fn kill_all_in(namespace: &str) {
-    let listed = run_now(&["ip", "netns", "pids", namespace]).unwrap_or_default();
+    let listed = run_blocking(&["ip", "netns", "pids", namespace]).unwrap_or_default();
     for pid in listed.lines().filter_map(|line| line.trim().parse::<i32>().ok()) {
         if u32::try_from(pid) != Ok(std::process::id())
             && let Some(pid) = Pid::from_raw(pid)
@@ -124,17 +124,17 @@ fn mounts_under(dir: &Path) -> Vec<String> {
 fn unmount(mount: &str) {
     let mut last = Ok(String::new());
     for _ in 0..UNMOUNT_TRIES {
-        last = run_now(&["umount", mount]);
+        last = run_blocking(&["umount", mount]);
         if last.is_ok() {
             return;
         }
-        complain(run_now(&["sleep", "0.1"]).map(drop));
+        log_error(run_blocking(&["sleep", "0.1"]).map(drop));
     }
-    complain(last.map(drop));
+    log_error(last.map(drop));
 }
 
 /// Prints an error instead of returning it, so that cleanup continues.
-fn complain(result: anyhow::Result<()>) {
+fn log_error(result: anyhow::Result<()>) {
     if let Err(error) = result {
         eprintln!("while cleaning up: {error:#}");
     }

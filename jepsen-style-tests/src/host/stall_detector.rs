@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-const REST: Duration = Duration::from_millis(10);
+const IDLE_SLEEP: Duration = Duration::from_millis(10);
 /// A wake-up that is later than this counts as a stall.
 const LATE: Duration = Duration::from_millis(250);
 
@@ -22,15 +22,15 @@ pub(crate) struct StallDetector {
 impl StallDetector {
     /// # Errors
     /// If a thread cannot be started.
-    pub(crate) fn sing() -> anyhow::Result<StallDetector> {
+    pub(crate) fn start() -> anyhow::Result<StallDetector> {
         let over = Arc::new(AtomicBool::new(false));
         let mut stalled_ms = Vec::new();
         for _ in 0..std::thread::available_parallelism()?.get() {
             let (over, stalled) = (Arc::clone(&over), Arc::new(AtomicU64::new(0)));
             stalled_ms.push(Arc::clone(&stalled));
             let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-            let sing = move || runtime.block_on(one(&over, &stalled));
-            std::thread::Builder::new().name("canary".into()).spawn(sing)?;
+            let start = move || runtime.block_on(one(&over, &stalled));
+            std::thread::Builder::new().name("canary".into()).spawn(start)?;
         }
         Ok(StallDetector { over, stalled_ms })
     }
@@ -50,8 +50,8 @@ impl Drop for StallDetector {
 async fn one(over: &AtomicBool, stalled_ms: &AtomicU64) {
     while !over.load(Ordering::Relaxed) {
         let asleep = Instant::now();
-        sleep(REST).await;
-        let late = asleep.elapsed().saturating_sub(REST);
+        sleep(IDLE_SLEEP).await;
+        let late = asleep.elapsed().saturating_sub(IDLE_SLEEP);
         if late > LATE {
             stalled_ms.fetch_add(u64::try_from(late.as_millis()).unwrap_or(u64::MAX), Ordering::Relaxed);
         }

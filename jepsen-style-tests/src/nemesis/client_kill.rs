@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::Injection;
 use crate::cluster::topology::CLIENTS;
 
-pub(super) async fn kill(strike: &Injection) {
-    let number = strike.variant(CLIENTS.len());
-    let clients = &strike.cluster.clients[number];
-    let submitter = &strike.cluster.submitters[number];
+pub(super) async fn kill(injection: &Injection) {
+    let number = injection.variant(CLIENTS.len());
+    let clients = &injection.cluster.clients[number];
+    let submitter = &injection.cluster.submitters[number];
     let lived = AtomicBool::new(false);
     let die = async |dead: bool| {
         clients.send_replace(dead);
@@ -21,5 +21,5 @@ pub(super) async fn kill(strike: &Injection) {
         Ok(())
     };
     let detail = "the host's clients, during their calls";
-    strike.between(detail.into(), vec![CLIENTS[number].into()], die(true), die(false)).await;
+    injection.inject(detail.into(), vec![CLIENTS[number].into()], die(true), die(false)).await;
 }

@@ -6,22 +6,22 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::partition::{close, open};
-use super::{Injection, names, told};
+use super::{Injection, error_text, names};
 use crate::cluster::jobtracker::JobTracker;
 use crate::cluster::topology::Cluster;
 use crate::generator::schedule::FaultTarget;
 use crate::history::format::{Fault, FaultEdge, FaultOutcome};
-use crate::host::network::both_ways;
+use crate::host::network::both_directions;
 
 /// The fault kind in `nemesis.jsonl`.
-pub(crate) const WHAT: &str = "failpoint";
+pub(crate) const FAULT_KIND: &str = "failpoint";
 /// The outcome in `nemesis.jsonl` of a process that panicked at its failpoint.
 const PANICKED: &str = "panicked";
 const NOT_REACHED: &str = "not reached";
 /// How long to wait for a process to reach its failpoint.
-const PATIENCE: Duration = Duration::from_secs(10);
-const AGREE_PATIENCE: Duration = Duration::from_secs(10);
-const READMIT_PATIENCE: Duration = Duration::from_secs(30);
+const REACH_TIMEOUT: Duration = Duration::from_secs(10);
+const AGREE_TIMEOUT: Duration = Duration::from_secs(10);
+const READMIT_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(10);
 /// How long a leader is partitioned. In this time it appends uncommitted entries, and another leader is
 /// elected.
@@ -41,11 +41,11 @@ enum FailpointTrigger {
     /// The node becomes the leader and then transfers the leadership.
     StepDown,
     /// The node becomes the leader, and a TaskTracker disconnects.
-    LoseATracker,
+    LoseTracker,
     /// Another node is the leader and is killed.
     Elect,
     /// The node is a partitioned leader, so its new entries are later truncated.
-    BeOverruled,
+    Truncate,
     /// The node rejoins with an empty disk, so it receives a snapshot.
     Install,
 }
@@ -54,8 +54,8 @@ impl FailpointTrigger {
     fn to(name: &str) -> FailpointTrigger {
         match name {
             "leader::before_step_down" => FailpointTrigger::StepDown,
-            "leader::before_redispatch" => FailpointTrigger::LoseATracker,
-            "log::before_truncate" => FailpointTrigger::BeOverruled,
+            "leader::before_redispatch" => FailpointTrigger::LoseTracker,
+            "log::before_truncate" => FailpointTrigger::Truncate,
             "snapshot::before_install" | "snapshot::before_current" | "snapshot::after_current" => {
                 FailpointTrigger::Install
             }
@@ -66,16 +66,16 @@ impl FailpointTrigger {
     }
 
     /// Returns whether a process reaches the failpoint repeatedly.
-    fn often(self, name: &str) -> bool {
+    fn is_frequent(self, name: &str) -> bool {
         let rare = ["recover", "plan", "welcome", "terminate", "snapshot::", "purge", "flush", "layer"];
-        let rare = rare.iter().any(|word| name.contains(word));
+        let rare = rare.iter().any(|label| name.contains(label));
         matches!(self, FailpointTrigger::Traffic | FailpointTrigger::Lead) && !rare
     }
 }
 
 /// Returns whether the failpoint needs a compacted log. A leader with a complete log sends entries instead of
 /// a snapshot.
-pub(crate) fn wants_a_long_log(name: &str) -> bool {
+pub(crate) fn needs_compacted_log(name: &str) -> bool {
     FailpointTrigger::to(name) == FailpointTrigger::Install
 }
 
@@ -87,149 +87,153 @@ pub(crate) struct FailpointAttempt {
 }
 
 /// Extracts the failpoint attempts from the recorded faults.
-pub(crate) fn struck(faults: &[Fault]) -> Vec<FailpointAttempt> {
-    let ours = faults.iter().filter(|fault| fault.what == WHAT);
+pub(crate) fn attempts(faults: &[Fault]) -> Vec<FailpointAttempt> {
+    let ours = faults.iter().filter(|fault| fault.kind == FAULT_KIND);
     let ends = ours.filter(|fault| fault.f == FaultEdge::Stop && fault.outcome == FaultOutcome::Installed);
-    let told = ends.filter_map(|fault| {
+    let parsed = ends.filter_map(|fault| {
         let (name, rest) = fault.detail.split_once(' ')?;
         Some(FailpointAttempt { name: name.to_owned(), panicked: rest == PANICKED })
     });
-    told.collect()
+    parsed.collect()
 }
 
-pub(super) async fn run(strike: &Injection) {
-    let cluster = &strike.cluster;
+pub(super) async fn run(injection: &Injection) {
+    let cluster = &injection.cluster;
     // A wiped or slow node may still be rejoining. If that prevents the panic, the failpoint is reported as
     // not reached.
-    let _ = cluster.admin.agree(AGREE_PATIENCE).await;
-    let name = cluster.failpoints[strike.variant(cluster.failpoints.len())].clone();
-    let pass = strike.plan.measure % PASSES_MAX;
+    let _ = cluster.admin.await_common_leader(AGREE_TIMEOUT).await;
+    let name = cluster.failpoints[injection.variant(cluster.failpoints.len())].clone();
+    let pass = injection.plan.measure % PASSES_MAX;
     if name.starts_with("tracker::") {
-        in_a_tracker(strike, &name, pass).await
+        in_a_tracker(injection, &name, pass).await
     } else {
-        in_a_node(strike, &name, pass).await
+        in_a_node(injection, &name, pass).await
     }
 }
 
 fn environment(name: &str, pass: u32) -> Vec<(String, String)> {
-    let what = if pass == 0 { "panic".to_owned() } else { format!("{pass}*off->panic") };
-    vec![("FAILPOINTS".into(), format!("{name}={what}"))]
+    let action = if pass == 0 { "panic".to_owned() } else { format!("{pass}*off->panic") };
+    vec![("FAILPOINTS".into(), format!("{name}={action}"))]
 }
 
 fn outcome(name: &str, panicked: bool) -> String {
     format!("{name} {}", if panicked { PANICKED } else { NOT_REACHED })
 }
 
-async fn in_a_tracker(strike: &Injection, name: &str, pass: u32) {
-    let trackers = &strike.cluster.trackers;
-    let tracker = &trackers[strike.plan.measure as usize % trackers.len()];
+async fn in_a_tracker(injection: &Injection, name: &str, pass: u32) {
+    let trackers = &injection.cluster.trackers;
+    let tracker = &trackers[injection.plan.measure as usize % trackers.len()];
     let detail = format!("{name} at pass {}", pass + 1);
-    let fault = strike.cluster.faults.open(WHAT, detail, vec![tracker.name.clone()]);
-    let strikes = async {
+    let fault = injection.cluster.faults.open(FAULT_KIND, detail, vec![tracker.name.clone()]);
+    let attempt = async {
         let process = tracker.start_armed(&environment(name, pass)).await?;
         fault.start(FaultOutcome::Installed);
-        let panicked = process.end(PATIENCE).await.is_some();
+        let panicked = process.end(REACH_TIMEOUT).await.is_some();
         if !panicked {
             tracker.kill().await?;
         }
         fault.stop(FaultOutcome::Installed, &outcome(name, panicked));
         tracker.start().await
     };
-    let struck: anyhow::Result<()> = strikes.await;
-    if struck.is_err() {
-        println!("  {name}: {}", told(&struck));
-        fault.stop(FaultOutcome::Indeterminate, &told(&struck));
+    let result: anyhow::Result<()> = attempt.await;
+    if result.is_err() {
+        println!("  {name}: {}", error_text(&result));
+        fault.stop(FaultOutcome::Indeterminate, &error_text(&result));
     }
 }
 
-async fn in_a_node(strike: &Injection, name: &str, pass: u32) {
-    let cluster = &strike.cluster;
-    let way = FailpointTrigger::to(name);
-    let pass = if way.often(name) { pass } else { 0 };
-    let leads = strike.plan.aim == FaultTarget::Leader;
-    let node = &cluster.nodes[strike.plan.measure as usize % cluster.nodes.len()];
-    let role = if leads || way == FailpointTrigger::Lead { "the leader" } else { "a follower" };
+async fn in_a_node(injection: &Injection, name: &str, pass: u32) {
+    let cluster = &injection.cluster;
+    let trigger = FailpointTrigger::to(name);
+    let pass = if trigger.is_frequent(name) { pass } else { 0 };
+    let leads = injection.plan.aim == FaultTarget::Leader;
+    let node = &cluster.nodes[injection.plan.measure as usize % cluster.nodes.len()];
+    let role = if leads || trigger == FailpointTrigger::Lead { "the leader" } else { "a follower" };
     let detail = format!("{name} at pass {} in {role}", pass + 1);
-    let fault = cluster.faults.open(WHAT, detail, vec![node.name.clone()]);
-    let strikes = async {
+    let fault = cluster.faults.open(FAULT_KIND, detail, vec![node.name.clone()]);
+    let attempt = async {
         node.kill().await?;
-        if way == FailpointTrigger::Install {
+        if trigger == FailpointTrigger::Install {
             node.disk.empty().await?;
         }
         node.start_armed(&environment(name, pass)).await?;
         fault.start(FaultOutcome::Installed);
-        provoke(strike, node, way, leads).await?;
-        let panicked = !node.lives().await;
+        provoke(injection, node, trigger, leads).await?;
+        let panicked = !node.is_running().await;
         node.kill().await?;
         node.start().await?;
-        if way == FailpointTrigger::Install {
-            cluster.admin.admit(node, READMIT_PATIENCE).await?;
+        if trigger == FailpointTrigger::Install {
+            cluster.admin.add_node(node, READMIT_TIMEOUT).await?;
         }
         fault.stop(FaultOutcome::Installed, &outcome(name, panicked));
         anyhow::Ok(())
     };
-    let struck = strikes.await;
-    if struck.is_err() {
-        println!("  {name}: {}", told(&struck));
-        fault.stop(FaultOutcome::Indeterminate, &told(&struck));
+    let result = attempt.await;
+    if result.is_err() {
+        println!("  {name}: {}", error_text(&result));
+        fault.stop(FaultOutcome::Indeterminate, &error_text(&result));
     }
 }
 
 /// Drives the node towards its failpoint until it exits or the timeout expires.
 async fn provoke(
-    strike: &Injection,
+    injection: &Injection,
     node: &JobTracker,
-    way: FailpointTrigger,
+    trigger: FailpointTrigger,
     leads: bool,
 ) -> anyhow::Result<()> {
-    let cluster = &strike.cluster;
-    let until = Instant::now() + PATIENCE;
+    let cluster = &injection.cluster;
+    let until = Instant::now() + REACH_TIMEOUT;
     let must_lead = matches!(
-        way,
+        trigger,
         FailpointTrigger::Lead
             | FailpointTrigger::StepDown
-            | FailpointTrigger::LoseATracker
-            | FailpointTrigger::BeOverruled
+            | FailpointTrigger::LoseTracker
+            | FailpointTrigger::Truncate
     );
-    if way == FailpointTrigger::Install {
+    if trigger == FailpointTrigger::Install {
         // This fails if the node panics while it joins, which is the goal.
-        let _ = cluster.admin.admit(node, PATIENCE).await;
+        let _ = cluster.admin.add_node(node, REACH_TIMEOUT).await;
     }
-    while Instant::now() < until && node.lives().await {
-        if must_lead || (leads && way == FailpointTrigger::Traffic) {
+    while Instant::now() < until && node.is_running().await {
+        if must_lead || (leads && trigger == FailpointTrigger::Traffic) {
             let leads_now = cluster.admin.transfer(&node.name).await;
             if leads_now {
-                one_way_more(strike, node, way).await?;
+                trigger_as_leader(injection, node, trigger).await?;
             }
-        } else if way == FailpointTrigger::Elect {
+        } else if trigger == FailpointTrigger::Elect {
             kill_another_leader(cluster, node).await?;
         }
-        wait_for_its_end(node, Duration::from_millis(200)).await;
+        wait_for_exit(node, Duration::from_millis(200)).await;
     }
-    wait_for_its_end(node, until.saturating_duration_since(Instant::now())).await;
+    wait_for_exit(node, until.saturating_duration_since(Instant::now())).await;
     Ok(())
 }
 
 /// Performs the part of the trigger that needs the node to be the leader.
-async fn one_way_more(strike: &Injection, node: &JobTracker, way: FailpointTrigger) -> anyhow::Result<()> {
-    let cluster = &strike.cluster;
+async fn trigger_as_leader(
+    injection: &Injection,
+    node: &JobTracker,
+    trigger: FailpointTrigger,
+) -> anyhow::Result<()> {
+    let cluster = &injection.cluster;
     let others: Vec<String> = names(&cluster.nodes).into_iter().filter(|name| *name != node.name).collect();
-    match way {
+    match trigger {
         FailpointTrigger::StepDown => {
             cluster.admin.transfer(&others[0]).await;
         }
-        FailpointTrigger::LoseATracker => {
+        FailpointTrigger::LoseTracker => {
             let tracker = &cluster.trackers[0];
             tracker.stop().await?;
             tracker.start().await?;
         }
-        FailpointTrigger::BeOverruled => {
-            let ways = both_ways(std::slice::from_ref(&node.name), &others);
-            close(strike, &ways).await?;
-            wait_for_its_end(node, CUT).await;
-            open(strike, &ways).await?;
+        FailpointTrigger::Truncate => {
+            let directions = both_directions(std::slice::from_ref(&node.name), &others);
+            close(injection, &directions).await?;
+            wait_for_exit(node, CUT).await;
+            open(injection, &directions).await?;
             // The peers need some time to reconnect.
-            wait_for_its_end(node, PATIENCE).await;
+            wait_for_exit(node, REACH_TIMEOUT).await;
         }
         FailpointTrigger::Traffic
         | FailpointTrigger::Lead
@@ -249,15 +253,15 @@ async fn kill_another_leader(cluster: &Cluster, node: &JobTracker) -> anyhow::Re
         return Ok(());
     }
     leader.kill().await?;
-    wait_for_its_end(node, LEADERLESS).await;
+    wait_for_exit(node, LEADERLESS).await;
     leader.start().await?;
-    let _ = cluster.admin.agree(AGREE_PATIENCE / 5).await;
+    let _ = cluster.admin.await_common_leader(AGREE_TIMEOUT / 5).await;
     Ok(())
 }
 
-async fn wait_for_its_end(node: &JobTracker, within: Duration) {
+async fn wait_for_exit(node: &JobTracker, within: Duration) {
     let until = Instant::now() + within;
-    while node.lives().await && Instant::now() < until {
+    while node.is_running().await && Instant::now() < until {
         sleep(POLL).await;
     }
 }
@@ -267,10 +271,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_struck_is_read_from_the_faults() {
+    fn attempts_are_extracted_from_the_recorded_faults() {
         let edge = |f, detail: &str, outcome| {
-            let (what, targets) = (WHAT.to_owned(), vec!["n1".to_owned()]);
-            Fault { t: 1, id: 1, f, what, detail: detail.into(), targets, outcome }
+            let (kind, targets) = (FAULT_KIND.to_owned(), vec!["n1".to_owned()]);
+            Fault { t: 1, id: 1, f, kind, detail: detail.into(), targets, outcome }
         };
         let faults = [
             edge(FaultEdge::Start, "log::after_sync at pass 3 in a follower", FaultOutcome::Installed),
@@ -279,6 +283,6 @@ mod tests {
             edge(FaultEdge::Stop, "timed out", FaultOutcome::Indeterminate),
         ];
         let of = |name: &str, panicked| FailpointAttempt { name: name.into(), panicked };
-        assert_eq!(struck(&faults), [of("log::after_sync", true), of("vote::after_save", false)]);
+        assert_eq!(attempts(&faults), [of("log::after_sync", true), of("vote::after_save", false)]);
     }
 }

@@ -2,8 +2,8 @@
 
 use super::{Injection, names};
 
-pub(super) async fn run(strike: &Injection) {
-    let (nodes, word) = strike.targets().await;
+pub(super) async fn run(injection: &Injection) {
+    let (nodes, label) = injection.targets().await;
     let begin = async {
         for node in &nodes {
             node.kill().await?;
@@ -16,5 +16,5 @@ pub(super) async fn run(strike: &Injection) {
         }
         Ok(())
     };
-    strike.between(word.into(), names(&nodes), begin, end).await;
+    injection.inject(label.into(), names(&nodes), begin, end).await;
 }

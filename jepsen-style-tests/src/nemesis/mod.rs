@@ -115,9 +115,9 @@ impl Nemesis {
     ];
 
     /// Returns the nemeses that need only the shipped binary.
-    pub(crate) fn of_the_shipped() -> Vec<Nemesis> {
+    pub(crate) fn for_shipped_binary() -> Vec<Nemesis> {
         let needs_another = [Nemesis::Failpoint, Nemesis::Upgrade];
-        Nemesis::ALL.iter().copied().filter(|family| !needs_another.contains(family)).collect()
+        Nemesis::ALL.iter().copied().filter(|nemesis| !needs_another.contains(nemesis)).collect()
     }
 
     /// Returns the name that the command line and `nemesis.jsonl` use.
@@ -127,7 +127,7 @@ impl Nemesis {
     }
 
     /// Returns the track on which the faults are scheduled, or `None` if the nemesis only changes settings.
-    pub(crate) fn lane(self) -> Option<FaultTrack> {
+    pub(crate) fn track(self) -> Option<FaultTrack> {
         match self {
             Nemesis::Kill | Nemesis::Pause | Nemesis::Power | Nemesis::Partition | Nemesis::DiskFull => {
                 Some(FaultTrack::JobTrackers)
@@ -197,36 +197,36 @@ struct Injection {
 }
 
 /// Injects the planned faults. After `time`, it heals those that are still active.
-pub(crate) async fn play(cluster: &Arc<Cluster>, plans: &[PlannedFault], time: Duration) {
+pub(crate) async fn run(cluster: &Arc<Cluster>, plans: &[PlannedFault], time: Duration) {
     let began = Instant::now();
-    let (tell_over, over) = watch::channel(false);
-    let mut lanes = JoinSet::new();
-    for lane in FaultTrack::ALL {
-        let mine: Vec<PlannedFault> =
-            plans.iter().filter(|plan| plan.family.lane() == Some(lane)).cloned().collect();
+    let (over_sender, over) = watch::channel(false);
+    let mut tracks = JoinSet::new();
+    for track in FaultTrack::ALL {
+        let on_track: Vec<PlannedFault> =
+            plans.iter().filter(|plan| plan.nemesis.track() == Some(track)).cloned().collect();
         let (cluster, over) = (Arc::clone(cluster), over.clone());
-        lanes.spawn(async move {
-            for plan in mine {
+        tracks.spawn(async move {
+            for plan in on_track {
                 let mut ended = over.clone();
                 let until_over = ended.wait_for(|over| *over);
                 tokio::select! {
                     () = sleep_until(began + plan.at) => {}
                     _ = until_over => return,
                 }
-                let strike = Injection { cluster: Arc::clone(&cluster), plan, over: over.clone() };
-                strike.run().await;
+                let injection = Injection { cluster: Arc::clone(&cluster), plan, over: over.clone() };
+                injection.run().await;
             }
         });
     }
     sleep(time).await;
     // Sending fails only if all tracks have already finished.
-    let _ = tell_over.send(true);
-    lanes.join_all().await;
+    let _ = over_sender.send(true);
+    tracks.join_all().await;
 }
 
 impl Injection {
     async fn run(&self) {
-        match self.plan.family {
+        match self.plan.nemesis {
             Nemesis::Kill => kill::run(self).await,
             Nemesis::Pause => pause::run(self).await,
             Nemesis::Power => power_loss::run(self).await,
@@ -269,8 +269,8 @@ impl Injection {
 
     /// Returns the first JobTracker that the fault targets, and a label for it.
     async fn target(&self) -> (Arc<JobTracker>, &'static str) {
-        let (targets, word) = self.targets().await;
-        (Arc::clone(&targets[0]), word)
+        let (targets, label) = self.targets().await;
+        (Arc::clone(&targets[0]), label)
     }
 
     /// Selects one of `count` variants.
@@ -286,34 +286,34 @@ impl Injection {
     }
 
     /// Runs and records a fault that lasts as long as [`Injection::hold`] and heals itself.
-    async fn while_doing(
+    async fn record_while(
         &self,
         detail: String,
         targets: Vec<String>,
         doing: impl Future<Output = anyhow::Result<()>>,
     ) {
-        let name = self.plan.family.name();
+        let name = self.plan.nemesis.name();
         let open = self.cluster.faults.open(&name, detail, targets);
         open.start(FaultOutcome::Installed);
         let done = doing.await;
-        open.stop(outcome(&name, &done), &told(&done));
+        open.stop(outcome(&name, &done), &error_text(&done));
     }
 
     /// Injects, holds, heals and records a fault.
-    async fn between(
+    async fn inject(
         &self,
         detail: String,
         targets: Vec<String>,
         begin: impl Future<Output = anyhow::Result<()>>,
         end: impl Future<Output = anyhow::Result<()>>,
     ) {
-        let name = self.plan.family.name();
+        let name = self.plan.nemesis.name();
         let open = self.cluster.faults.open(&name, detail, targets);
         let begun = begin.await;
         open.start(outcome(&name, &begun));
         self.hold().await;
         let ended = end.await;
-        open.stop(outcome(&name, &ended), &told(&ended));
+        open.stop(outcome(&name, &ended), &error_text(&ended));
     }
 }
 
@@ -327,7 +327,7 @@ fn outcome(name: &str, done: &anyhow::Result<()>) -> FaultOutcome {
     }
 }
 
-fn told(done: &anyhow::Result<()>) -> String {
+fn error_text(done: &anyhow::Result<()>) -> String {
     done.as_ref().err().map_or_else(String::new, |error| format!("{error:#}"))
 }
 

@@ -4,8 +4,8 @@ use rustix::process::Signal;
 
 use super::{Injection, names};
 
-pub(super) async fn run(strike: &Injection) {
-    let (nodes, word) = strike.targets().await;
+pub(super) async fn run(injection: &Injection) {
+    let (nodes, label) = injection.targets().await;
     let all = |signal| {
         let nodes = &nodes;
         async move {
@@ -15,5 +15,5 @@ pub(super) async fn run(strike: &Injection) {
             Ok(())
         }
     };
-    strike.between(word.into(), names(&nodes), all(Signal::STOP), all(Signal::CONT)).await;
+    injection.inject(label.into(), names(&nodes), all(Signal::STOP), all(Signal::CONT)).await;
 }

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use super::{Injection, names};
 
-const AGREE_PATIENCE: Duration = Duration::from_secs(20);
+const AGREE_TIMEOUT: Duration = Duration::from_secs(20);
 
-pub(super) async fn run(strike: &Injection) {
-    let cluster = &strike.cluster;
+pub(super) async fn run(injection: &Injection) {
+    let cluster = &injection.cluster;
     let begin = async {
         for node in &cluster.nodes {
             node.stop().await?;
             node.start().await?;
-            cluster.admin.agree(AGREE_PATIENCE).await?;
+            cluster.admin.await_common_leader(AGREE_TIMEOUT).await?;
         }
         Ok(())
     };
-    strike.between("one after another".into(), names(&cluster.nodes), begin, async { Ok(()) }).await;
+    injection.inject("one after another".into(), names(&cluster.nodes), begin, async { Ok(()) }).await;
 }

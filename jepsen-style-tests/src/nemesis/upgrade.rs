@@ -10,34 +10,32 @@ use tokio::time::sleep;
 
 use super::{Injection, names};
 
-const AGREE_PATIENCE: Duration = Duration::from_secs(20);
+const AGREE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the mixed-version cluster runs after each node's restart.
 const MIXED: Duration = Duration::from_millis(700);
 
-pub(super) async fn run(strike: &Injection) {
-    let cluster = &strike.cluster;
+pub(super) async fn run(injection: &Injection) {
+    let cluster = &injection.cluster;
     let begin = async {
         let releases = cluster.releases.as_ref().context("no older release was given")?;
         for release in [&releases.new, &releases.old, &releases.new] {
-            roll(strike, release).await?;
+            roll(injection, release).await?;
         }
         cluster.admin.finish_upgrade().await.context("cannot finish the upgrade")?;
         println!("  upgraded, rolled back, upgraded again, and finished");
-        roll(strike, &releases.new).await
+        roll(injection, &releases.new).await
     };
-    strike
-        .between("upgrade, rollback and second upgrade".into(), names(&cluster.nodes), begin, async {
-            Ok(())
-        })
+    injection
+        .inject("upgrade, rollback and second upgrade".into(), names(&cluster.nodes), begin, async { Ok(()) })
         .await;
 }
 
-async fn roll(strike: &Injection, to: &Path) -> anyhow::Result<()> {
-    for node in &strike.cluster.nodes {
+async fn roll(injection: &Injection, to: &Path) -> anyhow::Result<()> {
+    for node in &injection.cluster.nodes {
         node.stop().await?;
-        node.becomes(to).await;
+        node.set_binary(to).await;
         node.start().await?;
-        strike.cluster.admin.agree(AGREE_PATIENCE).await?;
+        injection.cluster.admin.await_common_leader(AGREE_TIMEOUT).await?;
         sleep(MIXED).await;
     }
     Ok(())

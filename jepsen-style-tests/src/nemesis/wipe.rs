@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use super::Injection;
 
-const READMIT_PATIENCE: Duration = Duration::from_secs(30);
+const READMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) async fn run(strike: &Injection) {
-    let (node, word) = strike.target().await;
+pub(super) async fn run(injection: &Injection) {
+    let (node, label) = injection.target().await;
     let begin = async {
         node.kill().await?;
         node.disk.empty().await
     };
     let end = async {
         node.start().await?;
-        strike.cluster.admin.admit(&node, READMIT_PATIENCE).await
+        injection.cluster.admin.add_node(&node, READMIT_TIMEOUT).await
     };
-    strike.between(word.into(), vec![node.name.clone()], begin, end).await;
+    injection.inject(label.into(), vec![node.name.clone()], begin, end).await;
 }

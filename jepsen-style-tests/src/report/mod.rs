@@ -11,14 +11,14 @@ mod traffic;
 use crate::checker::{Analysis, RuleFinding, Verdict};
 
 /// Renders the whole page.
-pub(crate) fn render(case: &Analysis<'_>, verdict: Verdict, judged: &[RuleFinding]) -> String {
-    let axis = svg::Axis::of(case);
+pub(crate) fn render(analysis: &Analysis<'_>, verdict: Verdict, findings: &[RuleFinding]) -> String {
+    let axis = svg::Axis::of(analysis);
     let plots = [
-        ("Operations per second", traffic::rate(case, &axis)),
-        ("Latency of operations, logarithmic", traffic::latency(case, &axis)),
-        ("Terms and faults by target", timeline::draw(case, &axis)),
-        ("Occurrences of recurring jobs", occurrences::draw(case, &axis)),
-        ("Executions", executions::draw(case, &axis)),
+        ("Operations per second", traffic::rate(analysis, &axis)),
+        ("Latency of operations, logarithmic", traffic::latency(analysis, &axis)),
+        ("Terms and faults by target", timeline::draw(analysis, &axis)),
+        ("Occurrences of recurring jobs", occurrences::draw(analysis, &axis)),
+        ("Executions", executions::draw(analysis, &axis)),
     ];
-    page::page(case, verdict, judged, &plots)
+    page::page(analysis, verdict, findings, &plots)
 }

@@ -5,29 +5,29 @@ use std::fmt::Write as _;
 
 use super::svg::escape;
 use crate::checker::{Analysis, RuleFinding, Verdict};
-use crate::commands::check::word;
+use crate::commands::check::verdict_name;
 use crate::history::format::FaultOutcome;
 
 pub(super) fn page(
-    case: &Analysis<'_>,
+    analysis: &Analysis<'_>,
     verdict: Verdict,
-    judged: &[RuleFinding],
+    findings: &[RuleFinding],
     plots: &[(&str, String)],
 ) -> String {
-    let info = &case.evidence.info;
+    let info = &analysis.evidence.info;
     let mut html = String::new();
     let _ = write!(
         html,
         "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\"><title>{} {}: {}</title><style>{STYLE}</style></head><body>",
         escape(&info.workload),
         info.seed,
-        word(verdict)
+        verdict_name(verdict)
     );
     let _ = write!(
         html,
         "<h1><span class=\"{}\">{}</span> {}</h1>",
         class(verdict),
-        word(verdict),
+        verdict_name(verdict),
         escape(&info.workload)
     );
     let facts = [
@@ -50,9 +50,9 @@ pub(super) fn page(
             "operations",
             format!(
                 "{}, checked against the logs of {} nodes with {} entries",
-                case.operations.len(),
+                analysis.operations.len(),
                 info.nodes.len(),
-                case.log.entries.len()
+                analysis.log.entries.len()
             ),
         ),
     ];
@@ -61,29 +61,29 @@ pub(super) fn page(
         let _ = write!(html, "<dt>{name}</dt><dd>{value}</dd>");
     }
     html += "</dl>";
-    rules(&mut html, judged);
+    rules(&mut html, findings);
     html += LEGEND;
     for (name, plot) in plots {
         let _ = write!(html, "<h2>{name}</h2>{plot}");
     }
-    faults(&mut html, case);
+    faults(&mut html, analysis);
     html + "</body></html>\n"
 }
 
-fn rules(html: &mut String, judged: &[RuleFinding]) {
-    *html += "<table><thead><tr><th>rule</th><th>promise</th><th>verdict</th><th>checked</th><th>counts</th></tr></thead>";
-    for RuleFinding { rule, finding } in judged {
+fn rules(html: &mut String, findings: &[RuleFinding]) {
+    *html += "<table><thead><tr><th>rule</th><th>guarantee</th><th>verdict</th><th>checked</th><th>counts</th></tr></thead>";
+    for RuleFinding { rule, finding } in findings {
         let verdict = finding.verdict();
         let counts: Vec<String> =
-            finding.counts.iter().map(|(what, n)| format!("{n} {}", escape(what))).collect();
+            finding.counts.iter().map(|(label, n)| format!("{n} {}", escape(label))).collect();
         let _ = write!(
             html,
             "<tr><td>{} {}</td><td>{}</td><td class=\"{}\">{}</td><td>{}</td><td>{}",
             rule.id,
             rule.name,
-            rule.promise,
+            rule.guarantee,
             class(verdict),
-            word(verdict),
+            verdict_name(verdict),
             finding.checked,
             counts.join(", ")
         );
@@ -106,9 +106,9 @@ fn rules(html: &mut String, judged: &[RuleFinding]) {
     *html += "</table>";
 }
 
-fn faults(html: &mut String, case: &Analysis<'_>) {
-    *html += "<h2>Faults</h2><table><thead><tr><th>what</th><th>on</th><th>from</th><th>to</th><th></th></tr></thead>";
-    for fault in &case.faults {
+fn faults(html: &mut String, analysis: &Analysis<'_>) {
+    *html += "<h2>Faults</h2><table><thead><tr><th>fault</th><th>targets</th><th>from</th><th>to</th><th></th></tr></thead>";
+    for fault in &analysis.faults {
         let outcome = match fault.outcome {
             FaultOutcome::Installed => "",
             FaultOutcome::Skipped => "skipped: not supported on this host",
@@ -117,11 +117,11 @@ fn faults(html: &mut String, case: &Analysis<'_>) {
         let _ = write!(
             html,
             "<tr><td>{} {}</td><td>{}</td><td>{}</td><td>{}</td><td>{outcome}</td></tr>",
-            escape(&fault.what),
+            escape(&fault.kind),
             escape(&fault.detail),
             escape(&fault.targets.join(", ")),
-            case.when(fault.from),
-            case.when(fault.to)
+            analysis.when(fault.from),
+            analysis.when(fault.to)
         );
     }
     *html += "</table>";
@@ -160,7 +160,7 @@ svg{display:block;width:100%;height:auto}
 .band{fill:var(--band)}.ok{fill:var(--ok)}.fail{fill:var(--faint)}.late{fill:var(--late)}.bad{fill:var(--bad)}
 .unknown{fill:var(--unknown)}.skipped{fill:var(--faint)}.fault{fill:var(--bad);opacity:.45}.open{opacity:.5}
 .term{fill:var(--term)}.odd{fill:var(--odd)}.read{fill:var(--read);opacity:.55}.write{fill:var(--write);opacity:.55}
-.median,.p99{fill:none;stroke-width:1.3}.median{stroke:var(--ink)}.p99{stroke:var(--late)}.told{stroke:var(--ink)}
+.median,.p99{fill:none;stroke-width:1.3}.median{stroke:var(--ink)}.p99{stroke:var(--late)}.interrupt{stroke:var(--ink)}
 .legend{color:var(--faint)}.legend b{display:inline-block;width:10px;height:10px;margin:0 4px 0 12px}
 .k-ok{background:var(--ok)}.k-late{background:var(--late)}.k-bad{background:var(--bad)}.k-unknown{background:var(--unknown)}
 .k-band{background:var(--bad);opacity:.3}.k-read{background:var(--read)}.k-write{background:var(--write)}

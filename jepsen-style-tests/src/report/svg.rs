@@ -22,9 +22,9 @@ pub(super) struct Axis {
 }
 
 impl Axis {
-    pub(super) fn of(case: &Analysis<'_>) -> Axis {
-        let start_ns = case.evidence.info.started_ns;
-        let seconds = seconds_between(start_ns, case.evidence.end_ns()).max(1.0);
+    pub(super) fn of(analysis: &Analysis<'_>) -> Axis {
+        let start_ns = analysis.evidence.info.started_ns;
+        let seconds = seconds_between(start_ns, analysis.evidence.end_ns()).max(1.0);
         Axis { start_ns, seconds }
     }
 
@@ -68,12 +68,12 @@ pub(super) struct Plot {
 
 impl Plot {
     /// Creates an empty plot with a time axis, and with the faults as background bands.
-    pub(super) fn new(case: &Analysis<'_>, axis: &Axis, height: f64) -> Plot {
+    pub(super) fn new(analysis: &Analysis<'_>, axis: &Axis, height: f64) -> Plot {
         let mut plot = Plot { body: String::new(), height };
-        for fault in case.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped) {
+        for fault in analysis.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped) {
             let (from, to) = (axis.x_of(fault.from), axis.x_of(fault.to));
-            let word = format!("{} {} on {}", fault.what, fault.detail, fault.targets.join(", "));
-            plot.rect("band", from, 0.0, (to - from).max(1.5), height, &word);
+            let tooltip = format!("{} {} on {}", fault.kind, fault.detail, fault.targets.join(", "));
+            plot.rect("band", from, 0.0, (to - from).max(1.5), height, &tooltip);
         }
         for second in axis.steps() {
             let x = axis.x(second);
@@ -84,19 +84,19 @@ impl Plot {
         plot
     }
 
-    pub(super) fn rect(&mut self, class: &str, x: f64, y: f64, width: f64, height: f64, word: &str) {
+    pub(super) fn rect(&mut self, class: &str, x: f64, y: f64, width: f64, height: f64, tooltip: &str) {
         let _ = write!(
             self.body,
             r#"<rect class="{class}" x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}">{}</rect>"#,
-            title(word)
+            title(tooltip)
         );
     }
 
-    pub(super) fn dot(&mut self, class: &str, x: f64, y: f64, radius: f64, word: &str) {
+    pub(super) fn dot(&mut self, class: &str, x: f64, y: f64, radius: f64, tooltip: &str) {
         let _ = write!(
             self.body,
             r#"<circle class="{class}" cx="{x:.1}" cy="{y:.1}" r="{radius:.1}">{}</circle>"#,
-            title(word)
+            title(tooltip)
         );
     }
 
@@ -134,8 +134,8 @@ impl Plot {
     }
 }
 
-fn title(word: &str) -> String {
-    if word.is_empty() { String::new() } else { format!("<title>{}</title>", escape(word)) }
+fn title(tooltip: &str) -> String {
+    if tooltip.is_empty() { String::new() } else { format!("<title>{}</title>", escape(tooltip)) }
 }
 
 pub(super) fn escape(text: &str) -> String {

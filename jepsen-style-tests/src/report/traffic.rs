@@ -11,9 +11,9 @@ const DOTS_MAX: usize = 4000;
 /// The range of the logarithmic latency axis, in milliseconds.
 const MS: (f64, f64) = (0.1, 100_000.0);
 
-pub(super) fn rate(case: &Analysis<'_>, axis: &Axis) -> String {
+pub(super) fn rate(analysis: &Analysis<'_>, axis: &Axis) -> String {
     let mut counts = vec![[0_u32; 3]; BUCKETS];
-    for operation in &case.operations {
+    for operation in &analysis.operations {
         let kind = match operation.outcome {
             Outcome::Ok => 0,
             Outcome::Fail => 1,
@@ -25,22 +25,22 @@ pub(super) fn rate(case: &Analysis<'_>, axis: &Axis) -> String {
     let seconds = axis.seconds() / BUCKETS as f64;
     let most = counts.iter().map(|kinds| kinds.iter().sum::<u32>()).max().unwrap_or(0).max(1);
     let scale = HEIGHT * 0.95 / f64::from(most);
-    let mut plot = Plot::new(case, axis, HEIGHT);
+    let mut plot = Plot::new(analysis, axis, HEIGHT);
     for (i, kinds) in counts.iter().enumerate() {
         let (from, to) = (axis.x(start(axis, i)), axis.x(start(axis, i + 1)));
         let mut y = HEIGHT;
-        for (count, (class, word)) in
-            kinds.iter().zip([("ok", "answered"), ("fail", "not applied"), ("unknown", "unknown")])
+        for (count, (class, tooltip)) in
+            kinds.iter().zip([("ok", "acknowledged"), ("fail", "not applied"), ("unknown", "unknown")])
         {
             let height = f64::from(*count) * scale;
             y -= height;
             if *count > 0 {
-                let word = format!(
-                    "{:.0} per second {word} at {:.1} s",
+                let tooltip = format!(
+                    "{:.0} per second {tooltip} at {:.1} s",
                     f64::from(*count) / seconds,
                     start(axis, i)
                 );
-                plot.rect(class, from, y, (to - from - 0.4).max(0.4), height, &word);
+                plot.rect(class, from, y, (to - from - 0.4).max(0.4), height, &tooltip);
             }
         }
     }
@@ -49,29 +49,29 @@ pub(super) fn rate(case: &Analysis<'_>, axis: &Axis) -> String {
     plot.done()
 }
 
-pub(super) fn latency(case: &Analysis<'_>, axis: &Axis) -> String {
-    let mut plot = Plot::new(case, axis, HEIGHT);
+pub(super) fn latency(analysis: &Analysis<'_>, axis: &Axis) -> String {
+    let mut plot = Plot::new(analysis, axis, HEIGHT);
     let mut decade = 0.1;
     while decade <= MS.1 {
         plot.line("grid", LEFT, y(decade), axis.x(axis.seconds()), y(decade));
-        let word = if decade < 1000.0 { format!("{decade} ms") } else { format!("{} s", decade / 1000.0) };
-        plot.label(y(decade) + 4.0, &word);
+        let tooltip = if decade < 1000.0 { format!("{decade} ms") } else { format!("{} s", decade / 1000.0) };
+        plot.label(y(decade) + 4.0, &tooltip);
         decade *= 10.0;
     }
-    let answered: Vec<(&Operation, f64)> = case
+    let acknowledged: Vec<(&Operation, f64)> = analysis
         .operations
         .iter()
         .filter(|operation| operation.outcome == Outcome::Ok)
         .filter_map(|operation| Some((operation, took_ms(axis, operation)?)))
         .collect();
-    let every = answered.len().div_ceil(DOTS_MAX).max(1);
+    let every = acknowledged.len().div_ceil(DOTS_MAX).max(1);
     let mut buckets: Vec<Vec<f64>> = vec![Vec::new(); BUCKETS];
-    for (i, (operation, ms)) in answered.iter().enumerate() {
+    for (i, (operation, ms)) in acknowledged.iter().enumerate() {
         buckets[bucket(axis, operation.invoked)].push(*ms);
         if i % every == 0 {
             let class = if operation.is_read() { "read" } else { "write" };
-            let word = format!("{} {} took {ms:.1} ms", operation.f, operation.req);
-            plot.dot(class, axis.x_of(operation.invoked), y(*ms), 1.3, &word);
+            let tooltip = format!("{} {} took {ms:.1} ms", operation.f, operation.req);
+            plot.dot(class, axis.x_of(operation.invoked), y(*ms), 1.3, &tooltip);
         }
     }
     for (class, percent) in [("median", 50), ("p99", 99)] {

@@ -7,7 +7,7 @@ use raftsman::protocol::pb::step::FanOut;
 
 use super::plan::{DagStep, LEAVES, MAPPER, PRODUCER, Plan, REDUCER, When, Work, step_name};
 use super::runner::{Behavior, STEP_KIND};
-use crate::generator::spec::{GROUP, span_ms};
+use crate::generator::spec::{GROUP, duration_ms};
 
 /// Returns `None` for a script, which has several jobs.
 pub(super) fn job(task: &str, plan: &Plan) -> Option<pb::Job> {
@@ -100,7 +100,7 @@ fn shards(count: u32) -> Option<FanOut> {
 
 /// Allows enough retries that only a planned failure can end a child without success.
 fn retry_policy() -> pb::RetryPolicy {
-    pb::RetryPolicy { retries_max: 100, backoff: Some(pb::retry_policy::Backoff::Fixed(span_ms(50))) }
+    pb::RetryPolicy { retries_max: 100, backoff: Some(pb::retry_policy::Backoff::Fixed(duration_ms(50))) }
 }
 
 fn payload(behavior: &Behavior) -> Bytes {

@@ -78,7 +78,7 @@ pub(crate) struct WorkloadDriver {
 
 impl WorkloadDriver {
     /// Performs operations until `stop` becomes true. The operation in flight is completed first.
-    pub(crate) async fn play(mut self, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(mut self, mut stop: watch::Receiver<bool>) {
         loop {
             let gap = -(1.0 - self.client.rng.f64()).ln() * self.mix.gap.as_secs_f64();
             let pause = Duration::from_secs_f64(gap.min(5.0));
@@ -90,7 +90,7 @@ impl WorkloadDriver {
     }
 
     /// Submits the jobs that must exist before fault injection starts.
-    pub(crate) async fn plant(&mut self, jobs: u32) {
+    pub(crate) async fn submit_initial_jobs(&mut self, jobs: u32) {
         for _ in 0..jobs {
             self.submit().await;
         }
@@ -120,8 +120,8 @@ impl WorkloadDriver {
         }
     }
 
-    fn draw(&mut self) -> pb::Job {
-        let mut job = jobs::draw(self.workload, &mut self.client.rng, self.known.fresh_name());
+    fn generate(&mut self) -> pb::Job {
+        let mut job = jobs::generate(self.workload, &mut self.client.rng, self.known.fresh_name());
         // Sometimes reuse a task id, to cause a conflict.
         if self.client.rng.u8(..100) < 6
             && let Some(taken) = self.known.recent(&mut self.client.rng)
@@ -136,16 +136,16 @@ impl WorkloadDriver {
     async fn submit(&mut self) {
         let crons = matches!(self.workload, Workload::Cron | Workload::Mixed);
         let job = match self.client.rng.u8(..16) {
-            0 if crons => jobs::hopeless(&mut self.client.rng, self.known.fresh_name()),
-            _ => self.draw(),
+            0 if crons => jobs::impossible_cron(&mut self.client.rng, self.known.fresh_name()),
+            _ => self.generate(),
         };
         self.submit_one(job).await;
     }
 
     async fn submit_one(&mut self, job: pb::Job) -> Option<AcknowledgedJob> {
         let described = job.clone();
-        let CallOutcome::Answered { answer, .. } = self.client.submit(job).await else { return None };
-        let acknowledged = answer.results.first().and_then(|result| acknowledged(&described, result))?;
+        let CallOutcome::Acknowledged { response, .. } = self.client.submit(job).await else { return None };
+        let acknowledged = response.results.first().and_then(|result| acknowledged(&described, result))?;
         self.known.add([acknowledged.clone()]);
         Some(acknowledged)
     }
@@ -155,10 +155,10 @@ impl WorkloadDriver {
         let mut batch = Vec::new();
         for _ in 0..size {
             let name = self.known.fresh_name();
-            batch.push(jobs::draw(self.workload, &mut self.client.rng, name));
+            batch.push(jobs::generate(self.workload, &mut self.client.rng, name));
         }
-        if let CallOutcome::Answered { answer, .. } = self.client.submit_batch(batch.clone()).await {
-            let pairs = batch.iter().zip(&answer.results);
+        if let CallOutcome::Acknowledged { response, .. } = self.client.submit_batch(batch.clone()).await {
+            let pairs = batch.iter().zip(&response.results);
             self.known.add(pairs.filter_map(|(job, result)| acknowledged(job, result)));
         }
     }
@@ -181,8 +181,8 @@ impl WorkloadDriver {
 
     async fn cancel(&mut self) {
         if self.client.rng.u8(..20) == 0 {
-            let nobody = JobHandle { node_group: GROUP.into(), task_id: "nobody".into(), job_id: None };
-            self.client.cancel(nobody).await;
+            let missing = JobHandle { node_group: GROUP.into(), task_id: "missing".into(), job_id: None };
+            self.client.cancel(missing).await;
         } else if self.workload == Workload::Marathon {
             // Cancel a running job, because that requires an interrupt to its TaskTracker.
             if let Some((task_id, job_id)) = self.job_in(pb::JobState::Executing).await {
@@ -250,9 +250,9 @@ impl WorkloadDriver {
             page_size: 20,
             ..pb::ListJobsRequest::default()
         };
-        let CallOutcome::Answered { answer, .. } = self.client.list(request).await else { return None };
-        let count = answer.jobs.len();
-        answer.jobs.into_iter().nth(self.client.rng.usize(..count.max(1)))
+        let CallOutcome::Acknowledged { response, .. } = self.client.list(request).await else { return None };
+        let count = response.jobs.len();
+        response.jobs.into_iter().nth(self.client.rng.usize(..count.max(1)))
     }
 
     async fn get(&mut self) {
@@ -272,13 +272,13 @@ impl WorkloadDriver {
         let size = self.client.rng.i32(1..=40);
         let mut request = self.filters(size);
         for _ in 0..PAGES_MAX {
-            let CallOutcome::Answered { answer, .. } = self.client.list(request.clone()).await else {
+            let CallOutcome::Acknowledged { response, .. } = self.client.list(request.clone()).await else {
                 return;
             };
-            if answer.next_page_token.is_empty() {
+            if response.next_page_token.is_empty() {
                 return;
             }
-            request.page_token = answer.next_page_token;
+            request.page_token = response.next_page_token;
         }
     }
 

@@ -5,14 +5,14 @@ use raftsman::protocol::pb;
 use raftsman::protocol::pb::job::Schedule;
 
 use super::Workload;
-use crate::clients::feedback_listener::EARS;
-use crate::generator::spec::{JobBehavior, Kind, in_ms, job, span_ms};
+use crate::clients::feedback_listener::FEEDBACK_GROUP;
+use crate::generator::spec::{JobBehavior, Kind, duration_ms, in_ms, job};
 
 /// The misfire threshold. It is short, so that a failover causes some misfires.
 const MISFIRE_AFTER_MS: u64 = 3_000;
 
 /// Generates a client's next job.
-pub(super) fn draw(workload: Workload, rng: &mut Rng, task_id: String) -> pb::Job {
+pub(super) fn generate(workload: Workload, rng: &mut Rng, task_id: String) -> pb::Job {
     match workload {
         Workload::Submit
         | Workload::SnapshotRejoin
@@ -22,7 +22,7 @@ pub(super) fn draw(workload: Workload, rng: &mut Rng, task_id: String) -> pb::Jo
         Workload::Feedback => {
             let one = if rng.u8(..40) == 0 { repeat(rng, task_id) } else { one_shot(rng, task_id) };
             let wants = rng.u8(..10) < 8;
-            pb::Job { need_feedback: wants, submit_node_group: EARS.into(), ..one }
+            pb::Job { need_feedback: wants, submit_node_group: FEEDBACK_GROUP.into(), ..one }
         }
         // Use every job type, so that each filter excludes some jobs.
         Workload::Lists => match rng.u8(..12) {
@@ -90,7 +90,7 @@ fn marathon(rng: &mut Rng, task_id: String) -> pb::Job {
 /// Generates a job that fails at least once, and may exhaust its retries.
 fn failing(rng: &mut Rng, task_id: String) -> pb::Job {
     let mut one = job(task_id, Kind::Fail, JobBehavior { ms: rng.u64(0..100), failures: rng.u32(1..=3) });
-    let backoff = pb::retry_policy::Backoff::Fixed(span_ms(rng.u64(100..800)));
+    let backoff = pb::retry_policy::Backoff::Fixed(duration_ms(rng.u64(100..800)));
     one.retry = Some(pb::RetryPolicy { retries_max: rng.i32(0..=3), backoff: Some(backoff) });
     one
 }
@@ -107,7 +107,7 @@ fn cron(rng: &mut Rng, task_id: String) -> pb::Job {
 }
 
 /// Generates a cron job for February 30, which the cluster must reject.
-pub(super) fn hopeless(rng: &mut Rng, task_id: String) -> pb::Job {
+pub(super) fn impossible_cron(rng: &mut Rng, task_id: String) -> pb::Job {
     let mut one = cron(rng, task_id);
     if let Some(Schedule::Cron(cron)) = &mut one.schedule {
         cron.expression = "0 0 0 30 2 ?".into();
@@ -118,7 +118,7 @@ pub(super) fn hopeless(rng: &mut Rng, task_id: String) -> pb::Job {
 fn repeat(rng: &mut Rng, task_id: String) -> pb::Job {
     let mut one = job(task_id, Kind::Sleep, JobBehavior { ms: rng.u64(0..300), failures: 0 });
     let count = (rng.u8(..10) < 7).then(|| rng.i64(1..=30));
-    let interval = Some(span_ms(rng.u64(250..2_000)));
+    let interval = Some(duration_ms(rng.u64(250..2_000)));
     let first_time = rng.bool().then(|| in_ms(rng.u64(200..2_000)));
     one.schedule = Some(Schedule::Repeat(pb::RepeatSchedule { interval, count, first_time }));
     recurring(rng, one)
@@ -133,7 +133,7 @@ fn recurring(rng: &mut Rng, mut one: pb::Job) -> pb::Job {
         _ => Policy::CatchUp(rng.i32(1..=5)),
     };
     one.misfire = Some(pb::MisfirePolicy { policy: Some(policy) });
-    one.misfire_after = Some(span_ms(MISFIRE_AFTER_MS));
+    one.misfire_after = Some(duration_ms(MISFIRE_AFTER_MS));
     one.rely_on_previous_cycle = Some(rng.bool());
     one
 }

@@ -107,7 +107,7 @@ impl Workload {
 
     /// Returns the number of jobs to submit before fault injection, for workloads that would otherwise start
     /// with too few.
-    pub(crate) fn planted(self) -> u32 {
+    pub(crate) fn initial_jobs(self) -> u32 {
         match self {
             Workload::Cron => 12,
             Workload::Repeat | Workload::Mixed | Workload::Suspend => 6,
@@ -171,7 +171,7 @@ impl Workload {
     }
 
     /// Returns the nemeses without which the workload would test nothing of interest.
-    pub(crate) fn must_have(self) -> &'static [Nemesis] {
+    pub(crate) fn required_nemeses(self) -> &'static [Nemesis] {
         match self {
             Workload::Submit
             | Workload::Cron
@@ -206,13 +206,13 @@ impl Workload {
 
     /// Returns the faults that are added to every random schedule. The FailStore workload has two outages of
     /// all JobTrackers. During the second, each JobClient is killed while it has saved jobs.
-    pub(crate) fn comes_anyway(self, time: Duration) -> Vec<PlannedFault> {
+    pub(crate) fn mandatory_faults(self, time: Duration) -> Vec<PlannedFault> {
         if !self.saves() {
             return Vec::new();
         }
         let hold = Duration::from_secs(4).min(time / 4);
         let plan =
-            |family, at, hold, aim, variant| PlannedFault { family, at, hold, aim, variant, measure: 1 };
+            |nemesis, at, hold, aim, variant| PlannedFault { nemesis, at, hold, aim, variant, measure: 1 };
         let second = time * 5 / 8;
         let die = |variant| {
             let at = second + hold / 4 * (1 + u32::try_from(variant).unwrap_or(0));

@@ -73,24 +73,44 @@ fn generate_files() -> Result<Vec<(String, Vec<u8>)>> {
 fn generate_rust(package: &str) -> Result<String> {
     let scratch = tempfile::tempdir().context("cannot create a temporary directory")?;
     let mut builder = tonic_prost_build::configure();
-    if package != PUBLIC_PACKAGE {
-        builder = builder.extern_path(format!(".{PUBLIC_PACKAGE}"), "crate::protocol::pb");
+    if package == PUBLIC_PACKAGE {
+        builder = builder.server_mod_attribute(".", SERVER_ATTRIBUTE);
+    } else {
+        builder = builder.extern_path(format!(".{PUBLIC_PACKAGE}"), "::raftsman_protocol::pb");
     }
     builder
         .bytes(".")
         .btree_map(".")
-        .server_mod_attribute(".", SERVER_ATTRIBUTE)
         .emit_rerun_if_changed(false)
         .out_dir(scratch.path())
         .compile_fds(compile(package)?.file_descriptor_set())
         .with_context(|| format!("cannot generate Rust for {package}"))?;
     let code = fs::read_to_string(scratch.path().join(format!("{package}.rs")))
         .with_context(|| format!("no Rust was generated for {package}"))?;
-    Ok(erase_unary_types(&code))
+    // The peer protocol is compiled in the crate `raftsman-raft`.
+    let unary = if package == PUBLIC_PACKAGE { "crate::unary" } else { "raftsman_protocol::unary" };
+    Ok(use_native_async_traits(&erase_unary_types(&code, unary)))
 }
 
-/// Rewrites the generated code so that unary calls go through the type-erased `protocol::unary`.
-fn erase_unary_types(code: &str) -> String {
+/// Replaces `#[async_trait]` in the server traits by methods that return `impl Future`.
+///
+/// That macro adds lifetime bounds to each method, which keep the compiler from reusing its proofs that types are
+/// `Send`. Repeating them for every handler takes most of the time to compile `raftsman-api`.
+fn use_native_async_traits(code: &str) -> String {
+    let code = code.replace("    #[async_trait]\n", "");
+    // The methods of clients are `pub async fn`.
+    let mut methods = code.split("\n        async fn ");
+    let mut out = methods.next().unwrap_or_default().to_owned();
+    for method in methods {
+        let (signature, rest) = method.split_once(';').expect("a trait method has no body");
+        let (head, output) = signature.split_once(" -> ").expect("a method has a return type");
+        out += &format!("\n        fn {head} -> impl Future<Output = {output}> + std::marker::Send;{rest}");
+    }
+    out
+}
+
+/// Rewrites the generated code so that unary calls go through the type-erased module at the path `unary`.
+fn erase_unary_types(code: &str, unary: &str) -> String {
     const CLIENT_CALL: &str = "self.inner.unary(req, path, codec)";
     const METHOD: &str = "let method = ";
     // Each codec declaration is followed by exactly one call.
@@ -99,14 +119,12 @@ fn erase_unary_types(code: &str) -> String {
     for call in calls {
         if call.contains(CLIENT_CALL) {
             out.truncate(out.trim_end().len());
-            out += &call.replacen(CLIENT_CALL, "crate::protocol::unary::ask(&mut self.inner, req, path)", 1);
+            out += &call.replacen(CLIENT_CALL, &format!("{unary}::ask(&mut self.inner, req, path)"), 1);
         } else if call.contains("grpc.unary(method, req)") {
             let method =
                 out.split_off(out.rfind(METHOD).expect("a unary handler declares its method") + METHOD.len());
             let (method, space) = method.split_once(';').expect("the declaration ends with a semicolon");
-            out += &format!(
-                "crate::protocol::unary::Method::new({method});{space}let codec = crate::protocol::unary::Untyped;{call}"
-            );
+            out += &format!("{unary}::Method::new({method});{space}let codec = {unary}::Untyped;{call}");
         } else {
             out += &format!("let codec = tonic_prost::ProstCodec::default();{call}");
         }

@@ -2,10 +2,9 @@
 
 use axum::http::header::COOKIE;
 use axum::http::{HeaderMap, HeaderValue};
-
-use crate::domain::{Millis, Role};
-use crate::jobtracker::JobTracker;
-use crate::net::tls::Mode;
+use raftsman_domain::{Millis, Role};
+use raftsman_jobtracker::JobTracker;
+use raftsman_net::tls::Mode;
 
 /// Holds the console's token or login session.
 pub(crate) const TOKEN: &str = "raftsman-token";

@@ -2,15 +2,15 @@
 //!
 //! The node group and kind in a feedback record never change, so a command that names the records found here cannot reach others.
 
+use raftsman_domain::{NodeGroup, RunId, Scope};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::command::FeedbackSelector;
+use raftsman_state_machine::schema::limits::FEEDBACK_BATCH_MAX;
+use raftsman_state_machine::{BaseError, Order, Rows};
 use tonic::Status;
 
-use crate::api::common::handler_support::read_rows;
-use crate::domain::{NodeGroup, RunId, Scope};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::pb;
-use crate::state_machine::schema::command::FeedbackSelector;
-use crate::state_machine::schema::limits::FEEDBACK_BATCH_MAX;
-use crate::state_machine::{BaseError, Order, Rows};
+use crate::common::handler_support::read_rows;
 
 /// Returns the part of the selection that is within the caller's scope, limited to one command's batch.
 pub(crate) async fn restrict_to_scope(

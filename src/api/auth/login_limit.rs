@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use axum::http::HeaderMap;
 use parking_lot::Mutex;
+use raftsman_jobtracker::JobTracker;
+use raftsman_net::http_guard;
+use raftsman_protocol::{Reason, RpcError};
 use tokio::time::Instant;
-
-use crate::jobtracker::JobTracker;
-use crate::net::http_guard;
-use crate::protocol::{Reason, RpcError};
 
 /// An address with this many failed logins is blocked until its window ends.
 const FAILURES_MAX: u32 = 10;

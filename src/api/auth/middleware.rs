@@ -14,21 +14,21 @@ use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
+use raftsman_domain::{Kind, NodeGroup, Principal, Right, id_of_token};
+use raftsman_jobtracker::{AuthError, Caller, CallerContext, CommandError, JobTracker};
+use raftsman_net::listener::ConnectionInfo;
+use raftsman_protocol::limits::REQUEST_BYTES_MAX;
+use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 use tonic::Status;
 
 use super::cookies;
 use super::permissions::{self, Requirement};
 use super::request_targets::RequestTargets;
 use super::token_revocation;
-use crate::api::common::handler_support;
-use crate::api::common::http_errors;
-use crate::api::common::request_limits::IdentityHeader;
-use crate::api::forwarding::peer_calls;
-use crate::domain::{Kind, NodeGroup, Principal, Right, id_of_token};
-use crate::jobtracker::{AuthError, Caller, CallerContext, CommandError, JobTracker};
-use crate::net::listener::ConnectionInfo;
-use crate::protocol::limits::REQUEST_BYTES_MAX;
-use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
+use crate::common::handler_support;
+use crate::common::http_errors;
+use crate::common::request_limits::IdentityHeader;
+use crate::forwarding::peer_calls;
 
 /// Identifies the caller. Adds either the [`Caller`] or the reason why authentication failed to the request's
 /// extensions.
@@ -221,7 +221,7 @@ async fn check_scope(
         Err(error) => {
             return Err((
                 Request::from_parts(head, Body::empty()),
-                crate::api::common::request_limits::body_read_error(error),
+                crate::common::request_limits::body_read_error(error),
             ));
         }
     };

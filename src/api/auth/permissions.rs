@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use crate::domain::Right;
-use crate::protocol::json::PROTOCOL;
+use raftsman_domain::Right;
+use raftsman_protocol::json::PROTOCOL;
 
 /// The requirement that a caller must meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

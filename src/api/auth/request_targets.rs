@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
+use raftsman_domain::{JobId, JobSpec, Kind, NodeGroup, RunId, Scope, TaskId};
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::json::PROTOCOL;
+use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
+use raftsman_state_machine::schema::reply::NO_JOB_IN_SCOPE;
 
-use crate::api::common::handler_support::DEADLINE;
-use crate::domain::{JobId, JobSpec, Kind, NodeGroup, RunId, Scope, TaskId};
-use crate::jobtracker::JobTracker;
-use crate::protocol::json::PROTOCOL;
-use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
-use crate::state_machine::schema::reply::NO_JOB_IN_SCOPE;
+use crate::common::handler_support::DEADLINE;
 
 /// The resources that a request message names.
 #[derive(Debug, Default)]
@@ -142,8 +142,9 @@ fn job_of(text: &str) -> Option<JobId> {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_protocol::pb;
+
     use super::*;
-    use crate::protocol::pb;
 
     fn is_in_scope(service: &str, method: &str, request: &impl prost::Message) -> bool {
         let body = Bytes::from([vec![0; FRAME_HEADER_BYTES], request.encode_to_vec()].concat());

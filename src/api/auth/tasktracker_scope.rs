@@ -4,14 +4,14 @@
 //! token. This file closes the remaining gaps for scoped tokens: using the identity of a TaskTracker for
 //! other kinds, and foreign run ids or progress in messages.
 
+use raftsman_domain::{ExecutionId, Identity, NodeGroup, RunId, Scope};
+use raftsman_jobtracker::session_messages::ExecutionResult;
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_state_machine::StateMachine;
 use tonic::Status;
 
 use super::middleware;
-use crate::api::common::handler_support::storage_error;
-use crate::domain::{ExecutionId, Identity, NodeGroup, RunId, Scope};
-use crate::jobtracker::session_messages::ExecutionResult;
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::state_machine::StateMachine;
+use crate::common::handler_support::storage_error;
 
 /// The scope of the current call, for one TaskTracker.
 #[derive(Debug)]

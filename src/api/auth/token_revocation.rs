@@ -14,12 +14,12 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
 use futures_util::FutureExt as _;
 use http_body::{Frame, SizeHint};
+use raftsman_jobtracker::{AuthError, CredentialValidity, JobTracker};
+use raftsman_protocol::{Reason, RpcError};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::Status;
 
 use super::permissions::CallShape;
-use crate::jobtracker::{AuthError, CredentialValidity, JobTracker};
-use crate::protocol::{Reason, RpcError};
 
 type Polled = Poll<Option<Result<Frame<Bytes>, axum::Error>>>;
 

@@ -14,11 +14,10 @@ use std::time::Duration;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::Response;
+use raftsman_jobtracker::metrics::METRICS;
+use raftsman_protocol::json::PROTOCOL;
 use tokio::time::Instant;
 use tonic::Code;
-
-use crate::jobtracker::metrics::METRICS;
-use crate::protocol::json::PROTOCOL;
 
 const CALLS: &str = "raftsman_calls_total";
 const SECONDS: &str = "raftsman_call_seconds";

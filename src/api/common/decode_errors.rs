@@ -5,10 +5,9 @@
 //! failure whose call may have been applied.
 
 use axum::body::Body;
+use raftsman_protocol::{Reason, RpcError};
 use tonic::codegen::http::Response;
 use tonic::{Code, Status};
-
-use crate::protocol::{Reason, RpcError};
 
 /// Adds a reason to an error that tonic produced. Handlers' errors, which have details, and all other
 /// responses are unchanged.
@@ -56,7 +55,7 @@ mod tests {
         let status = pass_through(Status::internal("failed to decode Protobuf message: buffer underflow"));
         let rpc_error = RpcError::from(status);
         assert_eq!(rpc_error.reason, Reason::InvalidArgument);
-        assert_eq!(rpc_error.certainty, crate::protocol::Certainty::NotApplied);
+        assert_eq!(rpc_error.certainty, raftsman_protocol::Certainty::NotApplied);
         assert!(rpc_error.message.contains("buffer underflow"), "{rpc_error}");
         assert_eq!(
             RpcError::from(pass_through(Status::out_of_range("5 MiB"))).reason,

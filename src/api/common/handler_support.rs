@@ -3,20 +3,25 @@
 
 use std::time::Duration;
 
+use raftsman_domain::{ClientId, FieldError, NodeGroup, RequestId, TaskId, Timestamp};
+use raftsman_jobtracker::{CommandError, Committed, JobTracker, queue_of};
+use raftsman_protocol::{LOG_INDEX_TRAILER, Reason, RpcError, parse_id, pb, timestamp};
+use raftsman_state_machine::schema::command::{Fingerprint, JobRef, RequestKey};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::reply::Rejection;
+use raftsman_state_machine::{BaseError, Command, Rows, StateMachine};
 use tonic::Status;
-
-use crate::domain::{ClientId, FieldError, NodeGroup, RequestId, TaskId, Timestamp};
-use crate::jobtracker::{CommandError, Committed, JobTracker, queue_of};
-use crate::protocol::{LOG_INDEX_TRAILER, Reason, RpcError, parse_id, pb, timestamp};
-use crate::state_machine::schema::command::{Fingerprint, JobRef, RequestKey};
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::{BaseError, Command, Rows, StateMachine};
 
 /// How long a handler waits for a commit or a linearizable read.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Proposes a client's command and waits for its commit.
 pub(crate) async fn propose_command(tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
+    // The handlers check the levels up to this one and name the feature. A field of a later level needs no check of its own.
+    let needed = command.level();
+    if needed > level::HISTORY_BYTES {
+        require_level(tracker, needed, "a field of this request")?;
+    }
     let queue = queue_of(&command);
     tracker.command(queue, command, DEADLINE).await.map_err(|error| Status::from(command_error(error)))
 }

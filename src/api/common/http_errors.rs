@@ -3,10 +3,9 @@
 use axum::http::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
+use raftsman_domain::Millis;
+use raftsman_protocol::{Certainty, ERROR_DOMAIN, NOT_APPLIED, OUTCOME_TRAILER, RETRYABLE, Reason, RpcError};
 use serde_json::{Value, json};
-
-use crate::domain::Millis;
-use crate::protocol::{Certainty, ERROR_DOMAIN, NOT_APPLIED, OUTCOME_TRAILER, RETRYABLE, Reason, RpcError};
 
 pub(crate) const JSON: &str = "application/json";
 
@@ -61,7 +60,7 @@ pub(crate) fn error_json(rpc_error: &RpcError) -> Value {
     let reason = rpc_error.reason;
     let mut details = vec![error_info(reason.as_str(), &reason.is_retryable().to_string())];
     if !rpc_error.violations.is_empty() {
-        let violation = |invalid: &crate::domain::FieldError| json!({ "field": invalid.field, "description": invalid.problem });
+        let violation = |invalid: &raftsman_domain::FieldError| json!({ "field": invalid.field, "description": invalid.problem });
         let violations: Vec<Value> = rpc_error.violations.iter().map(violation).collect();
         details.push(
             json!({ "@type": "type.googleapis.com/google.rpc.BadRequest", "field_violations": violations }),
@@ -100,8 +99,9 @@ fn status_name(code: tonic::Code) -> String {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::FieldError;
+
     use super::*;
-    use crate::domain::FieldError;
 
     #[test]
     fn every_reason_maps_to_an_error_status() {

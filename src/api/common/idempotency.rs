@@ -3,14 +3,14 @@
 //!
 //! A request without a key gets a random one, so that retries on the way to the leader cannot apply it twice.
 
+use raftsman_domain::RequestId;
+use raftsman_jobtracker::{Committed, JobTracker, ResponseCacheKey};
+use raftsman_protocol::pb;
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::command::{Fingerprint, RequestKey};
 use tonic::Status;
 
 use super::handler_support::{DEADLINE, command_error, request_key};
-use crate::domain::RequestId;
-use crate::jobtracker::{Committed, JobTracker, ResponseCacheKey};
-use crate::protocol::pb;
-use crate::state_machine::Command;
-use crate::state_machine::schema::command::{Fingerprint, RequestKey};
 
 /// A request id and the fingerprint of the request's content.
 #[derive(Clone, Debug, PartialEq, Eq)]

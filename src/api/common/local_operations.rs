@@ -3,13 +3,13 @@
 
 use bytes::Bytes;
 use prost::Message;
+use raftsman_jobtracker::{CachedResponse, JobTracker, with_current_caller};
+use raftsman_protocol::{Certainty, Reason, RpcError};
+use raftsman_state_machine::schema::reply::Rejection;
 use tonic::Status;
 
 use super::handler_support::rejection_error;
 use super::idempotency::IdempotencyKey;
-use crate::jobtracker::{CachedResponse, JobTracker, with_current_caller};
-use crate::protocol::{Certainty, Reason, RpcError};
-use crate::state_machine::schema::reply::Rejection;
 
 /// Runs `operation` unless the same request was seen before. The operation continues even if the caller
 /// disconnects.

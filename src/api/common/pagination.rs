@@ -6,11 +6,10 @@ use std::str::FromStr;
 
 use prost::Message;
 use prost::encoding::message::encoded_len;
+use raftsman_protocol::{Reason, RpcError};
+use raftsman_state_machine::Order;
 use tonic::Status;
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::protocol::{Reason, RpcError};
-use crate::state_machine::Order;
 
 const SIZE_DEFAULT: usize = 50;
 const SIZE_MAX: usize = 1000;
@@ -128,9 +127,10 @@ fn decode_hex(digits: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_protocol::pb;
+    use raftsman_state_machine::ListCursor;
+
     use super::*;
-    use crate::protocol::pb;
-    use crate::state_machine::ListCursor;
 
     #[test]
     fn a_page_is_between_one_and_a_thousand_rows() {

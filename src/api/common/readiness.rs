@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::jobtracker::JobTracker;
+use raftsman_jobtracker::JobTracker;
 
 /// A node that is more than this many entries behind is not ready.
 const LAG_MAX: u64 = 100_000;

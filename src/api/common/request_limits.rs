@@ -10,16 +10,16 @@ use axum::extract::Request;
 use axum::response::Response;
 use bytes::BytesMut;
 use futures_util::{StreamExt as _, stream};
+use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::sso::SsoOptions;
+use raftsman_net::http_guard;
+use raftsman_net::listener::{ConnectionInfo, UploadGuard, client_address};
+use raftsman_protocol::limits::{CallLimits, REQUEST_BYTES_MAX, too_many_bytes};
+use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 use tonic::Status;
 
 use super::http_errors;
 use super::require_grpc::is_grpc;
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::sso::SsoOptions;
-use crate::net::http_guard;
-use crate::net::listener::{ConnectionInfo, UploadGuard, client_address};
-use crate::protocol::limits::{CallLimits, REQUEST_BYTES_MAX, too_many_bytes};
-use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 
 /// Marks a request that came directly from this host, over loopback and through no proxy.
 #[derive(Clone, Copy, Debug)]

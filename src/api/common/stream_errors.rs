@@ -3,14 +3,14 @@
 use std::future::ready;
 
 use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
+use raftsman_domain::FieldError;
+use raftsman_protocol::is_connection_lost;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::decode_errors;
 use super::handler_support::invalid_argument;
-use crate::domain::FieldError;
-use crate::protocol::is_connection_lost;
 
 /// Sending a status on this channel ends the response stream with it.
 pub(crate) type ErrorSender = oneshot::Sender<Status>;

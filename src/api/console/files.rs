@@ -26,7 +26,7 @@ const IMPORT_MAP_TAGS: (&str, &str) = ("<script type=\"importmap\">", "</script>
 
 macro_rules! files {
     ($($path:literal)*) => {
-        &[$(($path, include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/console/", $path)).as_slice())),*]
+        &[$(($path, include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../console/", $path)).as_slice())),*]
     };
 }
 

@@ -12,7 +12,7 @@ use super::{
 };
 
 fn root() -> &'static Path {
-    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/console"))
+    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../console"))
 }
 
 fn collect_files(folder: &Path, into: &mut Vec<String>) {

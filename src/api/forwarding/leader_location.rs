@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use raftsman_domain::FieldError;
+use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::leader::LeaderHandle;
+use raftsman_protocol::{Reason, RpcError};
+use raftsman_raft::Leader;
 use tonic::{Status, Streaming};
 
-use crate::api::common::handler_support::invalid_argument;
-use crate::domain::FieldError;
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::leader::LeaderHandle;
-use crate::protocol::{Reason, RpcError};
-use crate::raft::Leader;
+use crate::common::handler_support::invalid_argument;
 
 /// How long a stream waits for a leader to be known.
 const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -2,14 +2,14 @@
 //! leader.
 
 use parking_lot::Mutex;
+use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::leader::LeaderHandle;
+use raftsman_raft::{LEADER_REPLACED, Leader};
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 use super::leader_location::{LeaderLocation, locate_leader, not_leader};
 use super::peer_calls;
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::leader::LeaderHandle;
-use crate::raft::{LEADER_REPLACED, Leader};
 
 /// Where a call is served.
 pub(crate) enum Route<'a> {

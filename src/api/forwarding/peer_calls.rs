@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
+use raftsman_jobtracker::{Caller, CallerContext, JobTracker};
+use raftsman_net::tls::Connector;
+use raftsman_protocol::{Reason, RpcError};
+use raftsman_raft::Member;
+use raftsman_state_machine::StateMachine;
+use raftsman_state_machine::schema::level;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
-use crate::api::common::keepalive::KEEPALIVE_TIMEOUT;
-use crate::jobtracker::{Caller, CallerContext, JobTracker};
-use crate::net::tls::Connector;
-use crate::protocol::{Reason, RpcError};
-use crate::raft::Member;
-use crate::state_machine::StateMachine;
-use crate::state_machine::schema::level;
+use crate::common::keepalive::KEEPALIVE_TIMEOUT;
 
 /// The random id that links a forwarded call to its announcement.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +47,7 @@ pub(crate) async fn announce<T>(tracker: &JobTracker, member: &Member, request: 
     match tracker.raft().announce_relay(member, ticket, from, CONNECT_TIMEOUT).await {
         Ok(()) => drop(request.extensions_mut().insert(Ticket(ticket))),
         Err(error) => {
-            tracing::debug!(%error, member = member.node.name, "could not announce a forwarded call")
+            raftsman_log::debug!(%error, member = member.node.name, "could not announce a forwarded call")
         }
     }
 }
@@ -137,8 +137,9 @@ fn map_transport_error(status: Status, reason: Reason) -> Status {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_protocol::Certainty;
+
     use super::*;
-    use crate::protocol::Certainty;
 
     /// These are the errors that a forwarding node gets when a hung leader is killed. Reporting them as
     /// rejections would stop TaskTrackers permanently.

@@ -10,14 +10,14 @@ use axum::http::header::{CACHE_CONTROL, SET_COOKIE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use raftsman_domain::Millis;
+use raftsman_jobtracker::{Caller, JobTracker};
+use raftsman_net::listener::ConnectionInfo;
+use raftsman_protocol::{Reason, RpcError};
 
-use crate::api::auth::cookies::{self, CookieWriter, SameSite};
-use crate::api::auth::login_limit::LoginLimit;
-use crate::api::common::http_errors;
-use crate::domain::Millis;
-use crate::jobtracker::{Caller, JobTracker};
-use crate::net::listener::ConnectionInfo;
-use crate::protocol::{Reason, RpcError};
+use crate::auth::cookies::{self, CookieWriter, SameSite};
+use crate::auth::login_limit::LoginLimit;
+use crate::common::http_errors;
 
 /// The cookie's lifetime: one working day, after which the user logs in again.
 const COOKIE_LIFETIME: Millis = Millis::from_secs(12 * 3600);

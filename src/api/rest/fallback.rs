@@ -7,9 +7,9 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use tonic::Status;
 
-use crate::api::common::decode_errors;
-use crate::api::common::require_grpc::is_grpc;
-use crate::api::console;
+use crate::common::decode_errors;
+use crate::common::require_grpc::is_grpc;
+use crate::console;
 
 const NOT_FOUND_TEXT: &str = "no route matches this path. The HTTP API is at /v1 and is documented at /docs. /livez, \
  /readyz, /metrics and /version accept GET, LTS's commands are at /-/COMMAND, and all other \

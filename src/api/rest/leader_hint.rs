@@ -2,8 +2,7 @@
 
 use axum::http::HeaderValue;
 use axum::response::Response;
-
-use crate::jobtracker::JobTracker;
+use raftsman_jobtracker::JobTracker;
 
 const LEADER_HEADER: &str = "x-raftsman-leader";
 

@@ -13,19 +13,19 @@ use axum::extract::{DefaultBodyLimit, Extension, Path, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use raftsman_domain::{Clock, FieldError, JobId, Right, SystemClock};
+use raftsman_import::lts::{Options, parse_job_command};
+use raftsman_jobtracker::{Caller, JobTracker};
+use raftsman_net::http_guard::OriginAccess;
+use raftsman_platform::Probe;
+use raftsman_protocol::pb::job_service_server::JobService;
+use raftsman_protocol::{ANY_IDENTITY, LtsResponse, Reason, RpcError, lts_parameters, pb};
 use serde_json::json;
 use tonic::{Request, Status};
 
-use crate::api::auth::middleware::require;
-use crate::api::auth::permissions::Requirement;
-use crate::api::services::job::service::JobHandler;
-use crate::domain::{Clock, FieldError, JobId, Right, SystemClock};
-use crate::import::lts::{Options, parse_job_command};
-use crate::jobtracker::{Caller, JobTracker};
-use crate::net::http_guard::OriginAccess;
-use crate::platform::Probe;
-use crate::protocol::pb::job_service_server::JobService;
-use crate::protocol::{ANY_IDENTITY, LtsResponse, Reason, RpcError, lts_parameters, pb};
+use crate::auth::middleware::require;
+use crate::auth::permissions::Requirement;
+use crate::services::job::service::JobHandler;
 
 /// Enough for one job and its parameters after form encoding.
 const BODY_BYTES_MAX: usize = 256 << 10;

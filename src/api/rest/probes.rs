@@ -9,13 +9,13 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::get;
+use raftsman_domain::Right;
+use raftsman_jobtracker::JobTracker;
 
-use crate::api::auth::middleware::require;
-use crate::api::auth::permissions::Requirement;
-use crate::api::common::call_metrics::CallMetrics;
-use crate::api::common::readiness::why_not_ready;
-use crate::domain::Right;
-use crate::jobtracker::JobTracker;
+use crate::auth::middleware::require;
+use crate::auth::permissions::Requirement;
+use crate::common::call_metrics::CallMetrics;
+use crate::common::readiness::why_not_ready;
 
 pub(crate) fn routes(tracker: JobTracker, call_metrics: Arc<CallMetrics>) -> Router {
     let metrics_requirement =
@@ -33,11 +33,11 @@ pub(crate) fn routes(tracker: JobTracker, call_metrics: Arc<CallMetrics>) -> Rou
 
 async fn livez(State(tracker): State<JobTracker>) -> (StatusCode, &'static str) {
     match tracker.raft().metrics().role {
-        crate::raft::Role::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "consensus has stopped\n"),
-        crate::raft::Role::Learner
-        | crate::raft::Role::Follower
-        | crate::raft::Role::Candidate
-        | crate::raft::Role::Leader => (StatusCode::OK, "ok\n"),
+        raftsman_raft::Role::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "consensus has stopped\n"),
+        raftsman_raft::Role::Learner
+        | raftsman_raft::Role::Follower
+        | raftsman_raft::Role::Candidate
+        | raftsman_raft::Role::Leader => (StatusCode::OK, "ok\n"),
     }
 }
 
@@ -59,5 +59,5 @@ fn warnings(tracker: &JobTracker) -> String {
 }
 
 async fn metrics(State(tracker): State<JobTracker>, call_metrics: Arc<CallMetrics>) -> String {
-    crate::jobtracker::metrics::render(&tracker).await + &call_metrics.render()
+    raftsman_jobtracker::metrics::render(&tracker).await + &call_metrics.render()
 }

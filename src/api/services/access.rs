@@ -2,27 +2,26 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{FieldError, Identity, Kind, NodeGroup, Right, Role, Scope, TokenId};
+use raftsman_jobtracker::{Caller, Committed, JobTracker, TokenText};
+use raftsman_protocol::pb::access_service_server::AccessService;
+use raftsman_protocol::{Reason, RpcError, pb, read_duration, timestamp};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::token::{NewToken, SetToken, TokenRow};
+use raftsman_state_machine::{Command, Reply, StateMachine};
 use tonic::{Request, Response, Status};
 
 use super::login_sessions;
-use crate::api::common::handler_support::{
+use crate::common::handler_support::{
     commit_info, invalid_argument, linearize, mismatch_status, rejection_status, require_level,
 };
-use crate::api::common::idempotency::IdempotencyKey;
-use crate::domain::{FieldError, Identity, Kind, NodeGroup, Right, Role, Scope, TokenId};
-use crate::jobtracker::{Caller, Committed, JobTracker, TokenText};
-use crate::protocol::pb::access_service_server::AccessService;
-use crate::protocol::{Reason, RpcError, pb, read_duration, timestamp};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::token::{NewToken, SetToken, TokenRow};
-use crate::state_machine::{Command, Reply, StateMachine};
+use crate::common::idempotency::IdempotencyKey;
 
 /// The maximum number of tokens. An operator could not realistically manage more.
 const TOKENS_MAX: usize = 10_000;
 
 pub(crate) struct AccessHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl AccessService for AccessHandler {
     async fn get_caller(
         &self,

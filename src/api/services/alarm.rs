@@ -1,32 +1,31 @@
 //! `AlarmService`: lists alarms and their notifications, manages silences and targets, and sends test notifications.
 
-use tonic::{Request, Response, Status};
-
-use crate::api::common::handler_support::{
-    commit_info, invalid_argument, mismatch_status, read_rows, rejection_status, require_level,
-};
-use crate::api::common::idempotency::IdempotencyKey;
-use crate::api::common::local_operations;
-use crate::domain::{
+use raftsman_domain::{
     AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, FieldError, Identity, Millis, Timestamp,
 };
-use crate::jobtracker::alarm::{AlarmView, SilenceView, TestError};
-use crate::jobtracker::{Committed, JobTracker};
-use crate::protocol::pb::alarm_service_server::AlarmService;
-use crate::protocol::{pb, read_duration, timestamp};
-use crate::state_machine::schema::alarm::{AlarmTransition, LastNotification};
-use crate::state_machine::schema::command::SilenceAlarm;
-use crate::state_machine::schema::job_alarm::AlarmJob;
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::target::{SetTarget, TargetRow};
-use crate::state_machine::{Command, Reply};
+use raftsman_jobtracker::alarm::{AlarmView, SilenceView, TestError};
+use raftsman_jobtracker::{Committed, JobTracker};
+use raftsman_protocol::pb::alarm_service_server::AlarmService;
+use raftsman_protocol::{pb, read_duration, timestamp};
+use raftsman_state_machine::schema::alarm::{AlarmTransition, LastNotification};
+use raftsman_state_machine::schema::command::SilenceAlarm;
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::target::{SetTarget, TargetRow};
+use raftsman_state_machine::{Command, Reply};
+use tonic::{Request, Response, Status};
+
+use crate::common::handler_support::{
+    commit_info, invalid_argument, mismatch_status, read_rows, rejection_status, require_level,
+};
+use crate::common::idempotency::IdempotencyKey;
+use crate::common::local_operations;
 
 /// The maximum duration of a silence. A longer one is likely to be overlooked and to hide real problems.
 const SILENCE_MAX: Millis = Millis::from_secs(90 * 24 * 3600);
 
 pub(crate) struct AlarmHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl AlarmService for AlarmHandler {
     async fn list_alarms(
         &self,

@@ -1,32 +1,31 @@
 //! `AuditService`: lists the records of the audit log.
 
-use tonic::{Request, Response, Status};
-
-use super::job::listing::FilterErrors;
-use crate::api::common::handler_support::{read_rows, require_level};
-use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::domain::{
+use raftsman_domain::{
     GateHold, GateLimits, KeyLimits, Millis, NodeGroup, Principal, Rate, Role, RunId, Scope, StepName,
     TaskId, Timestamp,
 };
-use crate::jobtracker::JobTracker;
-use crate::protocol::pb::audit_service_server::AuditService;
-use crate::protocol::{pb, timestamp};
-use crate::state_machine::schema::audit::{
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::pb::audit_service_server::AuditService;
+use raftsman_protocol::{pb, timestamp};
+use raftsman_state_machine::schema::audit::{
     AuditEvent, AuditedLimitChange, GroupAuditEvent, JobAuditEvent, TaskTrackerAuditEvent, TokenAuditEvent,
 };
-use crate::state_machine::schema::gate::GateChange;
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::limits::{FIELDS, LimitUnit};
-use crate::state_machine::schema::workflow::StepChoices;
-use crate::state_machine::{AuditFilter, AuditView, Rows};
+use raftsman_state_machine::schema::gate::GateChange;
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::limits::{FIELDS, LimitUnit};
+use raftsman_state_machine::schema::workflow::StepChoices;
+use raftsman_state_machine::{AuditFilter, AuditView, Rows};
+use tonic::{Request, Response, Status};
+
+use super::job::listing::FilterErrors;
+use crate::common::handler_support::{read_rows, require_level};
+use crate::common::pagination::{self, FilterFingerprint};
 
 /// How many jobs the description of a prune names.
 const PRUNED_JOBS_SHOWN_MAX: usize = 20;
 
 pub(crate) struct AuditHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl AuditService for AuditHandler {
     async fn list_audit(
         &self,

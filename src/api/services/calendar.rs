@@ -5,20 +5,20 @@ mod views;
 
 use std::sync::Arc;
 
+use raftsman_calendar::{PreparedCron, normalize_schedule};
+use raftsman_domain::work_calendar::limits::SHIFT_MAX;
+use raftsman_domain::{CalendarName, CronSchedule, FieldError, JobId, WorkCalendar};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb::calendar_service_server::CalendarService;
+use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
+use raftsman_state_machine::schema::calendar::SetCalendar;
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::{Command, Rows, StateMachine};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls::propose_switch;
-use crate::api::common::handler_support::{commit_info, invalid_argument, read, read_rows, require_level};
-use crate::api::common::idempotency::IdempotencyKey;
-use crate::calendar::{PreparedCron, normalize_schedule};
-use crate::domain::work_calendar::limits::SHIFT_MAX;
-use crate::domain::{CalendarName, CronSchedule, FieldError, JobId, WorkCalendar};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::pb::calendar_service_server::CalendarService;
-use crate::protocol::{Reason, RpcError, pb, read_timestamp};
-use crate::state_machine::schema::calendar::SetCalendar;
-use crate::state_machine::schema::level;
-use crate::state_machine::{Command, Rows, StateMachine};
+use crate::common::handler_support::{commit_info, invalid_argument, read, read_rows, require_level};
+use crate::common::idempotency::IdempotencyKey;
 
 /// The number of jobs whose runs a month shows.
 const MONTH_JOBS_MAX: usize = 100;
@@ -31,7 +31,6 @@ const OCCURRENCES_DEFAULT: usize = 10;
 
 pub(crate) struct CalendarHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl CalendarService for CalendarHandler {
     async fn preview_cron(
         &self,

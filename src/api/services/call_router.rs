@@ -9,17 +9,17 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
+use raftsman_jobtracker::JobTracker;
 use tonic::Status;
 use tonic::codegen::{BoxFuture, Service};
 use tonic::server::NamedService;
 
 use super::cluster::init;
-use crate::api::auth::middleware::authorize;
-use crate::api::common::call_metrics::{CallMetrics, Transport};
-use crate::api::common::decode_errors::add_error_reason;
-use crate::api::common::request_limits::limit_messages;
-use crate::api::common::require_grpc::require_grpc;
-use crate::jobtracker::JobTracker;
+use crate::auth::middleware::authorize;
+use crate::common::call_metrics::{CallMetrics, Transport};
+use crate::common::decode_errors::add_error_reason;
+use crate::common::request_limits::limit_messages;
+use crate::common::require_grpc::require_grpc;
 
 type GrpcResponse = Response<tonic::body::Body>;
 type Responding = BoxFuture<GrpcResponse, Infallible>;

@@ -1,21 +1,21 @@
 //! Operator controls over dispatch: pausing node groups, draining TaskTrackers and overriding their
 //! concurrency.
 
+use raftsman_domain::{FieldError, Identity, NodeGroup};
+use raftsman_jobtracker::{Committed, JobTracker};
+use raftsman_protocol::{Reason, RpcError, pb, timestamp};
+use raftsman_state_machine::schema::command::{Drain, PauseQueue, ResumeQueue, SetSlots, Undrain};
+use raftsman_state_machine::schema::limits::CAPACITY_MAX;
+use raftsman_state_machine::schema::reply::Rejection;
+use raftsman_state_machine::schema::row::Hold;
+use raftsman_state_machine::{Command, LoadSnapshot, Reply};
 use tonic::Status;
 
-use crate::api::common::handler_support::{
+use crate::common::handler_support::{
     commit_info, invalid_argument, linearize, mismatch_status, read_after_entry, rejection_status,
     storage_error,
 };
-use crate::api::common::idempotency::IdempotencyKey;
-use crate::domain::{FieldError, Identity, NodeGroup};
-use crate::jobtracker::{Committed, JobTracker};
-use crate::protocol::{Reason, RpcError, pb, timestamp};
-use crate::state_machine::schema::command::{Drain, PauseQueue, ResumeQueue, SetSlots, Undrain};
-use crate::state_machine::schema::limits::CAPACITY_MAX;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::Hold;
-use crate::state_machine::{Command, LoadSnapshot, Reply};
+use crate::common::idempotency::IdempotencyKey;
 
 /// The maximum lengths of the operator's name and of the reason, in characters.
 const BY_CHARS_MAX: usize = 128;

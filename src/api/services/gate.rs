@@ -1,20 +1,20 @@
 //! `GateService`: reads gates from the indexes and proposes an operator's changes. Any JobTracker serves these calls,
 //! because commands are forwarded to the leader.
 
+use raftsman_domain::{FieldError, GateKey, GateName, NodeGroup, RunId};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::gate::{gate_limits_from_pb, gate_limits_to_pb, key_limits_from_pb, key_limits_to_pb};
+use raftsman_protocol::pb::gate_service_server::GateService;
+use raftsman_protocol::{Reason, RpcError, pb, timestamp};
+use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::{Command, GateState, KeyStatus, StateMachine, TopKeysSearch};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls::propose_switch;
-use crate::api::auth::middleware::check_group;
-use crate::api::common::handler_support::{commit_info, invalid_argument, read, require_level};
-use crate::api::common::idempotency::IdempotencyKey;
-use crate::domain::{FieldError, GateKey, GateName, NodeGroup, RunId};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::gate::{gate_limits_from_pb, gate_limits_to_pb, key_limits_from_pb, key_limits_to_pb};
-use crate::protocol::pb::gate_service_server::GateService;
-use crate::protocol::{Reason, RpcError, pb, timestamp};
-use crate::state_machine::schema::gate::{ChangeGate, GateChange};
-use crate::state_machine::schema::level;
-use crate::state_machine::{Command, GateState, KeyStatus, StateMachine, TopKeysSearch};
+use crate::auth::middleware::check_group;
+use crate::common::handler_support::{commit_info, invalid_argument, read, require_level};
+use crate::common::idempotency::IdempotencyKey;
 
 /// The length of each list of keys. The lists are built while writers wait, so they must stay short.
 const KEYS_DEFAULT: usize = 10;
@@ -24,7 +24,6 @@ const KEYS_PER_STEP: usize = 4096;
 
 pub(crate) struct GateHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl GateService for GateHandler {
     async fn list_gates(
         &self,

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use raftsman_jobtracker::JobTracker;
 use tokio::sync::watch;
 use tokio_stream::StreamExt;
 use tokio_stream::adapters::Map;
@@ -12,8 +13,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use crate::api::common::readiness;
-use crate::jobtracker::JobTracker;
+use crate::common::readiness;
 
 /// The empty name stands for the whole node. The others are the services that need a leader.
 const SERVICES: [&str; 6] = [

@@ -8,41 +8,41 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt};
+use raftsman_domain::NodeGroup;
+use raftsman_jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader};
+use raftsman_jobtracker::session_messages::ToClient;
+use raftsman_jobtracker::{CallerContext, Committed, JobTracker, Subscription};
+use raftsman_protocol::limits::SESSION_BYTES_MAX;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::job_client_service_client::JobClientServiceClient;
+use raftsman_protocol::pb::job_client_service_server::JobClientService;
+use raftsman_protocol::pb::listen_request::Message;
+use raftsman_protocol::pb::listen_response::Message as ResponseMessage;
+use raftsman_state_machine::schema::command::{FeedbackDrop, FeedbackRetry, FeedbackSelector};
+use raftsman_state_machine::schema::limits::FEEDBACK_BATCH_MAX;
+use raftsman_state_machine::schema::row::FeedbackGroupRow;
+use raftsman_state_machine::{Command, Reply, Rows};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::api::auth::feedback_scope;
-use crate::api::auth::middleware;
-use crate::api::common::handler_support::{
+use crate::auth::feedback_scope;
+use crate::auth::middleware;
+use crate::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, read_rows, rejection_status,
 };
-use crate::api::common::idempotency::IdempotencyKey;
-use crate::api::common::pagination;
-use crate::api::common::stream_errors::{ErrorSender, unwrap_message, with_error_channel};
-use crate::api::forwarding::leader_location::{LeaderLocation, locate_leader, not_leader, read_hello};
-use crate::api::forwarding::leader_router::{LeaderRouter, Route};
-use crate::api::forwarding::peer_calls;
-use crate::api::long_poll::feedback::FeedbackPolls;
-use crate::api::streams::feedback_messages::{
+use crate::common::idempotency::IdempotencyKey;
+use crate::common::pagination;
+use crate::common::stream_errors::{ErrorSender, unwrap_message, with_error_channel};
+use crate::forwarding::leader_location::{LeaderLocation, locate_leader, not_leader, read_hello};
+use crate::forwarding::leader_router::{LeaderRouter, Route};
+use crate::forwarding::peer_calls;
+use crate::long_poll::feedback::FeedbackPolls;
+use crate::streams::feedback_messages::{
     OUTBOX_MESSAGES_MAX, feedback, parse_client_message, parse_feedback_poll, parse_listen_hello, selection,
     stored_feedback, weight,
 };
-use crate::domain::NodeGroup;
-use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader};
-use crate::jobtracker::session_messages::ToClient;
-use crate::jobtracker::{CallerContext, Committed, JobTracker, Subscription};
-use crate::protocol::limits::SESSION_BYTES_MAX;
-use crate::protocol::pb;
-use crate::protocol::pb::job_client_service_client::JobClientServiceClient;
-use crate::protocol::pb::job_client_service_server::JobClientService;
-use crate::protocol::pb::listen_request::Message;
-use crate::protocol::pb::listen_response::Message as ResponseMessage;
-use crate::state_machine::schema::command::{FeedbackDrop, FeedbackRetry, FeedbackSelector};
-use crate::state_machine::schema::limits::FEEDBACK_BATCH_MAX;
-use crate::state_machine::schema::row::FeedbackGroupRow;
-use crate::state_machine::{Command, Reply, Rows};
 
 pub(crate) struct JobClientHandler {
     tracker: JobTracker,
@@ -52,7 +52,6 @@ pub(crate) struct JobClientHandler {
 
 type Responses = Pin<Box<dyn Stream<Item = Result<pb::ListenResponse, Status>> + Send>>;
 
-#[tonic::async_trait]
 impl JobClientService for JobClientHandler {
     type ListenStream = Responses;
 
@@ -282,7 +281,7 @@ async fn read_listener_stream(
     // The send fails only if the leader term has ended, which has already removed the stream.
     let _ = leader.messages.send(ToLeader::Unlisten { stream });
     if let Err(status) = result {
-        tracing::warn!(
+        raftsman_log::warn!(
             stream,
             problem = status.message(),
             "closing a JobClient's stream after an invalid message"

@@ -3,22 +3,20 @@
 use std::pin::Pin;
 
 use futures_util::Stream;
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::leadership_service_server::LeadershipService;
+use raftsman_protocol::pb::subscribe_response::Leadership as Event;
+use raftsman_raft::{Leadership, Member};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
-
-use crate::jobtracker::JobTracker;
-use crate::protocol::pb;
-use crate::protocol::pb::leadership_service_server::LeadershipService;
-use crate::protocol::pb::subscribe_response::Leadership as Event;
-use crate::raft::{Leadership, Member};
 
 /// The number of events buffered for a subscriber. Only an election storm would produce more.
 const EVENTS_MAX: usize = 16;
 
 pub(crate) struct LeadershipHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl LeadershipService for LeadershipHandler {
     type SubscribeStream = Pin<Box<dyn Stream<Item = Result<pb::SubscribeResponse, Status>> + Send>>;
 

@@ -7,18 +7,18 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use raftsman_domain::{FieldError, Millis};
+use raftsman_jobtracker::{CallerContext, JobTracker, with_current_caller};
+use raftsman_platform::{LogFilter, LogFilterStatus};
+use raftsman_protocol::pb::monitor_service_client::MonitorServiceClient;
+use raftsman_protocol::{Reason, RpcError, duration, pb, read_duration};
+use raftsman_raft::Member;
+use raftsman_state_machine::schema::audit::NoteKind;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use crate::api::common::handler_support::invalid_argument;
-use crate::api::forwarding::peer_calls::{self, forwarded_request, is_forwarded};
-use crate::domain::{FieldError, Millis};
-use crate::jobtracker::{CallerContext, JobTracker, with_current_caller};
-use crate::platform::{LogFilter, LogFilterStatus};
-use crate::protocol::pb::monitor_service_client::MonitorServiceClient;
-use crate::protocol::{Reason, RpcError, duration, pb, read_duration};
-use crate::raft::Member;
-use crate::state_machine::schema::audit::NoteKind;
+use crate::common::handler_support::invalid_argument;
+use crate::forwarding::peer_calls::{self, forwarded_request, is_forwarded};
 
 type PeerClient = MonitorServiceClient<Channel>;
 

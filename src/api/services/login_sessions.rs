@@ -1,13 +1,12 @@
 //! The calls of `AccessService` that concern single sign-on.
 
+use raftsman_domain::TokenId;
+use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::sso::{ConsoleUrl, IdentitySource, OPTIONS_PATH, SessionDetails, sessions};
+use raftsman_net::oidc::{self, Finding};
+use raftsman_protocol::{pb, timestamp};
+use raftsman_state_machine::schema::token::TokenRow;
 use reqwest::Url;
-
-use crate::domain::TokenId;
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::sso::{ConsoleUrl, IdentitySource, OPTIONS_PATH, SessionDetails, sessions};
-use crate::net::oidc::{self, Finding};
-use crate::protocol::{pb, timestamp};
-use crate::state_machine::schema::token::TokenRow;
 
 /// Returns the unexpired sessions, newest first. An empty `name` selects those of all people.
 pub(super) fn list(tracker: &JobTracker, name: &str) -> Vec<pb::LoginSession> {

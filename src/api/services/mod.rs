@@ -6,7 +6,7 @@ pub(crate) mod alarm;
 pub(crate) mod audit;
 pub(crate) mod calendar;
 pub(crate) mod call_router;
-pub(crate) mod cluster;
+pub mod cluster;
 pub(crate) mod dispatch_controls;
 pub(crate) mod gate;
 pub(crate) mod grpc_health;

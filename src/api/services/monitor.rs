@@ -2,24 +2,24 @@
 
 use std::time::Duration;
 
+use raftsman_domain::{FieldError, Identity, Millis, NodeGroup, Timestamp};
+use raftsman_jobtracker::leader::{SlowEntries, SlowEntry};
+use raftsman_jobtracker::{JobTracker, NodeGroupStatus, group_statuses};
+use raftsman_platform::ProcessInfo;
+use raftsman_protocol::pb::monitor_service_client::MonitorServiceClient;
+use raftsman_protocol::pb::monitor_service_server::MonitorService;
+use raftsman_protocol::{Reason, RpcError, duration, pb, read_duration, read_timestamp, timestamp};
+use raftsman_raft::{Member, Role};
+use raftsman_state_machine::query::time_series::{SeriesQuery, SeriesReader, SeriesSubject};
+use raftsman_state_machine::schema::stats::{Histogram, MINUTE, TrackerStats};
+use raftsman_state_machine::{Rows, StateMachine, TrackerView};
 use tonic::{Request, Response, Status};
 
 use super::log_level;
-use crate::api::auth::middleware;
-use crate::api::common::handler_support::{invalid_argument, linearize, read_rows, storage_error};
-use crate::api::forwarding::leader_location::not_leader;
-use crate::api::forwarding::peer_calls;
-use crate::domain::{FieldError, Identity, Millis, NodeGroup, Timestamp};
-use crate::jobtracker::leader::{SlowEntries, SlowEntry};
-use crate::jobtracker::{JobTracker, NodeGroupStatus, group_statuses};
-use crate::platform::ProcessInfo;
-use crate::protocol::pb::monitor_service_client::MonitorServiceClient;
-use crate::protocol::pb::monitor_service_server::MonitorService;
-use crate::protocol::{Reason, RpcError, duration, pb, read_duration, read_timestamp, timestamp};
-use crate::raft::{Member, Role};
-use crate::state_machine::query::time_series::{SeriesQuery, SeriesReader, SeriesSubject};
-use crate::state_machine::schema::stats::{Histogram, MINUTE, TrackerStats};
-use crate::state_machine::{Rows, StateMachine, TrackerView};
+use crate::auth::middleware;
+use crate::common::handler_support::{invalid_argument, linearize, read_rows, storage_error};
+use crate::forwarding::leader_location::not_leader;
+use crate::forwarding::peer_calls;
 
 /// The default time range of a query, as in LTS's charts.
 const TIME_RANGE_DEFAULT: Millis = Millis::from_secs(3 * 3600);
@@ -30,7 +30,6 @@ const SAMPLE_MINUTES: u64 = 10;
 
 pub(crate) struct MonitorHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl MonitorService for MonitorHandler {
     async fn query_series(
         &self,

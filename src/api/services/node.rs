@@ -4,30 +4,29 @@
 use std::fmt;
 use std::str::FromStr;
 
+use raftsman_domain::{FieldError, Identity, Labels, NodeGroup, Position};
+use raftsman_jobtracker::{JobTracker, Subscription};
+use raftsman_protocol::pb::node_service_client::NodeServiceClient;
+use raftsman_protocol::pb::node_service_server::NodeService;
+use raftsman_protocol::{pb, timestamp};
+use raftsman_raft::NodeMetrics;
+use raftsman_state_machine::schema::command::{DeleteGroup, OfflineReason};
+use raftsman_state_machine::schema::row::{NodeEvent, NodeType};
+use raftsman_state_machine::{
+    Command, GroupView, NodeEventFilter, NodeEventView, Reply, Rows, StateMachine, TrackerView,
+};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls;
 use super::job::listing::{self, FilterErrors};
 use super::job_client::listeners;
-use crate::api::common::handler_support::{commit_info, invalid_argument, read_rows, rejection_status};
-use crate::api::common::idempotency::IdempotencyKey;
-use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::api::forwarding::peer_calls;
-use crate::domain::{FieldError, Identity, Labels, NodeGroup, Position};
-use crate::jobtracker::{JobTracker, Subscription};
-use crate::protocol::pb::node_service_client::NodeServiceClient;
-use crate::protocol::pb::node_service_server::NodeService;
-use crate::protocol::{pb, timestamp};
-use crate::raft::NodeMetrics;
-use crate::state_machine::schema::command::{DeleteGroup, OfflineReason};
-use crate::state_machine::schema::row::{NodeEvent, NodeType};
-use crate::state_machine::{
-    Command, GroupView, NodeEventFilter, NodeEventView, Reply, Rows, StateMachine, TrackerView,
-};
+use crate::common::handler_support::{commit_info, invalid_argument, read_rows, rejection_status};
+use crate::common::idempotency::IdempotencyKey;
+use crate::common::pagination::{self, FilterFingerprint};
+use crate::forwarding::peer_calls;
 
 pub(crate) struct NodeHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl NodeService for NodeHandler {
     async fn list_nodes(
         &self,
@@ -280,7 +279,7 @@ fn node_group(view: &GroupView) -> pb::NodeGroup {
 
 fn jobtrackers(metrics: &NodeMetrics) -> Vec<pb::Node> {
     let learner = |id| metrics.learners.iter().any(|member| member.id == id);
-    let node = |member: &crate::raft::Member| pb::Node {
+    let node = |member: &raftsman_raft::Member| pb::Node {
         r#type: pb::NodeType::Jobtracker.into(),
         identity: member.node.name.clone(),
         id: member.id.to_string(),

@@ -4,24 +4,24 @@
 use std::future::ready;
 
 use futures_util::StreamExt;
+use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::leader::LeaderHandle;
+use raftsman_protocol::limits::SESSION_BYTES_MAX;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::session_request::Message;
+use raftsman_protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
+use raftsman_protocol::pb::task_tracker_service_server::TaskTrackerService;
+use raftsman_raft::{LEADER_REPLACED, Leader};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::api::auth::middleware;
-use crate::api::forwarding::leader_location::{LeaderLocation, locate_leader, not_leader, read_hello};
-use crate::api::forwarding::leader_router::{LeaderRouter, Route, connect};
-use crate::api::forwarding::peer_calls;
-use crate::api::long_poll::tasktracker::TaskTrackerPolls;
-use crate::api::services::workflow::execution;
-use crate::api::streams::session_stream::{self, Responses};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::leader::LeaderHandle;
-use crate::protocol::limits::SESSION_BYTES_MAX;
-use crate::protocol::pb;
-use crate::protocol::pb::session_request::Message;
-use crate::protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
-use crate::protocol::pb::task_tracker_service_server::TaskTrackerService;
-use crate::raft::{LEADER_REPLACED, Leader};
+use crate::auth::middleware;
+use crate::forwarding::leader_location::{LeaderLocation, locate_leader, not_leader, read_hello};
+use crate::forwarding::leader_router::{LeaderRouter, Route, connect};
+use crate::forwarding::peer_calls;
+use crate::long_poll::tasktracker::TaskTrackerPolls;
+use crate::services::workflow::execution;
+use crate::streams::session_stream::{self, Responses};
 
 type Client = TaskTrackerServiceClient<Channel>;
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -32,7 +32,6 @@ pub(crate) struct TaskTrackerHandler {
     router: LeaderRouter,
 }
 
-#[tonic::async_trait]
 impl TaskTrackerService for TaskTrackerHandler {
     type SessionStream = Responses;
 

@@ -3,16 +3,17 @@
 
 use std::collections::BTreeSet;
 
+use raftsman_domain::{ExecutionId, FieldError, Identity, NodeGroup, RunId, Timestamp};
+use raftsman_jobtracker::session_messages::FromClient;
+use raftsman_jobtracker::{CallerContext, Subscription, WINDOW_DEFAULT, WINDOW_MAX};
+use raftsman_protocol::pb::feedback_selection::Which;
+use raftsman_protocol::pb::listen_request::Message;
+use raftsman_protocol::{parse_id, pb, timestamp, truncate_utf8};
+use raftsman_state_machine::schema::command::{FeedbackFailure, FeedbackSelector};
+use raftsman_state_machine::schema::limits::{FEEDBACK_BATCH_MAX, HANDLER_ERROR_BYTES_MAX};
+use raftsman_state_machine::schema::row::{FeedbackRow, FeedbackState, FinalState};
+
 use super::session_messages::missing_start_number;
-use crate::domain::{ExecutionId, FieldError, Identity, NodeGroup, RunId, Timestamp};
-use crate::jobtracker::session_messages::FromClient;
-use crate::jobtracker::{CallerContext, Subscription, WINDOW_DEFAULT, WINDOW_MAX};
-use crate::protocol::pb::feedback_selection::Which;
-use crate::protocol::pb::listen_request::Message;
-use crate::protocol::{parse_id, pb, timestamp, truncate_utf8};
-use crate::state_machine::schema::command::{FeedbackFailure, FeedbackSelector};
-use crate::state_machine::schema::limits::{FEEDBACK_BATCH_MAX, HANDLER_ERROR_BYTES_MAX};
-use crate::state_machine::schema::row::{FeedbackRow, FeedbackState, FinalState};
 
 /// The capacity of a listener's outbox. Each message holds at most 1 MiB or one record. A listener that does
 /// not read is disconnected.

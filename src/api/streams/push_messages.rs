@@ -2,9 +2,8 @@
 //! clients.
 
 use prost::encoding::message::encoded_len;
-
-use crate::protocol::{duration, pb, timestamp};
-use crate::state_machine::schema::reply::Push;
+use raftsman_protocol::{duration, pb, timestamp};
+use raftsman_state_machine::schema::reply::Push;
 
 /// The maximum size of the jobs in one `Push`: half of the default limit of gRPC clients. One job always
 /// fits, because its payload is at most 1 MiB.
@@ -64,10 +63,10 @@ mod tests {
 
     use bytes::Bytes;
     use prost::Message as _;
+    use raftsman_domain::limits::PAYLOAD_BYTES_MAX;
+    use raftsman_domain::{ExecutionId, JobSpec, Kind, NodeGroup, RunId, TaskId, Timestamp};
 
     use super::*;
-    use crate::domain::limits::PAYLOAD_BYTES_MAX;
-    use crate::domain::{ExecutionId, JobSpec, Kind, NodeGroup, RunId, TaskId, Timestamp};
 
     fn push(number: u64, payload_bytes: usize) -> Push {
         let names = (NodeGroup::new("trade").unwrap(), TaskId::new("t1").unwrap(), Kind::new("k").unwrap());

@@ -2,21 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use super::push_messages;
-use crate::domain::{
+use raftsman_domain::{
     BizLogLevel, BizLogLine, ExecutionId, FieldError, Identity, Kind, Millis, NodeGroup, Route, RunId,
     Timestamp, limits,
 };
-use crate::jobtracker::SessionTimes;
-use crate::jobtracker::session_messages::{
+use raftsman_jobtracker::SessionTimes;
+use raftsman_jobtracker::session_messages::{
     ExecutionResult, FromTracker, Hello, LogLines, Sample, SessionRejection, ToTracker,
 };
-use crate::protocol::pb::session_request::Message as Request;
-use crate::protocol::pb::session_response::Message as Response;
-use crate::protocol::{Reason, duration, parse_result, pb, read_duration, read_timestamp, truncate_utf8};
-use crate::state_machine::schema::limits::{CAPACITY_MAX, Limits};
-use crate::state_machine::schema::reply::CompleteReply;
-use crate::state_machine::schema::stats::{ProcessStats, TrackerStats};
+use raftsman_protocol::pb::session_request::Message as Request;
+use raftsman_protocol::pb::session_response::Message as Response;
+use raftsman_protocol::{Reason, duration, parse_result, pb, read_duration, read_timestamp, truncate_utf8};
+use raftsman_state_machine::schema::limits::{CAPACITY_MAX, Limits};
+use raftsman_state_machine::schema::reply::CompleteReply;
+use raftsman_state_machine::schema::stats::{ProcessStats, TrackerStats};
+
+use super::push_messages;
 
 /// The maximum length of a job log line in bytes. A longer line is truncated.
 const LINE_BYTES_MAX: usize = 8 << 10;

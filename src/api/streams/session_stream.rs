@@ -11,6 +11,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, stream};
+use raftsman_domain::ExecutionId;
+use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader, weight_of};
+use raftsman_jobtracker::progress::ProgressReporter;
+use raftsman_jobtracker::session_messages::{FromTracker, LogLines, OUTBOX_MESSAGES_MAX, ToTracker};
+use raftsman_jobtracker::tasktracker_info::{TaskTrackerInfo, TaskTrackerRegistration};
+use raftsman_protocol::pb::session_request::Message;
+use raftsman_protocol::{pb, truncate_utf8};
 use tokio::sync::mpsc::{self, WeakSender};
 use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
@@ -18,19 +26,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::session_messages::{SessionParams, from_tracker, hello as read_hello, to_tracker};
-use crate::api::auth::tasktracker_scope::TrackerScope;
-use crate::api::common::handler_support::invalid_argument;
-use crate::api::common::stream_errors::{ErrorSender, unwrap_message, with_error_channel};
-use crate::api::forwarding::leader_location::not_leader;
-use crate::domain::ExecutionId;
-use crate::fault_injection::planted::{self, Bug};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader, weight_of};
-use crate::jobtracker::progress::ProgressReporter;
-use crate::jobtracker::session_messages::{FromTracker, LogLines, OUTBOX_MESSAGES_MAX, ToTracker};
-use crate::jobtracker::tasktracker_info::{TaskTrackerInfo, TaskTrackerRegistration};
-use crate::protocol::pb::session_request::Message;
-use crate::protocol::{pb, truncate_utf8};
+use crate::auth::tasktracker_scope::TrackerScope;
+use crate::common::handler_support::invalid_argument;
+use crate::common::stream_errors::{ErrorSender, unwrap_message, with_error_channel};
+use crate::forwarding::leader_location::not_leader;
 
 /// The version and host name that a TaskTracker reports are truncated to this length.
 const DETAIL_BYTES_MAX: usize = 128;
@@ -123,7 +122,7 @@ impl SessionReader {
         // The send fails only if the leader term has ended, which has already removed the stream.
         let _ = self.leader.messages.send(ToLeader::Detached { stream });
         if let Err(status) = ended {
-            tracing::warn!(
+            raftsman_log::warn!(
                 stream,
                 problem = status.message(),
                 "closing a TaskTracker's stream after an invalid message"
@@ -144,7 +143,7 @@ impl SessionReader {
                 () = self.ended.cancelled() => return Ok(()),
                 () = self.tracker.stopping().cancelled() => return Ok(()),
                 () = tokio::time::sleep(self.idle_timeout) => {
-                    tracing::info!(stream = self.stream, silence = ?self.idle_timeout, "closing a TaskTracker's stream after missed heartbeats");
+                    raftsman_log::info!(stream = self.stream, silence = ?self.idle_timeout, "closing a TaskTracker's stream after missed heartbeats");
                     return Ok(());
                 }
             };
@@ -258,7 +257,7 @@ async fn acknowledge_heartbeats(
 ) {
     while heartbeats.changed().await.is_ok() {
         let sequence = *heartbeats.borrow_and_update();
-        if (planted::is(Bug::HeartbeatWithoutQuorum) || tracker.raft().read_index().await.is_ok())
+        if tracker.raft().read_index().await.is_ok()
             && let Some(outbox) = outbox.upgrade()
         {
             // A TaskTracker that does not read its stream misses acknowledgements and stops working, as

@@ -4,11 +4,11 @@ use super::{
     TIMES_SPELLED_MAX, YEARS_SPELLED_MAX, bits, collapse_runs, even_step, from_monday, interval_parts,
     plain_values, spelled_times, sunday_zero, zone,
 };
-use crate::calendar::cron_crates::CronFields;
-use crate::calendar::expression::Form;
-use crate::calendar::field::{Dialect, SpecialDay};
-use crate::calendar::local_pattern::{LocalPattern, Years};
-use crate::calendar::prepared::PreparedCron;
+use crate::cron_crates::CronFields;
+use crate::expression::Form;
+use crate::field::{Dialect, SpecialDay};
+use crate::local_pattern::{LocalPattern, Years};
+use crate::prepared::PreparedCron;
 
 const WEEKDAYS: [&str; 7] = ["星期日", "星期一", "星期二", "星期三", "星期四", "星期五", "星期六"];
 const ORDINALS: [&str; 5] = ["一", "二", "三", "四", "五"];
@@ -128,8 +128,9 @@ fn numbers(values: &[u32]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::calendar::PreparedCron;
-    use crate::domain::{CronSchedule, DstRule};
+    use raftsman_domain::{CronSchedule, DstRule};
+
+    use crate::PreparedCron;
 
     #[test]
     fn an_expression_reads_as_chinese() {

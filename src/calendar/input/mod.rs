@@ -15,9 +15,10 @@ mod systemd;
 mod weekdays;
 mod zone;
 
+use raftsman_domain::limits::EXPRESSION_BYTES_MAX;
+use raftsman_domain::{CronSchedule, FieldError};
+
 use super::expression::CronExpression;
-use crate::domain::limits::EXPRESSION_BYTES_MAX;
-use crate::domain::{CronSchedule, FieldError};
 
 pub use weekdays::weekday_note;
 pub use zone::normalize_zone;
@@ -166,7 +167,7 @@ mod tests {
         let cron = CronSchedule {
             expression: "0 0 9 * * 1-5".into(),
             time_zone: "Mars".into(),
-            dst: crate::domain::DstRule::Auto,
+            dst: raftsman_domain::DstRule::Auto,
         };
         let fields: Vec<_> =
             normalize_schedule(&cron).unwrap_err().into_iter().map(|error| error.field).collect();

@@ -4,11 +4,12 @@
 //! Computed suggestions are parsed before they are offered. Errors within a single field are reported by
 //! `field`.
 
+use raftsman_domain::Millis;
+
 use super::super::description::format_interval;
 use super::super::expression::ALIASES;
 use super::super::field::Dialect;
 use super::{crontab, is_valid, systemd, weekdays};
-use crate::domain::Millis;
 
 /// Alias-like words that are not supported, with their equivalent expressions.
 const OTHER_ALIASES: [(&str, &str); 4] = [

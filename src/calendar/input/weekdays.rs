@@ -4,9 +4,10 @@
 //! the day fields. The libraries that accept six fields without it (Spring and the Go and JavaScript crons)
 //! count from 0, so there it means Monday to Friday.
 
+use raftsman_domain::FieldError;
+
 use super::super::expression::{CronExpression, Form};
 use super::super::field::{Dialect, WEEKDAYS};
-use crate::domain::FieldError;
 
 /// Rejects weekdays whose meaning depends on the dialect, unless a `?` identifies the expression as Quartz.
 pub(super) fn check(cron: &CronExpression) -> Result<(), FieldError> {

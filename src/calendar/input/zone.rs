@@ -4,9 +4,10 @@
 //! IANA's `Etc/GMT` zones have inverted signs: `Etc/GMT+8` is eight hours *behind* UTC. The input `GMT+8` is
 //! therefore stored as `Etc/GMT-8`, and suggestions never name a zone that contains a number.
 
+use raftsman_domain::FieldError;
+
 use super::super::zone::find;
 use super::characters;
-use crate::domain::FieldError;
 
 /// Offsets in minutes that are not whole hours, each with a zone that uses it all year.
 const FRACTIONAL_OFFSET_ZONES: [(i32, &str); 8] = [

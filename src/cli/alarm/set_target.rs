@@ -5,14 +5,14 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::alarm_service_client::AlarmServiceClient;
 
-use crate::cli::GlobalOptions;
-use crate::cli::common::connect::new_idempotency;
-use crate::cli::common::failure::{CommandResult, Failure};
-use crate::cli::common::json::{self, Record};
-use crate::cli::common::output::{Row, Shape, column};
-use crate::protocol::pb;
-use crate::protocol::pb::alarm_service_client::AlarmServiceClient;
+use crate::GlobalOptions;
+use crate::common::connect::new_idempotency;
+use crate::common::failure::{CommandResult, Failure};
+use crate::common::json::{self, Record};
+use crate::common::output::{Row, Shape, column};
 
 /// Reading a file stops here. The JobTracker rejects far shorter values, and states its limits.
 const FILE_BYTES_MAX: u64 = 64 * 1024;

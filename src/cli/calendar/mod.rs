@@ -5,6 +5,9 @@ mod weekend;
 
 use clap::Subcommand;
 use jiff::civil::Date;
+use raftsman_client::{CallChannel, ClientError, JobClient};
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::calendar_service_client::CalendarServiceClient;
 use serde_json::{Value, json};
 
 use self::weekend::Weekend;
@@ -13,9 +16,6 @@ use super::common::connect::new_idempotency;
 use super::common::failure::{CommandResult, Failure};
 use super::common::json;
 use super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, warn, wide};
-use crate::client::{CallChannel, ClientError, JobClient};
-use crate::protocol::pb;
-use crate::protocol::pb::calendar_service_client::CalendarServiceClient;
 
 /// The feature level of calendars.
 const CALENDARS_LEVEL: u32 = 10;

@@ -6,6 +6,12 @@ use std::io::{self, Read};
 
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
+use raftsman_domain::{Clock, FieldError, SystemClock};
+use raftsman_import::Encoding;
+use raftsman_import::holidays::{
+    self, BYTES_MAX, DAYS_MAX, DayFile, DayType, Days, FileType, ListedDay, Options, merge, parse_date,
+};
+use raftsman_protocol::{Reason, pb};
 use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
@@ -16,12 +22,6 @@ use super::super::common::output::{
 };
 use super::weekend::Weekend;
 use super::{calendars, connect, day_cells, day_json, get, summary};
-use crate::domain::{Clock, FieldError, SystemClock};
-use crate::import::Encoding;
-use crate::import::holidays::{
-    self, BYTES_MAX, DAYS_MAX, DayFile, DayType, Days, FileType, ListedDay, Options, merge, parse_date,
-};
-use crate::protocol::{Reason, pb};
 
 const STDIN: &str = "-";
 /// The number of names shown for each reason why events were not converted. `-o json` has all of them.

@@ -8,12 +8,12 @@ use std::io::Write as _;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, Error, FromArgMatches as _};
+use raftsman_domain::{FieldError, nearest_name, redact_tokens};
 
 use super::failure::Failure;
 use super::output::warn;
 use super::{error_tips, unused_flags};
-use crate::cli::{Cli, command};
-use crate::domain::{FieldError, nearest_name, redact_tokens};
+use crate::{Cli, command};
 
 /// The ids of the arguments that choose which objects a command applies to.
 const SELECTORS: [&str; 21] = [

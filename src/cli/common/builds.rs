@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use raftsman_domain::Millis;
+use raftsman_protocol::pb;
 
 use super::connect::ConnectOptions;
-use crate::domain::Millis;
-use crate::protocol::pb;
 
 /// The timeout is short because an advertised address may be unreachable from this host, and the build is
 /// only informational.

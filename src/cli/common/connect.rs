@@ -3,24 +3,24 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use raftsman_client::{CallChannel, ClientError, FailStoreOptions, JobClient, JobClientBuilder};
+use raftsman_connection::{Access, ConnectConfig, GrpcChannel};
+use raftsman_domain::{FieldError, Millis};
+use raftsman_net::tls::{Connector, Dialer, Mode};
+use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman_protocol::pb::gate_service_client::GateServiceClient;
+use raftsman_protocol::pb::job_client_service_client::JobClientServiceClient;
+use raftsman_protocol::pb::job_service_client::JobServiceClient;
+use raftsman_protocol::pb::monitor_service_client::MonitorServiceClient;
+use raftsman_protocol::pb::node_service_client::NodeServiceClient;
+use raftsman_protocol::pb::schedule_service_client::ScheduleServiceClient;
+use raftsman_protocol::pb::selection_service_client::SelectionServiceClient;
+use raftsman_protocol::pb::workflow_service_client::WorkflowServiceClient;
+use raftsman_protocol::{Reason, RpcError, pb};
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
 use super::failure::Failure;
-use crate::client::{CallChannel, ClientError, FailStoreOptions, JobClient, JobClientBuilder};
-use crate::connection::{self, Access, ConnectConfig, GrpcChannel};
-use crate::domain::{FieldError, Millis};
-use crate::net::tls::{Connector, Dialer, Mode};
-use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
-use crate::protocol::pb::gate_service_client::GateServiceClient;
-use crate::protocol::pb::job_client_service_client::JobClientServiceClient;
-use crate::protocol::pb::job_service_client::JobServiceClient;
-use crate::protocol::pb::monitor_service_client::MonitorServiceClient;
-use crate::protocol::pb::node_service_client::NodeServiceClient;
-use crate::protocol::pb::schedule_service_client::ScheduleServiceClient;
-use crate::protocol::pb::selection_service_client::SelectionServiceClient;
-use crate::protocol::pb::workflow_service_client::WorkflowServiceClient;
-use crate::protocol::{Reason, RpcError, pb};
 
 /// The maximum response size, which is enough for a page of 1,000 jobs.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -44,7 +44,7 @@ pub(crate) struct ConnectOptions {
     pub(crate) addr: String,
     /// TLS mode: off, prefer or require. Default: require if an address starts with https:// or a CA file is
     /// given
-    #[arg(long, global = true, env = "RAFTSMAN_TLS", hide_env_values = true, value_parser = connection::parse_tls_mode, value_name = "MODE")]
+    #[arg(long, global = true, env = "RAFTSMAN_TLS", hide_env_values = true, value_parser = raftsman_connection::parse_tls_mode, value_name = "MODE")]
     pub(crate) tls: Option<Mode>,
     /// PEM file of trusted CAs. Default: the system CAs. The http runner trusts both for its URL
     #[arg(long, global = true, env = "RAFTSMAN_CA_FILE", hide_env_values = true, value_name = "FILE")]
@@ -136,7 +136,7 @@ impl ConnectOptions {
     pub(crate) async fn direct_channel_with(&self, access: Access) -> Result<GrpcChannel, Failure> {
         let mut problem = String::from("no JobTracker address was given");
         let ConnectConfig { addresses, dialer, token } =
-            connection::connect_config(Some(&self.addr), access).map_err(ClientError::Wrong)?;
+            raftsman_connection::connect_config(Some(&self.addr), access).map_err(ClientError::Wrong)?;
         let bearer = token
             .bearer()
             .map_err(|problem| ClientError::Wrong(FieldError::new("token", problem.to_string())))?;

@@ -81,7 +81,7 @@ mod tests {
     fn unexpected_arguments_get_a_helpful_tip() {
         let error_lines = |line: &[&str]| {
             let typed: Vec<String> = ["raftsman"].iter().chain(line).map(|word| (*word).to_owned()).collect();
-            let command = crate::cli::command();
+            let command = crate::command();
             let mut error =
                 command.clone().try_get_matches_from(&typed).expect_err("the command line is invalid");
             improve_tip(&mut error, &command, &typed);

@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 use std::io;
 
-use crate::client::ClientError;
-use crate::domain::FieldError;
-use crate::protocol::{Reason, limit_display_name};
+use raftsman_client::ClientError;
+use raftsman_domain::FieldError;
+use raftsman_protocol::{Reason, limit_display_name};
 
 /// The conventional shell exit code after Ctrl-C.
 const INTERRUPTED: u8 = 130;
@@ -150,8 +150,9 @@ impl From<FieldError> for Failure {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_protocol::RpcError;
+
     use super::*;
-    use crate::protocol::RpcError;
 
     fn rejection(reason: Reason) -> Failure {
         ClientError::Refused(RpcError::not_applied(reason, "no")).into()

@@ -1,7 +1,7 @@
 //! The `--fencing-floor` flag of the commands that start a new cluster from old data.
 
-use crate::domain::{Position, Timestamp};
-use crate::jobtracker::backup::IdFloor;
+use raftsman_domain::{Position, Timestamp};
+use raftsman_jobtracker::backup::IdFloor;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FencingFloor {

@@ -4,12 +4,11 @@ use std::future::poll_fn;
 use std::pin::pin;
 
 use anyhow::anyhow;
+use raftsman_connection::GrpcChannel;
 use tonic::body::Body;
 use tonic::client::GrpcService;
 use tonic::codegen::Body as _;
 use tonic::codegen::http::Request;
-
-use crate::connection::GrpcChannel;
 
 /// The maximum response size. No expected response is larger.
 const BYTES_MAX: usize = 64 << 20;

@@ -1,9 +1,8 @@
 //! The command-line form of job log levels.
 
 use clap::ValueEnum;
-
-use crate::domain::BizLogLevel;
-use crate::protocol::pb;
+use raftsman_domain::BizLogLevel;
+use raftsman_protocol::pb;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Level {

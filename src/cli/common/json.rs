@@ -10,13 +10,12 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use prost_reflect::DynamicMessage;
+use raftsman_domain::{Millis, Timestamp};
+use raftsman_protocol::json::{Json, Object, PROTOCOL, write};
+use raftsman_protocol::{pb, read_duration, read_timestamp};
 use serde::Serialize;
 
 use compat::as_released;
-
-use crate::domain::{Millis, Timestamp};
-use crate::protocol::json::{Json, Object, PROTOCOL, write};
-use crate::protocol::{pb, read_duration, read_timestamp};
 
 /// A protocol message that commands print.
 pub(crate) trait Record: Message {
@@ -130,7 +129,7 @@ mod tests {
 
     #[test]
     fn job_json_includes_its_run_and_omits_absent_fields() {
-        let at = Some(crate::protocol::timestamp(Timestamp::from_millis(1_933_135_628_009)));
+        let at = Some(raftsman_protocol::timestamp(Timestamp::from_millis(1_933_135_628_009)));
         let cron = pb::CronSchedule {
             expression: "0 * * * *".into(),
             time_zone: "UTC".into(),

@@ -6,10 +6,9 @@
 use std::io::{self, Write};
 
 use clap::ValueEnum;
+use raftsman_domain::redact_tokens;
+use raftsman_platform::{LogFilter, translate_log_filter};
 use tracing_subscriber::{EnvFilter, reload};
-
-use crate::domain::redact_tokens;
-use crate::platform::{LogFilter, translate_log_filter};
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

@@ -6,10 +6,9 @@ use std::io::{self, Write};
 
 use clap::ValueEnum;
 use comfy_table::{ContentArrangement, Table, presets};
+use raftsman_domain::redact_tokens;
 use serde::Serialize;
 use serde_json::Value;
-
-use crate::domain::redact_tokens;
 
 /// The output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

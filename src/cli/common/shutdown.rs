@@ -6,8 +6,7 @@ use std::pin::Pin;
 use std::task::Poll;
 
 use futures_util::future::maybe_done;
-
-use crate::tasktracker::shutdown_signal;
+use raftsman_tasktracker::shutdown_signal;
 
 /// Returns a future that completes at the first SIGTERM or Ctrl-C from now on. [`shutdown_signal`] installs
 /// its handlers only when it is first polled; until then, a signal kills the process.

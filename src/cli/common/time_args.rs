@@ -5,12 +5,12 @@ use std::str::FromStr;
 
 use jiff::civil::DateTime;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
+use raftsman_calendar::normalize_zone;
+use raftsman_domain::{Clock, Millis, SystemClock, Timestamp};
+use raftsman_protocol::{pb, timestamp};
 
 use super::failure::Failure;
 use super::output::print_stderr;
-use crate::calendar::normalize_zone;
-use crate::domain::{Clock, Millis, SystemClock, Timestamp};
-use crate::protocol::{pb, timestamp};
 
 /// A time as the user typed it, before `--tz` is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

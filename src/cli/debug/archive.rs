@@ -4,8 +4,7 @@ use std::io;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-
-use crate::domain::Timestamp;
+use raftsman_domain::Timestamp;
 
 /// The top-level directory of the archive, so that unpacking it creates only one entry.
 const FOLDER: &str = "raftsman-debug";

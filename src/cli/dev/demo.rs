@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use crate::cli::common::failure::CommandResult;
-use crate::cli::common::output::print_stdout;
-use crate::cli::job::NODE_GROUP_DEFAULT;
-use crate::client::{JobAction, JobClient, JobRef, Retry, Submit, SubmitOutcome};
-use crate::domain::Millis;
-use crate::domain::workflow::WORKFLOW_KIND;
-use crate::jobtracker::JobTracker;
-use crate::protocol::pb::access_service_client::AccessServiceClient;
-use crate::protocol::{Reason, duration, pb};
+use raftsman_client::{JobAction, JobClient, JobRef, Retry, Submit, SubmitOutcome};
+use raftsman_domain::Millis;
+use raftsman_domain::workflow::WORKFLOW_KIND;
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::pb::access_service_client::AccessServiceClient;
+use raftsman_protocol::{Reason, duration, pb};
+
+use crate::common::failure::CommandResult;
+use crate::common::output::print_stdout;
+use crate::job::NODE_GROUP_DEFAULT;
 
 /// A slow script that prints its progress, so that the user can watch it run and its log grow.
 const SLOW_SCRIPT: &str = "for part in $(seq 1 12); do echo \"imported part $part of 12\"; sleep 1.5; done";
@@ -66,7 +67,7 @@ async fn create_token(client: &JobClient) {
     let call = async |via, request| AccessServiceClient::new(via).create_token(request).await;
     // A persistent data directory may come from a release that does not support tokens.
     if let Err(error) = client.call(request, call).await {
-        tracing::debug!(%error, "cannot create the demo token");
+        raftsman_log::debug!(%error, "cannot create the demo token");
     }
 }
 

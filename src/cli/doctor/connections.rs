@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use raftsman_protocol::pb;
+
 use super::Finding;
-use crate::protocol::pb;
 
 /// `views` holds the status that each reachable member reported. A member without one is reported elsewhere.
 pub(super) fn findings(views: &[pb::StatusResponse]) -> Vec<Finding> {
@@ -42,9 +43,10 @@ fn finding(from: &pb::ClusterNode, to: &pb::ClusterNode, limit: Option<prost_typ
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::Millis;
+    use raftsman_protocol::duration;
+
     use super::*;
-    use crate::domain::Millis;
-    use crate::protocol::duration;
 
     /// The status from one member. A peer without a round trip is unreachable.
     fn view(from: &str, round_trips: [Option<u64>; 4]) -> pb::StatusResponse {

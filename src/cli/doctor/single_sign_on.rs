@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use raftsman_connection::GrpcChannel;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::access_service_client::AccessServiceClient;
 
 use super::Finding;
-use crate::connection::GrpcChannel;
-use crate::protocol::pb;
-use crate::protocol::pb::access_service_client::AccessServiceClient;
 
 /// A JobTracker waits for two rounds of requests to the provider.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -5,8 +5,9 @@ mod show;
 pub(super) mod text;
 
 use clap::Subcommand;
-
-pub(super) use set::rate;
+use raftsman_client::{ClientError, JobClient};
+use raftsman_protocol::gate::uses_gate_fields;
+use raftsman_protocol::pb;
 
 use super::GlobalOptions;
 use super::common::connect::{gates, new_idempotency};
@@ -14,9 +15,8 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::json::{JsonObject, to_json};
 use super::common::output::{Row, Shape, column, print_stderr};
 use super::job::NODE_GROUP_DEFAULT;
-use crate::client::{ClientError, JobClient};
-use crate::protocol::gate::uses_gate_fields;
-use crate::protocol::pb;
+
+pub(super) use set::rate;
 
 /// The feature level of gates, debounce, calendars, start times, end times and spread.
 pub(super) const GATES_LEVEL: u32 = 10;

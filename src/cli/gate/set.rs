@@ -1,17 +1,17 @@
 //! `raftsman gate set`. The API replaces all limits of a gate or key, so the flags are merged into the current ones.
 
 use clap::ValueEnum;
+use raftsman_client::JobClient;
+use raftsman_domain::Rate;
+use raftsman_protocol::{Reason, pb};
 
 use super::text::{limits_text, override_text};
 use super::{GateRef, connect};
-use crate::cli::GlobalOptions;
-use crate::cli::common::connect::{gates, new_idempotency};
-use crate::cli::common::failure::{CommandResult, Failure};
-use crate::cli::common::json::to_json;
-use crate::cli::common::output::print_stderr;
-use crate::client::JobClient;
-use crate::domain::Rate;
-use crate::protocol::{Reason, pb};
+use crate::GlobalOptions;
+use crate::common::connect::{gates, new_idempotency};
+use crate::common::failure::{CommandResult, Failure};
+use crate::common::json::to_json;
+use crate::common::output::print_stderr;
 
 /// The flags that apply only to a whole gate.
 const GATE_ONLY: [&str; 6] =
@@ -109,7 +109,7 @@ enum Field {
 }
 
 /// Parses a rate, and returns it in the spelling that the cluster stores.
-pub(in crate::cli) fn rate(text: &str) -> Result<String, String> {
+pub(crate) fn rate(text: &str) -> Result<String, String> {
     text.parse::<Rate>()
         .map(|rate| rate.to_string())
         .map_err(|invalid| format!("the rate {}", invalid.problem))

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use raftsman_protocol::pb;
+
 use super::text::{limits_text, override_text};
 use super::{GateRef, connect};
-use crate::cli::GlobalOptions;
-use crate::cli::common::connect::gates;
-use crate::cli::common::failure::CommandResult;
-use crate::cli::common::json::{self, JsonObject, to_json};
-use crate::cli::common::output::{Column, Format, Row, Shape, column, print_stderr, wide, write_raw};
-use crate::protocol::pb;
+use crate::GlobalOptions;
+use crate::common::connect::gates;
+use crate::common::failure::CommandResult;
+use crate::common::json::{self, JsonObject, to_json};
+use crate::common::output::{Column, Format, Row, Shape, column, print_stderr, wide, write_raw};
 
 /// List gates with their limits and current use
 ///

@@ -1,9 +1,9 @@
 //! Describes the limits of gates and keys in words.
 
-use crate::protocol::pb;
+use raftsman_protocol::pb;
 
 /// Describes the limits of a gate, such as `4 per key, 100/s in total`.
-pub(in crate::cli) fn limits_text(limits: &pb::GateLimits) -> String {
+pub(crate) fn limits_text(limits: &pb::GateLimits) -> String {
     let total = |count| if count == 0 { "paused".to_owned() } else { format!("{count} in total") };
     let parts = [
         limits.ordered.then(|| "ordered".to_owned()),

@@ -5,6 +5,10 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use raftsman_calendar::normalize_zone;
+use raftsman_domain::{Clock, FieldError, Millis, NodeGroup, SystemClock};
+use raftsman_import::CronZone;
+use raftsman_import::crontab::{BYTES_MAX, Crontab, Options, Table, needs_zone, plan};
 use serde_json::json;
 
 use super::super::GlobalOptions;
@@ -14,10 +18,6 @@ use super::super::cron::Dst;
 use super::execute::execute;
 use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
-use crate::calendar::normalize_zone;
-use crate::domain::{Clock, FieldError, Millis, NodeGroup, SystemClock};
-use crate::import::CronZone;
-use crate::import::crontab::{BYTES_MAX, Crontab, Options, Table, needs_zone, plan};
 
 const CRON: Origin = Origin { name: "cron", id_key: "crontab_line" };
 const STDIN: &str = "-";

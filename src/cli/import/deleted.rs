@@ -3,9 +3,9 @@
 //! A missing job may also have moved to another node group, or have ended or been cancelled and then been removed by retention.
 //! Importing that one again would repeat its work, so only the audit log counts as proof of a deletion.
 
-use crate::client::{ClientError, JobClient, JobRef};
-use crate::protocol::pb::audit_service_client::AuditServiceClient;
-use crate::protocol::{Reason, pb};
+use raftsman_client::{ClientError, JobClient, JobRef};
+use raftsman_protocol::pb::audit_service_client::AuditServiceClient;
+use raftsman_protocol::{Reason, pb};
 
 /// The `what` of a deletion in the audit log.
 pub(super) const JOB_DELETE: &str = "job delete";

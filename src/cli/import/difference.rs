@@ -2,10 +2,10 @@
 //!
 //! An import never changes an active job, so the report must say when a corrected file or option had no effect.
 
-use crate::client::{JobClient, JobRef};
-use crate::import::{Note, Reason};
-use crate::protocol::pb;
-use crate::protocol::workflow::uses_workflow_fields;
+use raftsman_client::{JobClient, JobRef};
+use raftsman_import::{Note, Reason};
+use raftsman_protocol::pb;
+use raftsman_protocol::workflow::uses_workflow_fields;
 
 const LACKS_STEPS: &str = "the existing job lacks steps for some or all of its children and is not changed; to add \
                            them, use --to-file and `raftsman apply`";
@@ -19,31 +19,72 @@ pub(super) async fn read_difference(client: &JobClient, existing: JobRef, wanted
 }
 
 /// Names the main fields in which `stored` differs from `wanted`. It shows no values, because they may be credentials.
+#[deny(unused_variables, reason = "every field must be compared or explicitly ignored")]
 pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Note> {
     let spec = stored.spec.as_ref().filter(|_| is_compared(wanted))?;
-    if wanted.steps.iter().any(|step| !spec.steps.iter().any(|other| other.name == step.name)) {
+    let pb::Job {
+        kind,
+        payload,
+        params,
+        steps,
+        labels,
+        sticky_key,
+        start_time,
+        end_time,
+        spread,
+        sharding,
+        // Only cron schedules are compared, through `cron`.
+        schedule: _,
+        // The note does not cover the remaining fields.
+        task_id: _,
+        node_group: _,
+        content_type: _,
+        priority: _,
+        retry: _,
+        run_timeout: _,
+        start_deadline: _,
+        rely_on_previous_cycle: _,
+        misfire: _,
+        misfire_after: _,
+        on_conflict: _,
+        need_feedback: _,
+        submit_node_group: _,
+        trace: _,
+        secret_params: _,
+        description: _,
+        owner: _,
+        tags: _,
+        notify: _,
+        on_failure: _,
+        parallel: _,
+        tolerate: _,
+        may_spawn: _,
+        gate: _,
+        debounce: _,
+    } = wanted;
+    if steps.iter().any(|step| !spec.steps.iter().any(|other| other.name == step.name)) {
         return Some(Note::new(Reason::ImportedOtherwise, LACKS_STEPS));
     }
     let (stored_cron, wanted_cron) = (cron(spec), cron(wanted));
-    let has_same_steps = spec.steps.len() == wanted.steps.len()
-        && spec.steps.iter().zip(&wanted.steps).all(|(stored, wanted)| is_same_step(stored, wanted));
+    let has_same_steps = spec.steps.len() == steps.len()
+        && spec.steps.iter().zip(steps).all(|(stored, wanted)| is_same_step(stored, wanted));
     let fields = [
         ("cron.expression", stored_cron.map(|it| &it.expression) != wanted_cron.map(|it| &it.expression)),
         (
             "cron.time_zone",
             stored_cron.zip(wanted_cron).is_some_and(|(stored, wanted)| stored.time_zone != wanted.time_zone),
         ),
-        ("kind", spec.kind != wanted.kind),
-        ("payload", spec.payload != wanted.payload),
-        ("params", spec.params != wanted.params),
+        ("kind", spec.kind != *kind),
+        ("payload", spec.payload != *payload),
+        ("params", spec.params != *params),
         ("steps", !has_same_steps),
-        ("sharding", spec.sharding != wanted.sharding),
-        ("labels", spec.labels != wanted.labels),
-        ("sticky_key", spec.sticky_key != wanted.sticky_key),
+        ("sharding", spec.sharding != *sharding),
+        ("labels", spec.labels != *labels),
+        ("sticky_key", spec.sticky_key != *sticky_key),
         // A start time that has passed is not imported, so its absence is no difference.
-        ("start_time", wanted.start_time.is_some() && spec.start_time != wanted.start_time),
-        ("end_time", spec.end_time != wanted.end_time),
-        ("spread", spec.spread != wanted.spread),
+        ("start_time", start_time.is_some() && spec.start_time != *start_time),
+        ("end_time", spec.end_time != *end_time),
+        ("spread", spec.spread != *spread),
     ];
     let names: Vec<&str> = fields.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect();
     (!names.is_empty()).then(|| {

@@ -2,6 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use raftsman_calendar::normalize_zone;
+use raftsman_domain::{Clock, FieldError, Millis, SystemClock};
+use raftsman_import::dkron::{FileJobs, Options, needs_zone, plan, plan_workflows, read};
+use raftsman_import::{CronZone, read_to_string};
 use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
@@ -11,10 +15,6 @@ use super::execute::execute;
 use super::file::read_bytes;
 use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
-use crate::calendar::normalize_zone;
-use crate::domain::{Clock, FieldError, Millis, SystemClock};
-use crate::import::dkron::{FileJobs, Options, needs_zone, plan, plan_workflows, read};
-use crate::import::{CronZone, read_to_string};
 
 const DKRON: Origin = Origin { name: "Dkron", id_key: "dkron_job" };
 

@@ -5,6 +5,10 @@ use std::path::{Path, PathBuf};
 
 use futures_util::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
+use raftsman_client::{ClientError, JobClient, JobRef};
+use raftsman_domain::{Clock, SystemClock, Timestamp};
+use raftsman_import::{ImportedJob, Note, Reason};
+use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
 use super::super::common::connect::jobs;
@@ -16,10 +20,6 @@ use super::feature_level::fit_to_cluster;
 use super::job_file::JobFileFlags;
 use super::preview::preview;
 use super::report::{JobOutcome, Report};
-use crate::client::{ClientError, JobClient, JobRef};
-use crate::domain::{Clock, SystemClock, Timestamp};
-use crate::import::{ImportedJob, Note, Reason};
-use crate::protocol::{self, pb};
 
 /// The number of concurrent requests. The cluster batches them into a few log entries.
 const IN_FLIGHT_MAX: usize = 64;
@@ -140,7 +140,7 @@ async fn drop_unsupported_descriptions(
         return Ok(());
     }
     match client.require_feature_level(DESCRIPTION_LEVEL, "descriptions").await {
-        Err(error) if error.reason() == Some(protocol::Reason::NodeBehind) => {
+        Err(error) if error.reason() == Some(raftsman_protocol::Reason::NodeBehind) => {
             warn(
                 "the cluster's feature level is too low for descriptions, so the jobs are imported without them",
             );
@@ -226,8 +226,9 @@ async fn import_suspended(
     request_id: &str,
     origin: &str,
 ) -> Result<SubmitResult, ClientError> {
-    let never =
-        pb::job::Schedule::TriggerTime(protocol::timestamp(Timestamp::from_millis(PLACEHOLDER_DUE_MS)));
+    let never = pb::job::Schedule::TriggerTime(raftsman_protocol::timestamp(Timestamp::from_millis(
+        PLACEHOLDER_DUE_MS,
+    )));
     let placeholder = pb::Job {
         schedule: Some(never),
         start_time: None,
@@ -285,7 +286,9 @@ async fn submit_job(
     let request = pb::SubmitRequest { jobs: vec![job], idempotency: idempotency(request_id) };
     let response = match client.call(request, async |via, request| jobs(via).submit(request).await).await {
         Ok(response) => response,
-        Err(ClientError::Refused(rpc_error)) if rpc_error.reason == protocol::Reason::IdempotencyMismatch => {
+        Err(ClientError::Refused(rpc_error))
+            if rpc_error.reason == raftsman_protocol::Reason::IdempotencyMismatch =>
+        {
             return Ok(SubmitResult::ContentMismatch);
         }
         Err(ClientError::Refused(rpc_error)) => {

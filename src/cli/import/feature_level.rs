@@ -1,8 +1,9 @@
 //! Adapts an import to a cluster whose feature level is too low for some of the planned jobs.
 
+use raftsman_client::{ClientError, JobClient};
+use raftsman_protocol::Reason;
+
 use super::report::Report;
-use crate::client::{ClientError, JobClient};
-use crate::protocol::Reason;
 
 /// The feature level of steps, shards, labels and sticky keys.
 const WORKFLOWS_LEVEL: u32 = 9;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use raftsman_domain::FieldError;
+use raftsman_import::{BYTES_MAX, FileError, ReadOptions, Record, SourceTable, TableData, read};
 use serde_json::{Value, json};
 
 use super::super::common::failure::Failure;
 use super::super::common::output::print_stderr;
-use crate::domain::FieldError;
-use crate::import::{BYTES_MAX, FileError, ReadOptions, Record, SourceTable, TableData, read};
 
 /// The tables that were read from the input files.
 #[derive(Debug)]
@@ -145,8 +145,9 @@ pub(super) fn read_bytes(path: &str) -> Result<Vec<u8>, String> {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_import::lts::Table;
+
     use super::*;
-    use crate::import::lts::Table;
 
     const ROWS: &str = "task_id,task_tracker_node_group\nt,g\n";
 

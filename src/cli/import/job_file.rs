@@ -4,13 +4,14 @@ use std::fs::OpenOptions;
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
+use raftsman_domain::{Clock, SystemClock, Timestamp};
+use raftsman_import::{ImportedJob, Note, Reason};
+use raftsman_protocol::{pb, read_timestamp};
+
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::output::{print_stderr, warn};
 use super::super::job_files::{FileFormat, write_jobs};
 use super::report::{JobOutcome, Report};
-use crate::domain::{Clock, SystemClock, Timestamp};
-use crate::import::{ImportedJob, Note, Reason};
-use crate::protocol::{pb, read_timestamp};
 
 // The flags that all importers share. A doc comment would replace the help of the commands.
 #[derive(Debug, clap::Args)]

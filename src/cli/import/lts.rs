@@ -3,6 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use raftsman_domain::{Clock, Millis, SystemClock};
+use raftsman_import::lts::{Options, Table, plan};
+use raftsman_import::{Encoding, QuoteStyle, ReadOptions};
+
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::cron::Dst;
@@ -10,9 +14,6 @@ use super::execute::execute;
 use super::file::{Files, read_files};
 use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
-use crate::domain::{Clock, Millis, SystemClock};
-use crate::import::lts::{Options, Table, plan};
-use crate::import::{Encoding, QuoteStyle, ReadOptions};
 
 const LTS: Origin = Origin { name: "LTS", id_key: "lts_job_id" };
 
@@ -142,7 +143,7 @@ mod tests {
             (options.kind.as_str(), options.kinds_by_group.get("trade").map(String::as_str)),
             ("old", Some("order"))
         );
-        assert_eq!(import(&["x"]).options().dst, crate::domain::DstRule::SkipSecond);
+        assert_eq!(import(&["x"]).options().dst, raftsman_domain::DstRule::SkipSecond);
     }
 
     #[tokio::test]

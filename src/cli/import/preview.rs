@@ -7,6 +7,9 @@
 use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use raftsman_client::{ClientError, JobClient, JobRef};
+use raftsman_domain::{Clock, Millis, SystemClock, Timestamp};
+use raftsman_protocol::{Reason, pb, read_timestamp, timestamp};
 
 use super::super::GlobalOptions;
 use super::super::common::connect::cluster;
@@ -16,9 +19,6 @@ use super::deleted::{JOB_DELETE, job_audit};
 use super::difference::difference;
 use super::feature_level::fit_to_cluster;
 use super::report::{JobOutcome, Report};
-use crate::client::{ClientError, JobClient, JobRef};
-use crate::domain::{Clock, Millis, SystemClock, Timestamp};
-use crate::protocol::{Reason, pb, read_timestamp, timestamp};
 
 /// Lookups in flight, to hide the round trips.
 const IN_FLIGHT_MAX: usize = 64;

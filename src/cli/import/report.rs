@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use raftsman_import::{Disposition, Entry, ImportedJob, Note, Plan, Reason, WorkflowPlan};
+use raftsman_protocol::workflow::uses_workflow_fields;
 use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
 use super::super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, warn, wide};
 use super::difference::lacks_steps;
-use crate::import::{Disposition, Entry, ImportedJob, Note, Plan, Reason, WorkflowPlan};
-use crate::protocol::workflow::uses_workflow_fields;
 
 /// The result of submitting one job.
 #[derive(Clone, Debug)]
@@ -365,16 +365,17 @@ fn table_lines(entry: &Entry, result: RowOutcome<'_>) -> Vec<TableLine> {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_import::lts::{Options, Table, plan};
+    use raftsman_import::{ReadOptions, read};
+
     use super::*;
-    use crate::import::lts::{Options, Table, plan};
-    use crate::import::{ReadOptions, read};
 
     fn report(dry_run: bool) -> Report {
         let csv = "task_id,task_tracker_node_group,cron_expression,trigger_time\n\
                    a,g,,\nb,g,* * *,\nc,g,,1000\nc,g,,1000\n";
         let parts = read::<Table>(csv.as_bytes(), ReadOptions::default()).expect("the CSV is valid");
         let rows = parts.into_iter().flat_map(|part| part.rows).collect();
-        let now = crate::domain::Timestamp::from_millis(1_800_000_000_000);
+        let now = raftsman_domain::Timestamp::from_millis(1_800_000_000_000);
         let files = [("f.csv".into(), Table::Executable, rows)];
         let origin = Origin { name: "LTS", id_key: "lts_job_id" };
         Report::new(origin, plan(&files, &Options::default(), now), Vec::new(), dry_run)
@@ -392,12 +393,12 @@ mod tests {
 
     #[test]
     fn step_shares_the_fate_of_its_workflow_and_is_left_below_the_feature_level() {
-        use crate::import::dkron;
+        use raftsman_import::dkron;
         let text = r#"{"name":"a","schedule":"@every 1h","executor":"x","tags":{"role":"web:1"}}
                       {"name":"b","parent_job":"a","executor":"x","tags":{"role":"web:1"}}"#;
         let files: [dkron::FileJobs; 1] = [("jobs.json".into(), dkron::read(text).unwrap())];
         let (options, now) =
-            (dkron::Options::default(), crate::domain::Timestamp::from_millis(1_800_000_000_000));
+            (dkron::Options::default(), raftsman_domain::Timestamp::from_millis(1_800_000_000_000));
         let origin = Origin { name: "Dkron", id_key: "dkron_job" };
         let new_report = || {
             Report::new(origin, dkron::plan(&files, &options, now), Vec::new(), true)

@@ -2,6 +2,11 @@
 
 use std::path::PathBuf;
 
+use raftsman_calendar::normalize_zone;
+use raftsman_domain::{Clock, Millis, SystemClock};
+use raftsman_import::xxl_job::{Options, Table, plan, plan_workflows};
+use raftsman_import::{CronZone, Encoding, QuoteStyle, ReadOptions};
+
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::cron::Dst;
@@ -9,10 +14,6 @@ use super::execute::execute;
 use super::file::{Files, read_files};
 use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
-use crate::calendar::normalize_zone;
-use crate::domain::{Clock, Millis, SystemClock};
-use crate::import::xxl_job::{Options, Table, plan, plan_workflows};
-use crate::import::{CronZone, Encoding, QuoteStyle, ReadOptions};
 
 const XXL_JOB: Origin = Origin { name: "XXL-JOB", id_key: "xxl_job_id" };
 

@@ -1,6 +1,8 @@
 //! `raftsman job approve`: decides an approval step by resuming or cancelling its suspended child.
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_client::JobClient;
+use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
@@ -11,8 +13,6 @@ use super::outcome::OutcomeRow;
 use super::step_tree::{list_children, step_state};
 use super::steps::{FoundStep, find_step};
 use super::target::RunTarget;
-use crate::client::JobClient;
-use crate::protocol::pb;
 
 /// Approve or reject a step that waits for an approval
 ///

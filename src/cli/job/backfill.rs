@@ -3,6 +3,8 @@
 use std::str::FromStr;
 
 use jiff::civil::Date;
+use raftsman_domain::{Clock, Millis, SystemClock, Timestamp};
+use raftsman_protocol::{pb, timestamp};
 
 use super::super::GlobalOptions;
 use super::super::common::connect::{new_idempotency, workflows};
@@ -13,8 +15,6 @@ use super::super::common::time_args::TypedTime;
 use super::super::cron::ZONE_DEFAULT;
 use super::target::Target;
 use super::workflow_flags::require_workflows;
-use crate::domain::{Clock, Millis, SystemClock, Timestamp};
-use crate::protocol::{pb, timestamp};
 
 /// Run a periodic job once for each of its scheduled times in a past range
 ///

@@ -1,6 +1,8 @@
 //! `raftsman job bulk`: applies one action to all jobs that match a filter, in batches.
 
 use clap::ValueEnum;
+use raftsman_client::JobClient;
+use raftsman_protocol::{Reason, pb};
 use serde_json::json;
 
 use super::super::GlobalOptions;
@@ -11,8 +13,6 @@ use super::super::common::output::{Row, Shape, column, counted, print_stderr};
 use super::bulk_preview::retriable;
 use super::bulk_targets::{Targets, jobs_of, sample};
 use super::show::Filter;
-use crate::client::JobClient;
-use crate::protocol::{Reason, pb};
 
 /// The number of ids per request. Progress is printed after each request.
 const BATCH_SIZE: usize = 1_000;

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use raftsman_client::{ClientError, JobClient};
+use raftsman_protocol::{Reason, pb};
 
 use super::super::common::output::print_stderr;
-use crate::client::{ClientError, JobClient};
-use crate::protocol::{Reason, pb};
 
 /// The number of job histories that are read concurrently, to hide the round trips.
 const IN_FLIGHT_MAX: usize = 32;

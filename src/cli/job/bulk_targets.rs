@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_client::JobClient;
+use raftsman_protocol::pb;
+
 use super::super::common::connect::{jobs, selections};
 use super::super::common::failure::Failure;
 use super::super::common::output::print_stderr;
 use super::super::common::pagination::page_size;
-use crate::client::JobClient;
-use crate::protocol::pb;
 
 /// The most job ids that one filter may name.
 const FILTER_IDS_MAX: usize = 1_000;

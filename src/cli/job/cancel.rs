@@ -1,13 +1,14 @@
 //! `raftsman job cancel`. It prints the exact outcome and maps it to an exit code.
 
+use raftsman_client::JobRef;
+use raftsman_protocol::pb;
+
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{enum_name, job_state};
 use super::outcome::print;
 use super::target::Target;
-use crate::client::JobRef;
-use crate::protocol::pb;
 
 /// Cancel a job and ask its running executions to stop
 ///

@@ -1,14 +1,15 @@
 //! Describes a job for people: whether it is failing, and the lines that `raftsman job get` prints below its table.
 
+use raftsman_client::JobClient;
+use raftsman_protocol::{display_message, pb};
+
 use super::super::common::connect::schedules;
 use super::super::common::json;
 use super::super::common::output::labels_text;
 use super::super::common::pagination::page_size;
 use super::workflow_flags::TOLERATE_ALL;
-use crate::cli::gate::text::limits_text;
-use crate::cli::job_files::in_largest_unit;
-use crate::client::JobClient;
-use crate::protocol::{display_message, pb};
+use crate::gate::text::limits_text;
+use crate::job_files::in_largest_unit;
 
 /// Returns whether an active periodic job has failed since its last success. Without a summary, which lists and older
 /// JobTrackers omit, the last run decides.

@@ -1,12 +1,13 @@
 //! `raftsman job dismiss`. It prints the exact outcome and maps it to an exit code.
 
+use raftsman_protocol::pb;
+
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::enum_name;
 use super::outcome::print;
 use super::target::RunTarget;
-use crate::protocol::pb;
 
 /// Remove a run from the dead queue without retrying it
 ///

@@ -1,6 +1,7 @@
 //! `raftsman job explain`: prints why a run or step is in its state, and what would release it.
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_protocol::{display_message, pb};
 
 use super::super::GlobalOptions;
 use super::super::common::connect::workflows;
@@ -10,7 +11,6 @@ use super::super::common::output::{Format, Row, Shape, printable, write_raw};
 use super::step_tree::step_name;
 use super::steps::find_step;
 use super::target::RunTarget;
-use crate::protocol::{display_message, pb};
 
 /// Explain why a run is waiting, was skipped, started late or failed
 ///

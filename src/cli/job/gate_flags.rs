@@ -1,10 +1,10 @@
 //! The flags that put a job behind a gate or debounce it.
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_protocol::{duration, pb};
 
-use crate::cli::common::failure::Failure;
-use crate::cli::gate::rate;
-use crate::protocol::{duration, pb};
+use crate::common::failure::Failure;
+use crate::gate::rate;
 
 /// The flags that `job submit` and `job update` share.
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]

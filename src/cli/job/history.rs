@@ -1,5 +1,8 @@
 //! `raftsman job history`: lists who changed which fields of a job, when and why.
 
+use raftsman_client::JobRef;
+use raftsman_protocol::pb;
+
 use super::super::GlobalOptions;
 use super::super::common::connect::schedules;
 use super::super::common::failure::CommandResult;
@@ -7,8 +10,6 @@ use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Row, Shape, column};
 use super::target::{Target, target};
 use super::{CELL_CHARS_MAX, shortened};
-use crate::client::JobRef;
-use crate::protocol::pb;
 
 /// Show who changed which fields of a job, when and why
 ///

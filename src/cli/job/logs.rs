@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use clap::ValueEnum;
 use prost::Message as _;
+use raftsman_client::{JobClient, JobRef};
+use raftsman_protocol::{display_message, pb};
 
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
@@ -14,8 +16,6 @@ use super::super::common::pagination::{page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
 use super::NODE_GROUP_DEFAULT;
 use super::target::job_or_run_id;
-use crate::client::{JobClient, JobRef};
-use crate::protocol::{display_message, pb};
 
 /// Show the job log: lifecycle events and output from job code
 ///

@@ -1,9 +1,9 @@
 //! The flags that set a job's description, owner, tags and notification policy, and those that filter by them.
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_protocol::pb;
 
 use super::update::{OptionalDuration, duration_or_none};
-use crate::protocol::pb;
 
 /// The flags that `job submit` and `job update` share.
 #[derive(Debug, clap::Args)]

@@ -36,13 +36,13 @@ mod wait;
 mod workflow_flags;
 
 use clap::Subcommand;
+use raftsman_protocol::{display_message, pb};
 
 use super::GlobalOptions;
 use super::common::failure::CommandResult;
 use super::common::json::{self, JsonObject};
 use super::common::output::{Column, Row, column, wide};
 use super::job_files;
-use crate::protocol::{display_message, pb};
 
 /// The node group used when a command specifies none. `raftsman dev` runs a TaskTracker for it.
 pub(super) const NODE_GROUP_DEFAULT: &str = "default";
@@ -154,7 +154,7 @@ fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
             json::time(job.next_time),
             json::time(job.end_time),
             json::time(job.create_time),
-            spec.priority.unwrap_or(crate::domain::PRIORITY_DEFAULT).to_string(),
+            spec.priority.unwrap_or(raftsman_domain::PRIORITY_DEFAULT).to_string(),
             ended.to_string(),
             display_message(&job.why_waiting),
             spec.owner,

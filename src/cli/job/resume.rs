@@ -1,5 +1,8 @@
 //! `raftsman job resume`. It prints the exact outcome and maps it to an exit code.
 
+use raftsman_client::JobRef;
+use raftsman_protocol::pb;
+
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
@@ -7,8 +10,6 @@ use super::super::common::json::{enum_name, job_state, time, to_json};
 use super::common_flags::CommonFlags;
 use super::outcome::{OutcomeRow, job_not_found};
 use super::target::{Target, target};
-use crate::client::JobRef;
-use crate::protocol::pb;
 
 /// Resume a suspended job, skipping occurrences that were due while it was suspended
 ///

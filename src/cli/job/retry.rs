@@ -1,6 +1,7 @@
 //! `raftsman job retry`. It prints the exact outcome and maps it to an exit code.
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
@@ -9,7 +10,6 @@ use super::super::common::json::{enum_name, run_state};
 use super::outcome::print;
 use super::target::RunTarget;
 use super::workflow_flags::require_workflows;
-use crate::protocol::pb;
 
 /// Retry a finished run as a new run of the same job
 ///

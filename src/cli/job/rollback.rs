@@ -1,13 +1,14 @@
 //! `raftsman job rollback`: restores the specification of an earlier revision.
 
+use raftsman_client::JobRef;
+use raftsman_protocol::pb;
+
 use super::super::GlobalOptions;
 use super::super::common::connect::{new_idempotency, schedules};
 use super::super::common::failure::CommandResult;
 use super::common_flags::CommonFlags;
 use super::target::{Target, target};
 use super::update::report;
-use crate::client::JobRef;
-use crate::protocol::pb;
 
 /// Restore an earlier revision of an active job
 ///

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::try_join_all;
+use raftsman_client::{ClientError, JobClient};
+use raftsman_protocol::{Reason, pb};
 
 use super::super::common::failure::Failure;
-use crate::client::{ClientError, JobClient};
-use crate::protocol::{Reason, pb};
 
 /// The number of concurrent lookups. It is small because a long history is expensive to read and the leader
 /// has other work.

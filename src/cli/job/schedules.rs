@@ -1,5 +1,7 @@
 //! `raftsman job schedules`: lists periodic jobs with their health and recent results.
 
+use raftsman_protocol::{display_message, pb};
+
 use super::super::GlobalOptions;
 use super::super::common::connect::schedules;
 use super::super::common::failure::CommandResult;
@@ -10,7 +12,6 @@ use super::super::common::time_args::{TimeBound, time_range};
 use super::details::{calendar_text, schedule_text, spread_text, window_text};
 use super::metadata_flags::MetadataFilter;
 use super::shortened;
-use crate::protocol::{display_message, pb};
 
 /// List cron and repeat jobs with their health and recent results
 ///

@@ -1,6 +1,8 @@
 //! `raftsman job get`, `list` and `runs`.
 
 use clap::ValueEnum;
+use raftsman_client::JobRef;
+use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
@@ -12,8 +14,6 @@ use super::super::group::warn_if_unknown;
 use super::metadata_flags::MetadataFilter;
 use super::target::{Target, job_id};
 use super::{JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row, task_cell};
-use crate::client::JobRef;
-use crate::protocol::pb;
 
 /// Show a job with its schedule, next run and last error
 ///
@@ -421,7 +421,7 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Js
             elapsed.unwrap_or_default(),
             json::time(run.end_time),
             json::job_type(job.job_type()),
-            spec.priority.unwrap_or(crate::domain::PRIORITY_DEFAULT).to_string(),
+            spec.priority.unwrap_or(raftsman_domain::PRIORITY_DEFAULT).to_string(),
             run.retries.to_string(),
         ],
         json: json::to_json(job),

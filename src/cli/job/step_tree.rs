@@ -1,12 +1,13 @@
 //! Reads the steps of a run, including those of nested workflows, and turns them into the lines of a tree.
 
+use raftsman_client::{ClientError, JobClient};
+use raftsman_protocol::json::Json;
+use raftsman_protocol::{display_message, pb};
+
 use super::super::common::connect::workflows;
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Output, Row, Shape, column, wide};
 use super::shortened;
-use crate::client::{ClientError, JobClient};
-use crate::protocol::json::Json;
-use crate::protocol::{display_message, pb};
 
 /// The maximum number of requests for nested workflows and children, which keeps a redraw cheap for the leader.
 const NESTED_READS_MAX: usize = 32;
@@ -302,12 +303,13 @@ pub(super) fn elapsed(from: Option<prost_types::Timestamp>, until: Option<prost_
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::Timestamp;
+
     use super::*;
-    use crate::cli::common::output::Format;
-    use crate::domain::Timestamp;
+    use crate::common::output::Format;
 
     fn at(ms: u64) -> Option<prost_types::Timestamp> {
-        Some(crate::protocol::timestamp(Timestamp::from_millis(ms)))
+        Some(raftsman_protocol::timestamp(Timestamp::from_millis(ms)))
     }
 
     fn status(name: &str, state: pb::StepState) -> pb::StepStatus {

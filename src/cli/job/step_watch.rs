@@ -5,14 +5,14 @@ use std::io;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use raftsman_client::{ClientError, JobClient};
+use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json;
 use super::super::common::output::{Format, Output, Shape, print_stderr, printable, write_raw};
 use super::step_tree::{Line, Selection, StepTree};
-use crate::client::{ClientError, JobClient};
-use crate::protocol::pb;
 
 /// The pause between two reads of the tree.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

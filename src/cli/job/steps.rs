@@ -1,6 +1,9 @@
 //! `raftsman job steps`: shows the progress of a workflow, or lists the children of one step.
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_client::JobClient;
+use raftsman_domain::Millis;
+use raftsman_protocol::{display_message, pb};
 
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
@@ -15,9 +18,6 @@ use super::step_tree::{
 };
 use super::step_watch::watch;
 use super::target::RunTarget;
-use crate::client::JobClient;
-use crate::domain::Millis;
-use crate::protocol::{display_message, pb};
 
 /// Show the steps of a workflow with their progress, and why each one waits
 ///

@@ -1,11 +1,11 @@
 //! The arguments that select a job, either by job id or by task id and node group.
 
 use clap::ArgGroup;
+use raftsman_client::{JobClient, JobRef};
+use raftsman_domain::{JobId, RunId};
 
 use super::super::common::failure::Failure;
 use super::NODE_GROUP_DEFAULT;
-use crate::client::{JobClient, JobRef};
-use crate::domain::{JobId, RunId};
 
 /// Selects a job by the id that the cluster assigned, or by the task id that its submitter chose.
 #[derive(Clone, Debug, clap::Args)]

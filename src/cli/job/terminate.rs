@@ -1,13 +1,14 @@
 //! `raftsman job terminate`. It prints the exact outcome and maps it to an exit code.
 
+use raftsman_client::JobClient;
+use raftsman_protocol::pb;
+
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::enum_name;
 use super::outcome::print;
 use super::target::RunTarget;
-use crate::client::JobClient;
-use crate::protocol::pb;
 
 /// Stop a running execution without retrying it
 ///

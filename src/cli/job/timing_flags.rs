@@ -1,11 +1,11 @@
 //! The flags that restrict when a periodic job runs: its calendar, start, end and spread.
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_domain::Millis;
+use raftsman_protocol::{duration, pb, timestamp};
 
-use crate::cli::common::failure::Failure;
-use crate::cli::common::time_args::TypedTime;
-use crate::domain::Millis;
-use crate::protocol::{duration, pb, timestamp};
+use crate::common::failure::Failure;
+use crate::common::time_args::TypedTime;
 
 /// The flags that `job submit` and `job update` share.
 #[derive(Debug, clap::Args)]

@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 
+use raftsman_client::JobRef;
+use raftsman_protocol::pb;
+
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
@@ -10,8 +13,6 @@ use super::common_flags::CommonFlags;
 use super::outcome::{OutcomeRow, job_not_found};
 use super::submit::{name_and_value, read_payload};
 use super::target::{Target, target};
-use crate::client::JobRef;
-use crate::protocol::pb;
 
 /// Run a job now, even if it is suspended, without changing its schedule
 ///

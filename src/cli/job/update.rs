@@ -3,6 +3,11 @@
 
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
+use raftsman_client::JobRef;
+use raftsman_domain::{DstRule, Millis};
+use raftsman_protocol::{duration, pb, timestamp};
+
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
@@ -18,10 +23,6 @@ use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_p
 use super::target::Target;
 use super::timing_flags::TimingFlags;
 use super::workflow_flags::{WorkflowFlags, require_support};
-use crate::client::JobRef;
-use crate::domain::{DstRule, Millis};
-use crate::protocol::{duration, pb, timestamp};
-use bytes::Bytes;
 
 /// The update mask paths that need [`GATES_LEVEL`], even if they only clear their fields.
 const GATES_LEVEL_PATHS: [&str; 6] =

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use raftsman_client::{ClientError, JobClient};
+use raftsman_domain::Millis;
+use raftsman_protocol::{Reason, display_message, pb};
+
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
@@ -9,9 +13,6 @@ use super::super::common::output::{Row, Shape, column, print_stderr, printable, 
 use super::shortened;
 use super::step_watch::show_progress;
 use super::target::RunTarget;
-use crate::client::{ClientError, JobClient};
-use crate::domain::Millis;
-use crate::protocol::{Reason, display_message, pb};
 
 /// Wait for a job or run to finish; exits 7 if it does not succeed
 ///
@@ -169,9 +170,9 @@ fn row(id: &str, ended: &pb::WaitResponse) -> Row<JsonObject> {
 #[cfg(test)]
 mod tests {
     use clap::Parser as _;
+    use raftsman_protocol::RpcError;
 
     use super::*;
-    use crate::protocol::RpcError;
 
     #[test]
     fn run_succeeds_by_its_own_state_and_job_by_the_job_state() {

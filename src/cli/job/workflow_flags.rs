@@ -1,11 +1,12 @@
 //! The flags that split a job into shards, route it to TaskTrackers and let it return steps.
 
+use raftsman_client::JobClient;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::job::Sharding;
+use raftsman_protocol::workflow::uses_workflow_fields;
+
 use super::super::common::failure::CommandResult;
 use super::submit::name_and_value;
-use crate::client::JobClient;
-use crate::protocol::pb;
-use crate::protocol::pb::job::Sharding;
-use crate::protocol::workflow::uses_workflow_fields;
 
 /// The feature level of steps, shards, labels, sticky keys and backfills.
 const WORKFLOWS_LEVEL: u32 = 9;
@@ -77,7 +78,7 @@ pub(super) async fn require_workflows(client: &JobClient, feature: &str) -> Comm
 
 /// Fails if the cluster would drop the steps, sharding, route, gate or timing of `job`.
 pub(super) async fn require_support(client: &JobClient, job: &pb::Job) -> CommandResult {
-    crate::cli::gate::require_job_support(client, job).await?;
+    crate::gate::require_job_support(client, job).await?;
     if uses_workflow_fields(job) { require_workflows(client, JOB_FIELDS).await } else { Ok(()) }
 }
 

@@ -5,16 +5,17 @@
 
 use std::path::PathBuf;
 
+use raftsman_client::JobClient;
+use raftsman_domain::{Clock as _, SystemClock};
+use raftsman_protocol::pb;
+
 use super::plan::{self, BATCH_JOBS_MAX, MissingSecret, Obsolete, SetFlags, Step, count};
 use super::report::Report;
 use super::schema::json_schema;
-use crate::cli::GlobalOptions;
-use crate::cli::common::connect::{new_idempotency, schedules};
-use crate::cli::common::failure::{CommandResult, Failure};
-use crate::cli::common::output::{print_stderr, warn, write_raw};
-use crate::client::JobClient;
-use crate::domain::{Clock as _, SystemClock};
-use crate::protocol::pb;
+use crate::GlobalOptions;
+use crate::common::connect::{new_idempotency, schedules};
+use crate::common::failure::{CommandResult, Failure};
+use crate::common::output::{print_stderr, warn, write_raw};
 
 /// Create and update jobs so that they match job files
 ///
@@ -27,7 +28,7 @@ use crate::protocol::pb;
 ///   raftsman apply --schema > job-file.schema.json
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
-pub(in crate::cli) struct Apply {
+pub(crate) struct Apply {
     /// YAML or JSON file, directory of such files, or - for standard input (repeatable)
     #[arg(short = 'f', long = "file", value_name = "PATH", required_unless_present = "schema")]
     files: Vec<PathBuf>,
@@ -48,7 +49,7 @@ pub(in crate::cli) struct Apply {
 }
 
 impl Apply {
-    pub(in crate::cli) async fn run(self, global: &GlobalOptions) -> CommandResult {
+    pub(crate) async fn run(self, global: &GlobalOptions) -> CommandResult {
         if self.schema {
             return Ok(write_raw(json_schema().as_bytes())?);
         }

@@ -7,16 +7,16 @@ use std::rc::Rc;
 use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value,
 };
+use raftsman_protocol::json::{
+    BASE64, PROTOCOL, SECRET_PARAMS_FIELD, WellKnownType, base64_target, conflicting_oneof_field,
+    entry_value, excerpt, from_base64, from_text, unknown_field_problem,
+};
+use raftsman_protocol::pb;
+use raftsman_protocol::workflow::TOLERATE_ALL;
 use serde::de::IgnoredAny;
 
 use super::secrets::Secret;
 use super::tree::{Content, Entry, Node, Position, Problem};
-use crate::protocol::json::{
-    BASE64, PROTOCOL, SECRET_PARAMS_FIELD, WellKnownType, base64_target, conflicting_oneof_field,
-    entry_value, excerpt, from_base64, from_text, unknown_field_problem,
-};
-use crate::protocol::pb;
-use crate::protocol::workflow::TOLERATE_ALL;
 
 /// `shards: auto` stands for `auto_shards: true`.
 pub(super) const AUTO: &str = "auto";

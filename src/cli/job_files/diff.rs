@@ -4,12 +4,13 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use raftsman_protocol::pb;
+
 use super::plan::{self, MissingSecret, SetFlags};
 use super::report::Report;
-use crate::cli::GlobalOptions;
-use crate::cli::common::failure::Failure;
-use crate::cli::common::output::print_stderr;
-use crate::protocol::pb;
+use crate::GlobalOptions;
+use crate::common::failure::Failure;
+use crate::common::output::print_stderr;
 
 const EXIT_DIFFERENT: u8 = 1;
 /// Replaces the usual code of a failed operation, which would read as a difference.
@@ -24,7 +25,7 @@ const EXIT_FAILED: u8 = 2;
 ///   raftsman diff -f jobs.yaml --set reports --prune
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
-pub(in crate::cli) struct Diff {
+pub(crate) struct Diff {
     /// YAML or JSON file, directory of such files, or - for standard input (repeatable)
     #[arg(short = 'f', long = "file", value_name = "PATH", required = true)]
     files: Vec<PathBuf>,
@@ -33,7 +34,7 @@ pub(in crate::cli) struct Diff {
 }
 
 impl Diff {
-    pub(in crate::cli) async fn run(self, global: &GlobalOptions) -> Result<ExitCode, Failure> {
+    pub(crate) async fn run(self, global: &GlobalOptions) -> Result<ExitCode, Failure> {
         match self.compare(global).await {
             Err(failure) if failure.exit_code() == EXIT_DIFFERENT => {
                 print_stderr(failure.message().trim_end());

@@ -6,15 +6,15 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::builder::NonEmptyStringValueParser;
 use futures_util::{StreamExt as _, stream};
+use raftsman_client::JobClient;
+use raftsman_protocol::{Reason, pb};
 
 use super::plan::{self, count};
 use super::{FileFormat, SET_DEFAULT, write_jobs};
-use crate::cli::GlobalOptions;
-use crate::cli::common::failure::{CommandResult, Failure};
-use crate::cli::common::output::{Format, print_stderr, warn, write_raw};
-use crate::cli::common::pagination::page_size;
-use crate::client::JobClient;
-use crate::protocol::{Reason, pb};
+use crate::GlobalOptions;
+use crate::common::failure::{CommandResult, Failure};
+use crate::common::output::{Format, print_stderr, warn, write_raw};
+use crate::common::pagination::page_size;
 
 /// Lists omit the payload and the set, so each job is fetched. This many requests hide the network's latency.
 const CONCURRENT_READS: usize = 32;

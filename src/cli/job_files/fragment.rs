@@ -3,16 +3,17 @@
 use std::path::Path;
 use std::rc::Rc;
 
+use raftsman_domain::{FieldError, Timestamp};
+use raftsman_protocol::json::excerpt;
+use raftsman_protocol::workflow::workflow_from_pb;
+use raftsman_protocol::{parse_job, pb};
+
 use super::convert::{Findings, to_job};
 use super::read::{is_json, place, read_sources};
 use super::secrets::Secret;
 use super::source::{self, Source};
 use super::tree::{Budget, Builder, Content, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
 use super::{json, yaml};
-use crate::domain::{FieldError, Timestamp};
-use crate::protocol::json::excerpt;
-use crate::protocol::workflow::workflow_from_pb;
-use crate::protocol::{parse_job, pb};
 
 /// The number of errors that one message lists.
 const ERRORS_MAX: usize = 100;

@@ -1,17 +1,18 @@
 //! Fuzz target: every job file is either rejected with messages, or its jobs survive writing and reading.
 
+use raftsman_protocol::pb;
+
 use super::FileFormat;
 use super::read::{JobFiles, read_sources};
 use super::source::Source;
 use super::tree::Budget;
 use super::write::write_exactly;
-use crate::protocol::pb;
 
 /// A small limit on expansion, so that memory stays proportional to the input.
 const EXPANSION_BYTES: usize = 16 << 10;
 
 /// Reads `data` as YAML and as JSON. It resolves no secrets, so it reads neither files nor the environment.
-pub(crate) fn job_file(data: &[u8]) {
+pub fn job_file(data: &[u8]) {
     for (name, format) in [("jobs.yaml", FileFormat::Yaml), ("jobs.json", FileFormat::Json)] {
         let read = |bytes: &[u8]| {
             let source = Source { path: name.into(), bytes: bytes.to_vec() };

@@ -9,9 +9,10 @@ mod convert;
 mod diff;
 mod export;
 mod fragment;
-#[cfg(any(test, feature = "fuzzing"))]
+#[cfg(feature = "test-support")]
 #[cfg(feature = "server")]
-pub(crate) mod fuzz;
+#[doc(hidden)]
+pub mod fuzz;
 mod json;
 mod plan;
 mod read;
@@ -27,15 +28,15 @@ mod yaml;
 
 use std::path::Path;
 
+use super::GlobalOptions;
+use super::common::failure::CommandResult;
+
 pub(super) use apply::Apply;
 pub(super) use diff::Diff;
 pub(crate) use export::ExportArgs;
 pub(crate) use fragment::{parse_steps, read_job_file};
 pub(super) use write::in_largest_unit;
 pub(crate) use write::write_jobs;
-
-use super::GlobalOptions;
-use super::common::failure::CommandResult;
 
 /// The set of the jobs for which neither their file nor `--set` names one. It cannot be pruned unless it is named.
 const SET_DEFAULT: &str = "default";

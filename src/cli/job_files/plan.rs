@@ -5,17 +5,17 @@ use std::path::PathBuf;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use prost::Message as _;
+use raftsman_client::JobClient;
+use raftsman_domain::JobSet;
+use raftsman_protocol::pb;
+use raftsman_protocol::workflow::uses_workflow_fields;
 
 use super::SET_DEFAULT;
 use super::read::{Definition, JobFiles, place, read_paths};
-use crate::cli::common::connect::schedules;
-use crate::cli::common::failure::Failure;
-use crate::cli::common::output::{print_stderr, warn};
-use crate::cli::common::pagination::page_size;
-use crate::client::JobClient;
-use crate::domain::JobSet;
-use crate::protocol::pb;
-use crate::protocol::workflow::uses_workflow_fields;
+use crate::common::connect::schedules;
+use crate::common::failure::Failure;
+use crate::common::output::{print_stderr, warn};
+use crate::common::pagination::page_size;
 
 /// Half of the API's limits for one call, so that a batch does not delay other commands for long.
 pub(super) const BATCH_JOBS_MAX: usize = 500;
@@ -34,7 +34,7 @@ pub(super) async fn require_feature_level(client: &JobClient, files: &JobFiles) 
             .await?;
     }
     for definition in &files.definitions {
-        crate::cli::gate::require_job_support(client, &definition.job).await?;
+        crate::gate::require_job_support(client, &definition.job).await?;
     }
     Ok(())
 }

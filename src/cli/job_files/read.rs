@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use raftsman_calendar::{PreparedCron, normalize_schedule};
+use raftsman_domain::{CronSchedule, DstRule, FieldError, JobSet, Timestamp, nearest_name};
+use raftsman_protocol::json::excerpt;
+use raftsman_protocol::{parse_job, pb};
+
 use super::convert::{job_descriptor, to_job, with_defaults};
 use super::secrets::Secret;
 use super::source::{self, Source};
 use super::tree::{Budget, Builder, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
 use super::{FileFormat, json, yaml};
-use crate::calendar::{PreparedCron, normalize_schedule};
-use crate::domain::{CronSchedule, DstRule, FieldError, JobSet, Timestamp, nearest_name};
-use crate::protocol::json::excerpt;
-use crate::protocol::{parse_job, pb};
 
 /// Reading stops after this many errors, which bounds the work for a file that is not a job file at all.
 const ERRORS_MAX: usize = 1_000;

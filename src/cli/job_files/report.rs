@@ -2,12 +2,12 @@
 
 use std::io;
 
+use raftsman_protocol::pb;
 use serde_json::{Value, json};
 
 use super::plan::{Obsolete, Step, count};
-use crate::cli::common::json::{enum_name, time};
-use crate::cli::common::output::{Column, Format, Output, Row, Shape, column, wide, write_raw};
-use crate::protocol::pb;
+use crate::common::json::{enum_name, time};
+use crate::common::output::{Column, Format, Output, Row, Shape, column, wide, write_raw};
 
 const COLUMNS: [Column; 6] = [
     column("OUTCOME"),

@@ -1,10 +1,10 @@
 //! Derives the JSON Schema of job files from the protocol's descriptors. docs/job-file.schema.json is a copy.
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use raftsman_protocol::json::{BASE64, PROTOCOL, SECRET_PARAMS_FIELD, entry_value, enum_value_names};
 use serde_json::{Map, Value, json};
 
 use super::convert::{ALL, AUTO, job_descriptor, object_type};
-use crate::protocol::json::{BASE64, PROTOCOL, SECRET_PARAMS_FIELD, entry_value, enum_value_names};
 
 const STEP: &str = "raftsman.v1.Step";
 /// The fields that a job file cannot set.

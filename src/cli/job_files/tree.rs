@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use crate::protocol::json::excerpt;
+use raftsman_protocol::json::excerpt;
 
 /// A job needs five levels, and two more for each level of steps. The rest is for structured payloads, and the limit bounds all recursion over a tree.
 pub(super) const DEPTH_MAX: usize = 64;

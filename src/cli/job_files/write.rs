@@ -3,16 +3,16 @@
 use std::fmt::Write as _;
 
 use prost_reflect::{DynamicMessage, FieldDescriptor, ReflectMessage as _, Value};
+use raftsman_domain::workflow::WORKFLOW_KIND;
+use raftsman_domain::{Millis, PRIORITY_DEFAULT, RetryPolicy};
+use raftsman_protocol::json::{
+    BASE64, Json, Object, SECRET_PARAMS_FIELD, WellKnownType, base64, entry_value, value_to_json,
+};
+use raftsman_protocol::workflow::TOLERATE_ALL;
+use raftsman_protocol::{duration, pb};
 
 use super::FileFormat;
 use super::convert::{ALL, AUTO, job_descriptor, object_type};
-use crate::domain::workflow::WORKFLOW_KIND;
-use crate::domain::{Millis, PRIORITY_DEFAULT, RetryPolicy};
-use crate::protocol::json::{
-    BASE64, Json, Object, SECRET_PARAMS_FIELD, WellKnownType, base64, entry_value, value_to_json,
-};
-use crate::protocol::workflow::TOLERATE_ALL;
-use crate::protocol::{duration, pb};
 
 /// YAML requires an explicit `?` before a key of more than 1,024 characters.
 const SIMPLE_KEY_BYTES_MAX: usize = 1_000;
@@ -156,7 +156,7 @@ fn single(field: &FieldDescriptor, value: &Value) -> Json {
 }
 
 /// Rewrites `7200s` as `2h`.
-pub(in crate::cli) fn in_largest_unit(text: String) -> String {
+pub(crate) fn in_largest_unit(text: String) -> String {
     let Some(seconds) = text.strip_suffix('s').and_then(|number| number.parse::<u64>().ok()) else {
         return text;
     };

@@ -9,8 +9,6 @@
 //! crashes. A job that the cluster rejects, or whose outcome can no longer be determined, becomes a dead
 //! letter for manual review.
 
-#[cfg(all(test, feature = "planted-bugs"))]
-mod planted;
 mod record;
 mod replay;
 mod spool;
@@ -25,18 +23,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftsman_connection::FailStoreError;
+use raftsman_domain::{Clock, SystemClock, Timestamp};
+use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::sync::watch;
 
 use super::ClientError;
 use super::batches::{BatchItem, CommitResult};
 use super::counters::AtomicCounters;
-use crate::connection::FailStoreError;
-use crate::domain::{Clock, SystemClock, Timestamp};
-use crate::fault_injection::planted::{self as planting, Bug};
-use crate::protocol::{Reason, RpcError, pb};
 use record::{DeadSubmission, SavedSubmission};
-pub(super) use replay::replay;
 use spool::{Spool, SpoolError};
+
+pub(super) use replay::replay;
 
 /// How long a submit is retried before it is saved. It is longer than an election.
 const SAVE_AFTER_DEFAULT: Duration = Duration::from_secs(3);
@@ -217,6 +215,12 @@ impl FailStoreContents {
         let (waiting, dead_letters) = spool::read_contents(directory)?;
         Ok(FailStoreContents { waiting, dead_letters })
     }
+
+    /// A name of earlier releases.
+    #[doc(hidden)]
+    pub fn look(directory: &Path) -> Result<FailStoreContents, FailStoreError> {
+        FailStoreContents::read(directory)
+    }
 }
 
 /// Receives the result of a saved job. The value is `None` until the job has been sent.
@@ -260,10 +264,7 @@ impl FailStoreHandle {
         options: FailStoreOptions,
         counters: Arc<AtomicCounters>,
     ) -> Result<FailStoreHandle, FailStoreError> {
-        let FailStoreOptions { mut directory, jobs_max, bytes_max, save_after, on_dead_letter } = options;
-        if planting::is(Bug::FailStoreOfEachStart) {
-            directory = directory.join(format!("{:016x}", fastrand::u64(..)));
-        }
+        let FailStoreOptions { directory, jobs_max, bytes_max, save_after, on_dead_letter } = options;
         let spool = Spool::open(&directory, jobs_max, bytes_max)?;
         let stats = watch::Sender::new(spool.stats());
         let state = Mutex::new(StoreState { spool, result_senders: BTreeMap::new() });
@@ -346,7 +347,7 @@ impl FailStoreHandle {
                 AtomicCounters::add(&self.0.counters.fail_store, count);
             }
             Err(error) => {
-                tracing::error!(%error, jobs = count, "failed to save a submission in the FailStore")
+                raftsman_log::error!(%error, jobs = count, "failed to save a submission in the FailStore")
             }
         }
         saved.map_err(|error| save_error(&error, cause, never_applied))

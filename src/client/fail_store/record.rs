@@ -5,8 +5,7 @@
 //! the same request and the cluster applies it once. Dead letters have the highest bit set.
 
 use prost::Message;
-
-use crate::protocol::pb;
+use raftsman_protocol::pb;
 
 /// The bit that marks a dead letter. The other bits are the submission's record number.
 const DEAD_BIT: u64 = 1 << 63;

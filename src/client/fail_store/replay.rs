@@ -5,22 +5,21 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use pb::job_service_client::JobServiceClient;
+use raftsman_connection::FailStoreError;
+use raftsman_domain::{Clock, SystemClock};
+use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::time::Instant;
 
 use super::spool::PendingBatch;
 use super::{DeadLetter, FailStoreHandle};
-use crate::client::ClientError;
-use crate::client::batches::{CommitResult, split_response};
-use crate::client::counters::AtomicCounters;
-use crate::client::feature_level::{level_of_jobs, unsupported};
-use crate::client::handle::rejection_error;
-use crate::client::retry::{RetryingCaller, Route};
-use crate::client::session::Sequences;
-use crate::connection::FailStoreError;
-use crate::domain::{Clock, SystemClock};
-use crate::fault_injection::planted::{self, Bug};
-use crate::protocol::{Reason, RpcError, pb};
-use pb::job_service_client::JobServiceClient;
+use crate::ClientError;
+use crate::batches::{CommitResult, split_response};
+use crate::counters::AtomicCounters;
+use crate::feature_level::{level_of_jobs, unsupported};
+use crate::handle::rejection_error;
+use crate::retry::{RetryingCaller, Route};
+use crate::session::Sequences;
 
 /// The delay after a failed attempt, unless the cluster specifies one.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -42,7 +41,7 @@ enum ReplayDelay {
 }
 
 /// Sends saved jobs until the client is dropped.
-pub(in crate::client) async fn replay(
+pub(crate) async fn replay(
     fail_store: FailStoreHandle,
     caller: Arc<RetryingCaller>,
     sequences: Arc<Sequences>,
@@ -61,7 +60,7 @@ pub(in crate::client) async fn replay(
             Ok(()) => fail_store.0.cluster_unavailable.store(false, Ordering::Relaxed),
             Err(ReplayDelay::Busy(rpc_error)) => {
                 fail_store.0.cluster_unavailable.store(false, Ordering::Relaxed);
-                tracing::info!(why = %rpc_error, "saved jobs of a busy node group are held; other groups continue");
+                raftsman_log::info!(why = %rpc_error, "saved jobs of a busy node group are held; other groups continue");
                 release_at.get_or_insert(
                     Instant::now() + rpc_error.retry_after.unwrap_or(RETRY_DELAY).min(RETRY_DELAY_MAX),
                 );
@@ -73,7 +72,7 @@ pub(in crate::client) async fn replay(
             }
             Err(delay) => {
                 fail_store.0.cluster_unavailable.store(true, Ordering::Relaxed);
-                tracing::info!(why = %delay, "failed to send saved jobs from the FailStore; retrying");
+                raftsman_log::info!(why = %delay, "failed to send saved jobs from the FailStore; retrying");
                 let retry_after =
                     if let ReplayDelay::Cluster(rpc_error) = &delay { rpc_error.retry_after } else { None };
                 caller.pause(retry_after.unwrap_or(RETRY_DELAY).min(RETRY_DELAY_MAX)).await;
@@ -99,8 +98,7 @@ impl FailStoreHandle {
                 return self.settle_all(batch, unsupported(needed), false).await;
             }
         }
-        let fresh = planted::is(Bug::ReplayUnderANewKey);
-        let (batch, key) = match batch.key.clone().filter(|_| !fresh) {
+        let (batch, key) = match batch.key.clone() {
             Some(key) => (batch, key),
             None => {
                 let ticket = sequences.take(caller, caller.deadline()).await.map_err(cluster_delay)?;
@@ -199,7 +197,7 @@ impl FailStoreHandle {
             .await?;
         for letter in &letters {
             let (id, task_id) = (letter.id(), &letter.job.task_id);
-            tracing::warn!(%id, %task_id, reason = letter.reason, message = letter.message, "a saved job became a dead letter");
+            raftsman_log::warn!(%id, %task_id, reason = letter.reason, message = letter.message, "a saved job became a dead letter");
             if let Some(handler) = &self.0.on_dead_letter {
                 handler(letter);
             }

@@ -9,15 +9,14 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use prost::Message;
+use raftsman_connection::{FailStore, FailStoreError};
+use raftsman_domain::Timestamp;
+use raftsman_protocol::{RpcError, pb, truncate_utf8};
 
 use super::record::{BatchMark, DeadJob, DeadSubmission, RecordKey, SavedSubmission};
 use super::{DeadLetter, FailStoreStats};
-use crate::client::batches::{BATCH_BYTES_MAX, BATCH_JOBS_MAX};
-use crate::client::feature_level::level_of_job;
-use crate::connection::{FailStore, FailStoreError};
-use crate::domain::Timestamp;
-use crate::fault_injection::planted::{self, Bug};
-use crate::protocol::{RpcError, pb, truncate_utf8};
+use crate::batches::{BATCH_BYTES_MAX, BATCH_JOBS_MAX};
+use crate::feature_level::level_of_job;
 
 /// The maximum length of a dead letter's error message.
 const MESSAGE_BYTES_MAX: usize = 256;
@@ -160,7 +159,8 @@ impl Spool {
         tried: Option<pb::Idempotency>,
         now: Timestamp,
     ) -> Result<Vec<(u64, usize)>, SpoolError> {
-        let first = submission_number(self.next, &jobs);
+        // The number must not depend on the content, because two submissions can have the same task id.
+        let first = self.next;
         let parts = jobs.chunk_by(|one, next| {
             tried.is_some() || (one.node_group == next.node_group && level_of_job(one) == level_of_job(next))
         });
@@ -421,16 +421,6 @@ fn dead_job(
     })
 }
 
-/// Returns the number of a new submission. It must not be derived from the content, because two submissions
-/// can have the same task id.
-fn submission_number(next: u64, jobs: &[pb::Job]) -> u64 {
-    if planted::is(Bug::FailStoreByTaskId) {
-        let task_id = jobs.first().map(|job| job.task_id.as_bytes()).unwrap_or_default();
-        return u64::from(crc32fast::hash(task_id));
-    }
-    next
-}
-
 /// Reads the waiting jobs and dead letters in `directory` without locking or modifying the store.
 pub(super) fn read_contents(
     directory: &Path,
@@ -472,4 +462,4 @@ fn read<M: Message + Default>(directory: &Path, number: u64, record: &Bytes) -> 
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+mod tests;

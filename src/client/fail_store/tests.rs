@@ -3,11 +3,12 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
+use raftsman_test_kit::wait;
 use tokio::net::TcpSocket;
 
 use super::*;
-use crate::client::tests::{FakeJobs, FakeNode, InjectedFault};
-use crate::client::{ClientCounters, JobClient, JobHandle, SubmitOutcome};
+use crate::tests::{FakeJobs, FakeNode, InjectedFault};
+use crate::{ClientCounters, JobClient, JobHandle, SubmitOutcome};
 
 /// A short `save_after`, so that a stalled submit is saved quickly.
 /// Long enough for a healthy request on a busy host. Only the first submit of an outage waits this long.
@@ -31,16 +32,15 @@ fn client_of(node: &FakeNode, options: FailStoreOptions) -> JobClient {
 
 /// Opens a new client, retrying until the previous client's tasks have released the directory.
 async fn reopened(node: &FakeNode, directory: &Path) -> JobClient {
-    loop {
+    wait::until_async("the release of the directory", async || {
         let client = JobClient::builder().addresses(node.server.address.to_string()).node_group("trade");
         match client.fail_store(FailStoreOptions::at(directory).save_after(SAVE_AFTER)).open() {
-            Ok(client) => return client,
-            Err(ClientError::FailStore(error)) if matches!(*error, FailStoreError::InUse(_)) => {
-                tokio::task::yield_now().await;
-            }
+            Ok(client) => Some(client),
+            Err(ClientError::FailStore(error)) if matches!(*error, FailStoreError::InUse(_)) => None,
             Err(error) => panic!("{error}"),
         }
-    }
+    })
+    .await
 }
 
 async fn submit(client: &JobClient, task_id: &str) -> JobHandle {
@@ -99,7 +99,7 @@ async fn jobs_saved_during_an_outage_are_sent_in_order() {
 }
 
 #[tokio::test]
-pub(super) async fn saved_submit_with_a_lost_response_is_applied_once() {
+async fn saved_submit_with_a_lost_response_is_applied_once() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
     let client = client_of(&node, directory.path().into());
@@ -113,7 +113,7 @@ pub(super) async fn saved_submit_with_a_lost_response_is_applied_once() {
 }
 
 #[tokio::test]
-pub(super) async fn restarted_client_keeps_its_identity_and_sends_saved_jobs() {
+async fn restarted_client_keeps_its_identity_and_sends_saved_jobs() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
     let client = client_of(&node, directory.path().into());
@@ -123,9 +123,7 @@ pub(super) async fn restarted_client_keeps_its_identity_and_sends_saved_jobs() {
     jobs.0.lock().faults.push_back(InjectedFault::Hang);
     let hung = client.submit_raw("k", "1").task_id("hung");
     let hung = tokio::spawn(hung.into_future());
-    while jobs.0.lock().submits == earlier_submits {
-        tokio::task::yield_now().await;
-    }
+    wait::until_async("the submit", async || jobs.0.lock().submits > earlier_submits).await;
     jobs.0.lock().leaderless = true;
     assert_eq!(hung.await.unwrap().unwrap().outcome(), SubmitOutcome::SavedLocally);
     for n in 0..10 {
@@ -184,9 +182,7 @@ async fn attempted_job_is_not_resent_after_its_session_expires() {
     jobs.0.lock().faults.push_back(InjectedFault::Hang);
     let hung = client.submit_raw("k", "1").task_id("hung");
     let hung = tokio::spawn(hung.into_future());
-    while jobs.0.lock().submits < 1 {
-        tokio::task::yield_now().await;
-    }
+    wait::until_async("the submit", async || jobs.0.lock().submits > 0).await;
     jobs.0.lock().leaderless = true;
     let hung = hung.await.unwrap().unwrap();
     let never_tried = submit(&client, "never tried").await;
@@ -277,7 +273,7 @@ async fn saved_jobs_survive_a_kill() {
     let mut confirmed = 0;
     for round in 0..3_u64 {
         let mut child = Command::new(std::env::current_exe().expect("the test binary has a path"))
-            .args(["--exact", "client::fail_store::tests::submits_until_it_is_killed"])
+            .args(["--exact", "fail_store::tests::submits_until_it_is_killed"])
             .args(["--ignored", "--nocapture"])
             .env(CHILD_DIRECTORY, directory.path())
             .stdout(Stdio::piped())

@@ -1,9 +1,9 @@
 //! Validates the job fields that control when runs start: gate, debounce, calendar, start, end and spread.
 
-use crate::domain::extension::Extension as _;
-use crate::domain::limits::SPAN_MS_MAX;
-use crate::domain::work_calendar::limits::{SHIFT_MAX, SPREAD_MS_MAX};
-use crate::domain::{Children, FieldError, GateHold, JobGate, JobSpec, JobType, OnConflict, Step, Workflow};
+use crate::extension::Extension as _;
+use crate::limits::SPAN_MS_MAX;
+use crate::work_calendar::limits::{SHIFT_MAX, SPREAD_MS_MAX};
+use crate::{Children, FieldError, GateHold, JobGate, JobSpec, JobType, OnConflict, Step, Workflow};
 
 /// The feature level of gates, which a step needs although the field that holds it is older.
 const GATES_LEVEL: u32 = 10;
@@ -15,7 +15,7 @@ impl JobSpec {
         extension.level().max(extension.workflow.as_ref().map_or(0, |workflow| workflow.level()))
     }
 
-    pub(in crate::domain) fn check_flow_control(&self, errors: &mut Vec<FieldError>) {
+    pub(crate) fn check_flow_control(&self, errors: &mut Vec<FieldError>) {
         let Some(fields) = self.extension.allocated() else { return };
         if let Some(gate) = &fields.gate {
             errors.extend(gate.errors());
@@ -111,7 +111,7 @@ impl Workflow {
 }
 
 impl Step {
-    pub(in crate::domain) fn gate_errors(&self) -> Vec<FieldError> {
+    pub(crate) fn gate_errors(&self) -> Vec<FieldError> {
         let Some(gate) = &self.gate else { return Vec::new() };
         let mut errors = gate.errors();
         if self.fan_out.children == Children::Broadcast {

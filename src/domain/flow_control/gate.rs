@@ -8,13 +8,13 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smol_str::SmolStr;
 
-use crate::domain::names::NameVisitor;
-use crate::domain::{FieldError, GateName, Millis};
+use crate::names::NameVisitor;
+use crate::{FieldError, GateName, Millis};
 
 /// The limits of gates.
 pub mod limits {
     /// The longest key in bytes. It equals the limit of an item's key, which can become a gate key.
-    pub const KEY_BYTES_MAX: usize = crate::domain::workflow::limits::KEY_BYTES_MAX;
+    pub const KEY_BYTES_MAX: usize = crate::workflow::limits::KEY_BYTES_MAX;
     /// The largest concurrency limit, burst, and number of starts per period of a rate.
     pub const COUNT_MAX: u32 = 1_000_000;
     /// The longest period of a rate, in milliseconds: 31 days.
@@ -239,7 +239,7 @@ impl Rate {
 impl Debounce {
     /// Creates a debounce whose maximum wait defaults to ten times the delay.
     pub fn new(delay: Millis, max_wait: Option<Millis>) -> Debounce {
-        let default = delay.get().saturating_mul(10).min(crate::domain::limits::SPAN_MS_MAX);
+        let default = delay.get().saturating_mul(10).min(crate::limits::SPAN_MS_MAX);
         Debounce { delay, max_wait: max_wait.unwrap_or(Millis::new(default)) }
     }
 }

@@ -1,6 +1,6 @@
 //! Places the occurrences of a repeat job on its grid.
 
-use crate::domain::{Millis, RepeatSchedule, Timestamp};
+use crate::{Millis, RepeatSchedule, Timestamp};
 
 impl RepeatSchedule {
     /// Returns the first occurrence of a job that is created at `now`. Without a first time, `start` anchors the grid,

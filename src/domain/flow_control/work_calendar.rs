@@ -10,7 +10,7 @@ use std::str::FromStr;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use crate::domain::FieldError;
+use crate::FieldError;
 
 /// The limits of calendars, and of the other options of periodic jobs.
 pub mod limits {
@@ -158,7 +158,7 @@ impl fmt::Debug for Day {
 /// the expression's dates have had their turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ShiftProgress {
-    pub since: crate::domain::Timestamp,
+    pub since: crate::Timestamp,
     /// The first date of the expression whose runs have not begun by then.
     pub first_pending: Day,
 }

@@ -12,8 +12,8 @@ use super::{
     Children, FanOut, ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM, SpawnTarget, Step, Workflow,
     graph,
 };
-use crate::domain::limits::{PARAMS_BYTES_MAX, PARAMS_MAX, PAYLOAD_BYTES_MAX, SPAN_MS_MAX};
-use crate::domain::{FieldError, JobSpec, Millis, NodeGroup, Route};
+use crate::limits::{PARAMS_BYTES_MAX, PARAMS_MAX, PAYLOAD_BYTES_MAX, SPAN_MS_MAX};
+use crate::{FieldError, JobSpec, Millis, NodeGroup, Route};
 
 /// Checking stops after this many errors, which bounds the work and the size of the message.
 pub(super) const ERRORS_MAX: usize = 32;
@@ -22,7 +22,7 @@ const SHARD_DIGITS_MAX: usize = CHILDREN_MAX.ilog10() as usize + 1;
 
 impl JobSpec {
     /// Checks the steps, the sharding, the route and `may_spawn`.
-    pub(in crate::domain) fn check_workflow_fields(&self, errors: &mut Vec<FieldError>) {
+    pub(crate) fn check_workflow_fields(&self, errors: &mut Vec<FieldError>) {
         if let Some(route) = &self.extension.route {
             errors.extend(route.check());
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{SpawnTarget, Step};
-use crate::domain::{JobGate, JobSpec, Route, Schedule, Timestamp};
+use crate::{JobGate, JobSpec, Route, Schedule, Timestamp};
 
 impl Step {
     /// Returns the job that all children of the step have in common, if they are created at `now`.
@@ -24,6 +24,7 @@ impl Step {
             trace: parent.trace.clone(),
             secret_params: parent.secret_params.clone(),
             submitted_by: parent.submitted_by.clone(),
+            extension: parent.extension.inherited_by_child().into(),
             ..JobSpec::new(node_group, parent.task_id.clone(), kind)
         };
         child.params.extend(self.params.clone());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::check::ERRORS_MAX;
 use super::limits::STEPS_MAX;
 use super::{Children, Step, When, Workflow};
-use crate::domain::{FieldError, StepName, nearest_name};
+use crate::{FieldError, StepName, nearest_name};
 
 /// Adds the errors of the list's names and dependencies. It does not visit nested steps.
 pub(super) fn check(workflow: &Workflow, errors: &mut Vec<FieldError>) {

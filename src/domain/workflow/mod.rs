@@ -231,6 +231,12 @@ impl Workflow {
         }
         targets
     }
+
+    /// The number of steps, including nested ones.
+    pub fn stored_steps(&self) -> usize {
+        let nested = self.steps.iter().filter_map(|step| step.workflow.as_deref());
+        self.steps.len() + nested.map(Workflow::stored_steps).sum::<usize>()
+    }
 }
 
 impl Step {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Step, Workflow, nesting};
-use crate::domain::JobGate;
+use crate::JobGate;
 
 /// The fields that the derived encoding of [`Step`] skips.
 #[derive(Serialize, Deserialize)]

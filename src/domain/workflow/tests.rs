@@ -6,10 +6,8 @@ use bytes::Bytes;
 
 use super::limits::{BACKFILL_TIMES_MAX, DEFINITION_BYTES_MAX, DEPTH_MAX, STEPS_MAX};
 use super::{Children, FanOut, SpawnTarget, Step, When, Workflow};
-use crate::domain::limits::PARAMS_MAX;
-use crate::domain::{
-    FieldError, JobSpec, Kind, Millis, NodeGroup, RetryPolicy, Route, StepName, TaskId, Timestamp,
-};
+use crate::limits::PARAMS_MAX;
+use crate::{FieldError, JobSpec, Kind, Millis, NodeGroup, RetryPolicy, Route, StepName, TaskId, Timestamp};
 
 fn name(text: &str) -> StepName {
     StepName::new(text).unwrap()

@@ -1,13 +1,14 @@
 //! The fuzz target for crontabs.
 
+use raftsman_domain::{TaskId, Timestamp};
+
 use super::plan::for_each_entry;
 use super::{Crontab, Options, Table};
-use crate::domain::{TaskId, Timestamp};
-use crate::import::Disposition;
+use crate::Disposition;
 
 /// Reads the bytes as a user table and as a system table. Every task id must be valid, and every script must be text
 /// that the shell runner accepts.
-pub(crate) fn crontab(data: &[u8]) {
+pub fn crontab(data: &[u8]) {
     let mut options = Options { user_groups: [("root".into(), "root".into())].into(), ..Options::default() };
     options.zone.name = Some("UTC".into());
     for table in [Table::User { owner: None }, Table::System] {

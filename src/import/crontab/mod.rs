@@ -6,8 +6,9 @@
 //!
 //! Any line may contain a password, so messages never quote a command or the value of an ordinary variable.
 
-#[cfg(all(feature = "server", any(test, feature = "fuzzing")))]
-pub(crate) mod fuzz;
+#[cfg(feature = "test-support")]
+#[doc(hidden)]
+pub mod fuzz;
 mod line;
 mod plan;
 mod schedule;
@@ -18,9 +19,9 @@ mod tests;
 
 use std::sync::Arc;
 
-pub use plan::{Options, needs_zone, plan};
+use crate::read_to_string;
 
-use crate::import::read_to_string;
+pub use plan::{Options, needs_zone, plan};
 
 /// The largest crontab in bytes.
 pub const BYTES_MAX: usize = 1 << 20;

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::{DstRule, Millis, MisfirePolicy, Schedule, Timestamp};
+use raftsman_protocol::{duration, pb};
+
 use super::Crontab;
 use super::line::{self, JobLine, Line};
 use super::schedule::expression;
 use super::script::{Variables, script};
 use super::task_id::{hash, task_id};
-use crate::domain::{DstRule, Millis, MisfirePolicy, Schedule, Timestamp};
-use crate::import::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, cron, description};
-use crate::protocol::{duration, pb};
+use crate::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, cron, description};
 
 /// The largest `RANDOM_DELAY` that is a valid spread for every line, including one that runs each minute.
 const RANDOM_DELAY_MINUTES_MAX: u64 = 60;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::import::{Note, Reason};
+use crate::{Note, Reason};
 
 const ALIASES: [&str; 7] = ["@yearly", "@annually", "@monthly", "@weekly", "@daily", "@midnight", "@hourly"];
 #[rustfmt::skip]

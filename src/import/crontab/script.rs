@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::import::{Note, Reason, quoted};
+use crate::{Note, Reason, quoted};
 
 /// The variables that apply to a line.
 pub(super) type Variables<'a> = BTreeMap<&'a str, &'a str>;

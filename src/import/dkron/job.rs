@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Deserializer, Map, Value};
 
-use crate::import::snake_case;
+use crate::snake_case;
 
 /// Fields that Dkron computes, or that duplicate another field. They are not reported as unknown.
 const COMPUTED: [&str; 7] =

@@ -6,16 +6,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Schedule, Timestamp, limits};
+use raftsman_protocol::{JSON, duration, pb, timestamp};
+
 use super::job::{FileJobs, Job};
 use super::schedule::{self, DkronSchedule};
 use super::script::{self, Script};
 use super::window::Window;
-use crate::domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Schedule, Timestamp, limits};
-use crate::import::{
+use crate::{
     ChildJob, CronZone, Details, Disposition, Entry, Features, ImportedJob, LinkedRow, Note, Plan, Reason,
     RepeatGrid, WorkflowPlan, cron, link,
 };
-use crate::protocol::{JSON, duration, pb, timestamp};
 
 /// The import settings that a Dkron export does not contain.
 #[derive(Clone, Debug)]

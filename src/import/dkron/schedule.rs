@@ -1,7 +1,7 @@
 //! Parses Dkron schedules: six cron fields with Sunday as 0, `~` for a value hashed from the job name, and
 //! descriptors such as `@daily`.
 
-use crate::domain::{Millis, Timestamp};
+use raftsman_domain::{Millis, Timestamp};
 
 /// A parsed Dkron schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use raftsman_domain::Millis;
 use serde_json::Value;
 
-use crate::domain::Millis;
-use crate::import::quoted;
+use crate::quoted;
 
 type Config = BTreeMap<String, String>;
 

@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use raftsman_domain::Timestamp;
+use raftsman_protocol::pb;
+
 use super::{Job, Options, needs_zone, plan, plan_workflows, read};
-use crate::domain::Timestamp;
-use crate::import::{Disposition, Entry, format_plan};
-use crate::protocol::pb;
+use crate::{Disposition, Entry, format_plan};
 
 /// 2026-12-24T00:00:00Z.
 const NOW: Timestamp = Timestamp::from_millis(1_798_070_400_000);
@@ -22,7 +23,7 @@ fn files(text: &str) -> Vec<(Arc<str>, Vec<Job>)> {
 }
 
 fn sample() -> Vec<(Arc<str>, Vec<Job>)> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/dkron-export/jobs.json");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/dkron-export/jobs.json");
     files(&std::fs::read_to_string(path).expect("the sample exists"))
 }
 
@@ -154,7 +155,7 @@ fn start_and_expiry_are_carried_unless_the_job_would_never_run() {
             .remove(0)
     };
     let (start, end) = ("2031-01-02T00:00:00Z", "2031-02-01T00:00:00Z");
-    let time = |text: &str| Some(crate::protocol::timestamp(text.parse().expect("it is a time")));
+    let time = |text: &str| Some(raftsman_protocol::timestamp(text.parse().expect("it is a time")));
     for (entry, expected) in [
         (entry("@daily", start, end), (time(start), time(end))),
         (entry("@every 1h", start, end), (time(start), time(end))),
@@ -173,7 +174,7 @@ fn start_and_expiry_are_carried_unless_the_job_would_never_run() {
         entry("@at 2031-03-01T00:00:00Z", "", end),
         entry("@at 2030-03-01T00:00:00Z", start, ""),
     ] {
-        let reason = crate::import::Reason::CronNoFuture;
+        let reason = crate::Reason::CronNoFuture;
         assert!(
             matches!(&entry.disposition, Disposition::Skipped(note) if note.reason == reason),
             "{entry:?}"

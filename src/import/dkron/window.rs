@@ -1,9 +1,10 @@
 //! Converts a Dkron job's `starts_at` and `expires_at` to a start and an end time.
 
+use raftsman_calendar::PreparedCron;
+use raftsman_domain::{Millis, Schedule, Timestamp};
+
 use super::job::Job;
-use crate::calendar::PreparedCron;
-use crate::domain::{Millis, Schedule, Timestamp};
-use crate::import::{Note, Reason, RepeatGrid};
+use crate::{Note, Reason, RepeatGrid};
 
 /// Dates from this year on, such as 2099-12-31 and 9999-12-31, stand for "never".
 const SENTINEL_YEAR_MIN: u32 = 2099;

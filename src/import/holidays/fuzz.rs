@@ -4,7 +4,7 @@ use super::{DAY_NAME_BYTES_MAX, DAYS_MAX, DayType, Days, FileType, Options, YEAR
 
 /// Reads the bytes as an iCalendar file and as a date list. Every date and name must be one that the cluster accepts,
 /// and importing a file twice must change nothing.
-pub(crate) fn holidays(data: &[u8]) {
+pub fn holidays(data: &[u8]) {
     let today = jiff::civil::date(2026, 6, 1);
     let options = Options { workday_matches: vec!["补班".into()], until: None, today, encoding: None };
     for file_type in [FileType::Ics, FileType::List(DayType::Holiday)] {

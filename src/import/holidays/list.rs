@@ -5,7 +5,7 @@ use jiff::civil::Date;
 use super::{
     DayFile, DayType, ListedDay, Options, SPAN_DAYS_MAX, YEAR_MIN, clean_name, dates_from, days_between,
 };
-use crate::import::delimited_rows;
+use crate::delimited_rows;
 
 /// The most rows above the first date: a title, a subtitle and the column names.
 const HEADER_ROWS_MAX: usize = 3;

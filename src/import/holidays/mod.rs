@@ -5,8 +5,9 @@
 //! completely or rejected, and everything that is left out is reported.
 
 mod events;
-#[cfg(all(feature = "server", any(test, feature = "fuzzing")))]
-pub(crate) mod fuzz;
+#[cfg(feature = "test-support")]
+#[doc(hidden)]
+pub mod fuzz;
 mod ics;
 mod list;
 mod merge;
@@ -18,13 +19,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::civil::Date;
+use raftsman_domain::work_calendar::limits::DAY_NAME_BYTES_MAX;
+
+use crate::{Encoding, decode_text};
 
 pub use list::parse_date;
 pub use merge::{Merged, merge};
-
-use crate::domain::work_calendar::limits::DAY_NAME_BYTES_MAX;
-pub use crate::domain::work_calendar::limits::DAYS_MAX;
-use crate::import::{Encoding, decode_text};
+pub use raftsman_domain::work_calendar::limits::DAYS_MAX;
 
 /// The largest file in bytes. Holiday feeds that span decades have less than 1 MiB.
 pub const BYTES_MAX: usize = 8 << 20;

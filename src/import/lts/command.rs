@@ -3,14 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use raftsman_domain::{FieldError, Timestamp};
+use raftsman_protocol::{pb, timestamp};
 use serde_json::Value;
 
 use super::convert::{Options, convert};
 use super::row::Row;
 use super::table::Table;
-use crate::domain::{FieldError, Timestamp};
-use crate::import::{Record, SourceTable as _, snake_case};
-use crate::protocol::{pb, timestamp};
+use crate::{Record, SourceTable as _, snake_case};
 
 /// The fields that affect the job.
 const FIELDS: [&str; 15] = [

@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-
-use super::row::{LtsSchedule, Repeat, Row};
-use crate::calendar::normalize_zone;
-use crate::domain::{
+use raftsman_calendar::normalize_zone;
+use raftsman_domain::{
     Backoff, CronSchedule, DstRule, FieldError, Kind, Millis, MisfirePolicy, RepeatSchedule, RetryPolicy,
     Schedule, Timestamp, limits,
 };
-use crate::import::{CronZone, ImportedJob, Note, Reason, RepeatGrid, check_field_count, cron, quartz};
-use crate::protocol::{JSON, pb};
+use raftsman_protocol::{JSON, pb};
+
+use super::row::{LtsSchedule, Repeat, Row};
+use crate::{CronZone, ImportedJob, Note, Reason, RepeatGrid, check_field_count, cron, quartz};
 
 /// The import settings that LTS rows do not contain.
 #[derive(Clone, Debug)]
@@ -219,10 +219,11 @@ fn payload(row: &Row, options: &Options) -> (Bytes, String) {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_calendar::PreparedCron;
+    use raftsman_protocol::parse_job;
+
     use super::*;
-    use crate::calendar::PreparedCron;
-    use crate::import::Record;
-    use crate::protocol::parse_job;
+    use crate::Record;
 
     const NOW: Timestamp = Timestamp::from_millis(1_800_000_000_000);
 
@@ -256,7 +257,7 @@ mod tests {
         let Some(pb::job::Schedule::Repeat(repeat)) = converted.job_at(now).schedule else {
             panic!("expected a repeat job")
         };
-        let first = crate::protocol::read_timestamp(repeat.first_time.expect("the job has a first time"))
+        let first = raftsman_protocol::read_timestamp(repeat.first_time.expect("the job has a first time"))
             .expect("the time is valid");
         (repeat.count, first.as_millis())
     }
@@ -419,7 +420,7 @@ mod tests {
         assert_eq!(id(&cycle), id(&later));
         assert_ne!(id(&[("trigger_time", "1")]), id(&[("trigger_time", "2")]));
         assert_ne!(id(&[]), id(&[("ext_params", r#"{"a":"b"}"#)]));
-        assert!(crate::domain::RequestId::new(id(&[])).is_ok());
+        assert!(raftsman_domain::RequestId::new(id(&[])).is_ok());
     }
 
     #[test]

@@ -4,12 +4,13 @@
 use std::io::Write as _;
 use std::path::Path;
 
+use raftsman_domain::Timestamp;
+
 use super::{Options, Table, plan};
-use crate::domain::Timestamp;
-use crate::import::{Disposition, Encoding, QuoteStyle, ReadOptions, Record, TableData, read};
+use crate::{Disposition, Encoding, QuoteStyle, ReadOptions, Record, TableData, read};
 
 fn export(name: &str) -> Vec<u8> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/import/lts/testdata/exports");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("lts/testdata/exports");
     std::fs::read(folder.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 

@@ -7,11 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use raftsman_domain::Timestamp;
+
 use super::convert::{Options, convert};
 use super::row::{LtsSchedule, Row};
 use super::table::Table;
-use crate::domain::Timestamp;
-use crate::import::{Disposition, Entry, Note, Plan, Reason, Record};
+use crate::{Disposition, Entry, Note, Plan, Reason, Record};
 
 type Key = (String, String);
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::params::{self, Params};
-use crate::import::{CellReader, Note, Reason, Record};
+use crate::{CellReader, Note, Reason, Record};
 
 /// The only key in `internal_ext_params` that affects a job. The others are LTS's bookkeeping.
 const FIRST_FIRE_TIME: &str = "__LTS_Repeat_Job_First_Fire_Time";
@@ -79,7 +79,7 @@ impl Row {
             submit_node_group: text("submit_node_group"),
             schedule: when,
             trigger_time,
-            priority: cells.number("priority").unwrap_or(crate::domain::PRIORITY_DEFAULT),
+            priority: cells.number("priority").unwrap_or(raftsman_domain::PRIORITY_DEFAULT),
             retry_times: cells.number("retry_times").unwrap_or(0),
             max_retry_times: cells.number("max_retry_times").unwrap_or(0),
             params: Params::default(),

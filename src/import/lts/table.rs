@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::import::{SourceTable, TableSchema};
+use crate::{SourceTable, TableSchema};
 
 /// The tables of LTS that hold jobs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,11 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use raftsman_domain::Timestamp;
+
 use super::{Options, Table, plan};
-use crate::domain::Timestamp;
-use crate::import::{
-    Disposition, NON_LTS_REASONS, ReadOptions, Reason, Record, SourceTable as _, format_plan, read,
-};
+use crate::{Disposition, NON_LTS_REASONS, ReadOptions, Reason, Record, SourceTable as _, format_plan, read};
 
 /// 2026-11-20T07:01:00Z, a minute after the sample was exported.
 const NOW: Timestamp = Timestamp::from_millis(1_795_158_060_000);
@@ -17,7 +16,7 @@ fn options() -> Options {
 }
 
 fn sample() -> Vec<(Arc<str>, Table, Vec<Record>)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/lts-export");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/lts-export");
     let mut names: Vec<String> = std::fs::read_dir(&folder)
         .expect("the sample exists")
         .map(|entry| entry.expect("it can be read").file_name().into_string().expect("a plain name"))
@@ -77,7 +76,7 @@ fn sample_covers_every_reason_that_needs_no_cluster() {
 
 #[test]
 fn migration_guide_lists_every_reason() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guides/migrating-from-lts.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/guides/migrating-from-lts.md");
     let page = std::fs::read_to_string(page).expect("the guide exists");
     let missing: Vec<String> = Reason::ALL
         .iter()
@@ -175,7 +174,7 @@ fn replanning_yields_the_same_request_ids() {
         plan.entries.iter().filter_map(|entry| id(&entry.disposition)).collect::<Vec<_>>()
     };
     let first = ids(NOW);
-    assert_eq!(first, ids(NOW + crate::domain::Millis::from_secs(60)));
+    assert_eq!(first, ids(NOW + raftsman_domain::Millis::from_secs(60)));
     let distinct: std::collections::BTreeSet<&String> = first.iter().collect();
     assert_eq!(distinct.len(), first.len());
 }

@@ -21,9 +21,10 @@ use std::io::Read as _;
 
 use serde_json::{Map, Value};
 
+use super::SourceTable;
+
 pub use self::columns::snake_case;
 pub(crate) use self::delimited::delimited_rows;
-use super::SourceTable;
 
 /// The maximum number of rows in one file, ten times LTS's own page size of 100,000 jobs.
 const ROWS_MAX: usize = 1_000_000;

@@ -6,17 +6,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::{
+    Backoff, DstRule, Millis, MisfirePolicy, RepeatSchedule, RetryPolicy, Schedule, Timestamp,
+};
+use raftsman_protocol::{duration, pb};
+
 use super::row::{Row, XxlSchedule, plain_id};
 use super::script::{CURRENT_SHARD, SINGLE_SHARD, script};
 use super::table::Table;
-use crate::domain::{
-    Backoff, DstRule, Millis, MisfirePolicy, RepeatSchedule, RetryPolicy, Schedule, Timestamp,
-};
-use crate::import::{
+use crate::{
     ChildJob, CronZone, Details, Disposition, Entry, Features, ImportedJob, LinkedRow, Note, Plan, Reason,
     Record, RepeatGrid, WorkflowPlan, link, quartz,
 };
-use crate::protocol::{duration, pb};
 
 /// The import settings that XXL-JOB rows do not contain.
 #[derive(Clone, Debug)]

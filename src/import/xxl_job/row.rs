@@ -1,6 +1,6 @@
 //! Parses a row of XXL-JOB's `xxl_job_info` table.
 
-use crate::import::{CellReader, Note, Reason, Record};
+use crate::{CellReader, Note, Reason, Record};
 
 /// The schedule of an XXL-JOB job. Its `Debug` output is hashed into the request id, so the variants must
 /// keep their names.

@@ -4,7 +4,7 @@
 //! An XXL-JOB executor writes the source to a file and runs it with three arguments: the job's parameter, the
 //! shard index and the shard count.
 
-use crate::import::{heredoc_script, quoted};
+use crate::{heredoc_script, quoted};
 
 /// The shard index and shard count of a job that is not broadcast.
 pub(super) const SINGLE_SHARD: &str = "0 1";

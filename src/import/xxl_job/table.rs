@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::import::{SourceTable, TableSchema};
+use crate::{SourceTable, TableSchema};
 
 /// The tables of XXL-JOB that an import reads.
 #[derive(Clone, Debug, PartialEq, Eq)]

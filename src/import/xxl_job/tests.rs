@@ -5,10 +5,11 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
+use raftsman_domain::Timestamp;
+use raftsman_protocol::pb;
+
 use super::{Options, Table, plan, plan_workflows};
-use crate::domain::Timestamp;
-use crate::import::{Disposition, Plan, ReadOptions, Record, read};
-use crate::protocol::pb;
+use crate::{Disposition, Plan, ReadOptions, Record, read};
 
 /// 2026-11-20T07:01:00Z, a minute after the sample was exported.
 const NOW: Timestamp = Timestamp::from_millis(1_795_158_060_000);
@@ -28,7 +29,7 @@ fn tables(bytes: &[u8]) -> Vec<(Arc<str>, Table, Vec<Record>)> {
 }
 
 fn sample() -> Vec<(Arc<str>, Table, Vec<Record>)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/xxl-job-export");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/xxl-job-export");
     let file = |name| tables(&std::fs::read(folder.join(name)).expect("the sample exists"));
     ["xxl_job.sql", "old_xxl_job_info.tsv"].into_iter().flat_map(file).collect()
 }
@@ -44,7 +45,7 @@ fn imported_job(plan: &Plan, task: &str) -> pb::Job {
 #[test]
 fn sample_plan_matches_the_golden_file() {
     let plan = plan(&sample(), &options(), NOW);
-    expect_test::expect_file!["testdata/sample.txt"].assert_eq(&crate::import::format_plan(&plan));
+    expect_test::expect_file!["testdata/sample.txt"].assert_eq(&crate::format_plan(&plan));
 }
 
 #[test]
@@ -116,7 +117,7 @@ fn steps(plan: &Plan, task: &str) -> Vec<String> {
 }
 
 fn assert_reported(plan: &Plan, row: usize, text: &str) {
-    let report = crate::import::format_plan(plan);
+    let report = crate::format_plan(plan);
     assert!(report.lines().nth(row).is_some_and(|line| line.contains(text)), "{text}:\n{report}");
 }
 

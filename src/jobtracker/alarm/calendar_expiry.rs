@@ -1,7 +1,7 @@
 //! Finds the calendars that may run out, for the alarm `calendar_expiry`.
 
-use crate::domain::{CalendarName, Day, Millis, Timestamp};
-use crate::state_machine::StateMachine;
+use raftsman_domain::{CalendarName, Day, Millis, Timestamp};
+use raftsman_state_machine::StateMachine;
 
 /// A calendar that jobs use and that has a last covered date.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,12 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use raftsman_domain::{AlarmRule, AlarmSubject, Millis, Timestamp};
+use raftsman_state_machine::schema::alarm::{AlarmReading, AlarmRow};
+use raftsman_state_machine::schema::command::{AlarmChange, AlarmState};
+use raftsman_state_machine::schema::limits::ALARM_CHANGES_MAX;
+
 use super::AlarmOptions;
-use crate::domain::{AlarmRule, AlarmSubject, Millis, Timestamp};
-use crate::jobtracker::node_state::alarms::{AlarmKey, AlarmRows};
-use crate::state_machine::schema::alarm::{AlarmReading, AlarmRow};
-use crate::state_machine::schema::command::{AlarmChange, AlarmState};
-use crate::state_machine::schema::limits::ALARM_CHANGES_MAX;
+use crate::node_state::alarms::{AlarmKey, AlarmRows};
 
 /// How often the row of an alarm that stays raised is refreshed.
 const REFRESH_AFTER: Millis = Millis::from_secs(60);

@@ -8,17 +8,18 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Instant;
 
+use raftsman_domain::{AlarmId, AlarmRule, ExecutionId, JobId, NodeGroup, RunId};
+use raftsman_state_machine::schema::alarm::AlarmRow;
+use raftsman_state_machine::schema::command::{AlarmChange, AlarmState};
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::schema::level::JOB_SETS;
+use raftsman_state_machine::schema::limits::ALARM_CHANGES_MAX;
+use raftsman_state_machine::{BaseError, Indexes, Key, Rows};
+
 use super::evaluate::{EvaluationTime, Evaluator};
 use super::job_rules::{GracePeriods, JobFinding, JobRules};
 use super::{AlarmOptions, log, view};
-use crate::domain::{AlarmId, AlarmRule, ExecutionId, JobId, NodeGroup, RunId};
-use crate::jobtracker::node_state::alarms::{AlarmKey, AlarmRows};
-use crate::state_machine::schema::alarm::AlarmRow;
-use crate::state_machine::schema::command::{AlarmChange, AlarmState};
-use crate::state_machine::schema::job_alarm::AlarmJob;
-use crate::state_machine::schema::level::JOB_SETS;
-use crate::state_machine::schema::limits::ALARM_CHANGES_MAX;
-use crate::state_machine::{BaseError, Indexes, Key, Rows};
+use crate::node_state::alarms::{AlarmKey, AlarmRows};
 
 /// How many executions, workflows and periodic jobs one evaluation examines. Each costs one or two row reads.
 const PAGE_ROWS_MAX: usize = 2000;
@@ -183,7 +184,7 @@ impl JobMonitor {
         };
         for ((rule, subject), _) in known.iter().filter(|(key, row)| is_new(key.0, row)) {
             // The text is left out, because it quotes the job's error, which may contain private data.
-            tracing::warn!(%rule, %subject, "alarm: a job failed; `raftsman alarm list` shows the error");
+            raftsman_log::warn!(%rule, %subject, "alarm: a job failed; `raftsman alarm list` shows the error");
         }
         let newest = known.values().map(|row| row.id).max();
         self.last_logged = self.last_logged.max(newest).or(Some(AlarmId::from_u64(0)));

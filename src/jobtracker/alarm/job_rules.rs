@@ -3,15 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use raftsman_domain::{AlarmRule, JobId, JobType, Millis, RunId, Timestamp};
+use raftsman_state_machine::schema::alarm::{AlarmReading, AlarmRow};
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, Recurrence, SkipReason};
+use raftsman_state_machine::{BaseError, Rows};
+
 use super::AlarmOptions;
 use super::evaluate::{Finding, FindingLevel};
 use super::rules::{format_duration, ms};
-use crate::domain::{AlarmRule, JobId, JobType, Millis, RunId, Timestamp};
-use crate::jobtracker::node_state::alarms::AlarmKey;
-use crate::state_machine::schema::alarm::{AlarmReading, AlarmRow};
-use crate::state_machine::schema::job_alarm::AlarmJob;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, Recurrence, SkipReason};
-use crate::state_machine::{BaseError, Rows};
+use crate::node_state::alarms::AlarmKey;
 
 /// A condition that holds for a job, and that job.
 pub(super) type JobFinding = (Finding, AlarmJob);

@@ -21,30 +21,32 @@ mod window;
 
 use std::time::{Duration, Instant};
 
+use raftsman_domain::{AlarmId, Millis, Timestamp};
+#[cfg(feature = "server")]
+use raftsman_platform::Probe;
+use raftsman_state_machine::schema::alarm::AlarmRow;
+use raftsman_state_machine::schema::command::{AlarmChange, AlarmState, SetAlarms};
+use raftsman_state_machine::schema::job_alarm::SetJobAlarms;
+use raftsman_state_machine::{BaseError, Command};
+
 use super::JobTracker;
 use super::leader::AdmissionQueue;
-pub use super::node_state::alarm_options::{
-    AlarmOptions, ChatBot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
-    default_severity,
-};
 use super::node_state::alarms::AlarmRows;
-use crate::domain::{AlarmId, Millis, Timestamp};
-#[cfg(feature = "server")]
-use crate::platform::Probe;
-use crate::state_machine::schema::alarm::AlarmRow;
-use crate::state_machine::schema::command::{AlarmChange, AlarmState, SetAlarms};
-use crate::state_machine::schema::job_alarm::SetJobAlarms;
-use crate::state_machine::{BaseError, Command};
-#[cfg(feature = "server")]
-pub use delivery::TestError;
-#[cfg(feature = "server")]
-pub(super) use delivery::is_address;
 use evaluate::{EvaluationTime, Evaluator};
 use job_monitor::JobMonitor;
 use readings::ClusterReadings;
 use rules::{LocalReadings, RecentRuns};
-pub use view::{AlarmView, SilenceView, TargetView};
 use window::SlidingWindow;
+
+pub use super::node_state::alarm_options::{
+    AlarmOptions, ChatBot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
+    default_severity,
+};
+#[cfg(feature = "server")]
+pub use delivery::TestError;
+#[cfg(feature = "server")]
+pub(super) use delivery::is_address;
+pub use view::{AlarmView, SilenceView, TargetView};
 
 /// How long the leader waits for alarm changes to commit. After a timeout, the next evaluation produces them
 /// again.
@@ -98,10 +100,10 @@ async fn watch(tracker: JobTracker) {
         monitor.evaluate_local_rules(&tracker);
         if let Err(error) = monitor.evaluate_cluster_rules(&tracker).await {
             // A disk failure here also fails the next log entry, which stops the node.
-            tracing::warn!(%error, "failed to evaluate alarm rules");
+            raftsman_log::warn!(%error, "failed to evaluate alarm rules");
         }
         if let Err(error) = monitor.evaluate_job_rules(&tracker).await {
-            tracing::warn!(%error, "failed to evaluate the alarm rules about jobs");
+            raftsman_log::warn!(%error, "failed to evaluate the alarm rules about jobs");
         }
     }
 }
@@ -179,7 +181,7 @@ impl AlarmMonitor {
         let disk = match tracker.check_disk() {
             Ok(free_percent) => Some((free_percent, tracker.options().disk_free_min_percent)),
             Err(error) => {
-                tracing::warn!(%error, "failed to read free disk space");
+                raftsman_log::warn!(%error, "failed to read free disk space");
                 None
             }
         };
@@ -256,11 +258,11 @@ fn log(change: &AlarmChange, known: Option<&AlarmRow>) {
     let was_raised = known.is_some_and(AlarmRow::is_raised);
     match &change.to {
         AlarmState::Raised(_) if was_raised => {}
-        AlarmState::Raised(reading) => tracing::warn!(
+        AlarmState::Raised(reading) => raftsman_log::warn!(
             rule = %change.rule, subject = %change.subject, severity = %reading.severity, "alarm: {}", reading.text
         ),
         AlarmState::Recovered => {
-            tracing::info!(rule = %change.rule, subject = %change.subject, "alarm recovered");
+            raftsman_log::info!(rule = %change.rule, subject = %change.subject, "alarm recovered");
         }
     }
 }

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
+use raftsman_domain::{Identity, Millis, NodeGroup, RunId, Timestamp};
+use raftsman_state_machine::schema::command::OfflineReason;
+use raftsman_state_machine::schema::row::{ActiveState, Row, TrackerRow, TrackerState};
+use raftsman_state_machine::{BaseError, Indexes, Key, ReadyGroup, Rows, StateMachine};
+
 use super::calendar_expiry::{self, FiniteCalendar};
 use super::token_expiry::{self, ExpiringToken};
-use crate::domain::{Identity, Millis, NodeGroup, RunId, Timestamp};
-use crate::jobtracker::JobTracker;
-use crate::state_machine::schema::command::OfflineReason;
-use crate::state_machine::schema::row::{ActiveState, Row, TrackerRow, TrackerState};
-use crate::state_machine::{BaseError, Indexes, Key, ReadyGroup, Rows, StateMachine};
+use crate::JobTracker;
 
 /// How many ready runs of a group are examined to find the oldest. There is one candidate per kind and
 /// priority.

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use raftsman_domain::{AlarmRule, AlarmSubject, Millis, NodeGroup};
+use raftsman_state_machine::schema::alarm::AlarmReading;
+
 use super::AlarmOptions;
 use super::evaluate::{Finding, FindingLevel};
 use super::readings::{Backlog, ClusterReadings, FinishedCounts};
-use crate::domain::{AlarmRule, AlarmSubject, Millis, NodeGroup};
-use crate::state_machine::schema::alarm::AlarmReading;
 
 /// The subject of a `clock_skew` alarm when cluster time is ahead of the clocks, as opposed to one clock
 /// differing from the others.
@@ -43,7 +44,7 @@ pub(super) struct LocalReadings {
     /// The bytes of memory that the process uses and that the host has.
     pub(super) memory: Option<(u64, u64)>,
     /// Descriptions of the unprotected ports; see
-    /// [`NodeOptions::open_ports`](crate::jobtracker::NodeOptions::open_ports).
+    /// [`NodeOptions::open_ports`](crate::NodeOptions::open_ports).
     pub(super) open_ports: Vec<&'static str>,
 }
 

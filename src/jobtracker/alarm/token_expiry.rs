@@ -1,8 +1,8 @@
 //! Finds the tokens that are about to expire, for the alarm `token_expiry`.
 
-use crate::domain::{Identity, Timestamp, TokenId};
-use crate::state_machine::StateMachine;
-use crate::state_machine::schema::level;
+use raftsman_domain::{Identity, Timestamp, TokenId};
+use raftsman_state_machine::StateMachine;
+use raftsman_state_machine::schema::level;
 
 /// A token that has been used and has an expiry time.
 #[derive(Clone, Debug, PartialEq, Eq)]

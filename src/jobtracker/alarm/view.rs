@@ -2,14 +2,15 @@
 
 use std::ops::Bound;
 
+use raftsman_domain::{AlarmRule, AlarmSubject, AlarmTarget, NodeGroup, Timestamp};
+use raftsman_state_machine::schema::alarm::{AlarmRow, SilenceRow};
+use raftsman_state_machine::schema::row::Row;
+use raftsman_state_machine::{BaseError, Key};
+
 use super::AlarmOptions;
 use super::rules::offline_text;
-use crate::domain::{AlarmRule, AlarmSubject, AlarmTarget, NodeGroup, Timestamp};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::node_state::alarms::AlarmRows;
-use crate::state_machine::schema::alarm::{AlarmRow, SilenceRow};
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::{self, BaseError, Key};
+use crate::JobTracker;
+use crate::node_state::alarms::AlarmRows;
 
 /// An alarm, raised or recovered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +85,7 @@ pub struct TargetView {
 }
 
 /// Returns the replicated alarms of the rules that are not about jobs.
-pub(super) fn cluster_rows(tables: &state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
+pub(super) fn cluster_rows(tables: &raftsman_state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
     let (first_job_key, after_job_keys) = job_keys();
     let mut all = rows(tables, (Key::alarms().0, first_job_key))?;
     all.extend(rows(tables, (after_job_keys, Key::alarms().1))?);
@@ -92,7 +93,7 @@ pub(super) fn cluster_rows(tables: &state_machine::Rows<'_>) -> Result<AlarmRows
 }
 
 /// Returns the alarms of the rules about jobs.
-pub(super) fn job_rows(tables: &state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
+pub(super) fn job_rows(tables: &raftsman_state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
     rows(tables, job_keys())
 }
 
@@ -103,7 +104,10 @@ fn job_keys() -> (Key, Key) {
 
 /// Returns the replicated alarms with this node's settings applied. The state machine raises alarms about jobs
 /// without knowing the settings. The leader applies them to the other rules when it evaluates those.
-fn configured_rows(tables: &state_machine::Rows<'_>, options: &AlarmOptions) -> Result<AlarmRows, BaseError> {
+fn configured_rows(
+    tables: &raftsman_state_machine::Rows<'_>,
+    options: &AlarmOptions,
+) -> Result<AlarmRows, BaseError> {
     let mut all = rows(tables, Key::alarms())?;
     all.retain(|(rule, _), _| !rule.is_about_jobs() || options.is_enabled(*rule));
     for ((rule, _), row) in all.iter_mut().filter(|(key, _)| key.0.is_about_jobs()) {
@@ -112,7 +116,7 @@ fn configured_rows(tables: &state_machine::Rows<'_>, options: &AlarmOptions) -> 
     Ok(all)
 }
 
-fn rows(tables: &state_machine::Rows<'_>, (from, to): (Key, Key)) -> Result<AlarmRows, BaseError> {
+fn rows(tables: &raftsman_state_machine::Rows<'_>, (from, to): (Key, Key)) -> Result<AlarmRows, BaseError> {
     let mut rows = AlarmRows::new();
     for row in tables.scan(Bound::Included(&from), &to) {
         if let (Key::Alarm(rule, subject), Row::Alarm(row)) = row? {
@@ -122,7 +126,10 @@ fn rows(tables: &state_machine::Rows<'_>, (from, to): (Key, Key)) -> Result<Alar
     Ok(rows)
 }
 
-fn silences(tables: &state_machine::Rows<'_>, now: Timestamp) -> Result<Vec<SilenceView>, BaseError> {
+fn silences(
+    tables: &raftsman_state_machine::Rows<'_>,
+    now: Timestamp,
+) -> Result<Vec<SilenceView>, BaseError> {
     let (from, to) = Key::silences();
     let mut silences = Vec::new();
     for row in tables.scan(Bound::Included(&from), &to) {
@@ -159,7 +166,7 @@ impl JobTracker {
     /// Fails if the disk cannot be read.
     pub fn alarms_of(
         &self,
-        tables: &state_machine::Rows<'_>,
+        tables: &raftsman_state_machine::Rows<'_>,
         now: Timestamp,
     ) -> Result<(Vec<AlarmView>, Vec<SilenceView>), BaseError> {
         let silences = silences(tables, now)?;

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
+use raftsman_domain::NodeGroup;
+
 use super::readings::FinishedCounts;
-use crate::domain::NodeGroup;
 
 /// The approximate number of samples that cover the longest window.
 const SAMPLES_MAX: u32 = 60;

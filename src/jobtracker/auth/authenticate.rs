@@ -9,19 +9,19 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftsman_domain::{Millis, Principal, Right, Role, Scope, Timestamp, TokenId};
+use raftsman_protocol::Reason;
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::guard::Guard;
+use raftsman_state_machine::schema::token::SetToken;
 use tonic::metadata::AsciiMetadataValue;
 
 use super::credential_validity::{self, CredentialValidity};
 use super::member_secrets;
-use crate::domain::{Millis, Principal, Right, Role, Scope, Timestamp, TokenId};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::node::queue_of;
-use crate::jobtracker::node_state::auth::{ADMIN_TOKEN_ID, Credential};
-use crate::jobtracker::node_state::token_format::TokenText;
-use crate::protocol::Reason;
-use crate::state_machine::Command;
-use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::token::SetToken;
+use crate::JobTracker;
+use crate::node::queue_of;
+use crate::node_state::auth::{ADMIN_TOKEN_ID, Credential};
+use crate::node_state::token_format::TokenText;
 
 /// The use of a token is recorded at most once per this interval.
 const USE_RECORD_INTERVAL: Millis = Millis::from_secs(3600);
@@ -218,7 +218,7 @@ impl JobTracker {
         tokio::spawn(async move {
             let recorded = tracker.command(queue_of(&command), command, USE_RECORD_INTERVAL.into()).await;
             if let Err(error) = recorded {
-                tracing::debug!(%error, "failed to record the use of a token");
+                raftsman_log::debug!(%error, "failed to record the use of a token");
             }
         });
     }

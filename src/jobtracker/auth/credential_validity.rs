@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
+use raftsman_domain::TokenId;
 use tokio_util::sync::CancellationToken;
 
 use super::authenticate::AuthError;
-use crate::domain::TokenId;
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::node_state::auth::{ADMIN_TOKEN_ID, Credential, UsedCredentials};
+use crate::JobTracker;
+use crate::node_state::auth::{ADMIN_TOKEN_ID, Credential, UsedCredentials};
 
 /// Well below the one second within which an idle stream must end.
 const CHECK_EVERY: Duration = Duration::from_millis(100);

@@ -6,18 +6,18 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use raftsman_domain::{Identity, Principal, Role, TokenId};
+use raftsman_protocol::Reason;
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::token::{NewToken, SetToken, TokenRow};
+use raftsman_state_machine::{Command, StateMachine};
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{Identity, Principal, Role, TokenId};
-use crate::jobtracker::caller_context::{CallerContext, with_current_caller};
-use crate::jobtracker::node::{CommandError, JobTracker, queue_of};
-use crate::jobtracker::node_state::role_map::{Grant, Person};
-use crate::jobtracker::node_state::sso_options::{IdentitySource, SsoOptions};
-use crate::jobtracker::node_state::token_format::TokenText;
-use crate::protocol::Reason;
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::token::{NewToken, SetToken, TokenRow};
-use crate::state_machine::{Command, StateMachine};
+use crate::caller_context::{CallerContext, with_current_caller};
+use crate::node::{CommandError, JobTracker, queue_of};
+use crate::node_state::role_map::{Grant, Person};
+use crate::node_state::sso_options::{IdentitySource, SsoOptions};
+use crate::node_state::token_format::TokenText;
 
 /// The maximum number of unexpired sessions. Each node keeps all of them in memory.
 const SESSIONS_MAX: usize = 10_000;
@@ -36,25 +36,25 @@ const LOGOUT_ATTEMPTS_MAX: usize = 360;
 
 /// What a session stores beyond a token. It is JSON in the token's `by` field, so its fields must never change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SessionDetails {
+pub struct SessionDetails {
     /// `oidc` or `proxy`.
-    pub(crate) method: String,
-    pub(crate) subject: String,
+    pub method: String,
+    pub subject: String,
     /// The verified address; may be empty.
-    pub(crate) email: String,
+    pub email: String,
     /// The roles among which the person could choose at login.
-    pub(crate) roles: Vec<Role>,
+    pub roles: Vec<Role>,
 }
 
 impl SessionDetails {
-    pub(crate) fn of(row: &TokenRow) -> SessionDetails {
+    pub fn of(row: &TokenRow) -> SessionDetails {
         serde_json::from_str(&row.token.by).unwrap_or_default()
     }
 }
 
 /// The reason why an authenticated person gets no session.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SessionError {
+pub enum SessionError {
     #[error("{0}")]
     NoAccess(String),
     #[error("cannot start a login session: {1}")]
@@ -63,7 +63,7 @@ pub(crate) enum SessionError {
 
 /// A session that a person is entitled to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SessionRequest {
+pub struct SessionRequest {
     pub(super) name: Identity,
     pub(super) grant: Grant,
     pub(super) details: SessionDetails,
@@ -71,7 +71,7 @@ pub(crate) struct SessionRequest {
 
 impl SessionRequest {
     /// Applies the role mapping. The person gets the `preferred` role if they have it, and otherwise their highest.
-    pub(crate) fn new(
+    pub fn new(
         sso: &SsoOptions,
         person: Person,
         preferred: Option<Role>,
@@ -98,7 +98,7 @@ impl SessionRequest {
     }
 }
 
-pub(crate) fn no_access(sso: &SsoOptions, name: &Identity, reason: &str) -> SessionError {
+pub fn no_access(sso: &SsoOptions, name: &Identity, reason: &str) -> SessionError {
     SessionError::NoAccess(format!(
         "{name} has no access to this cluster: {reason}. Ask {} for access.",
         sso.contact
@@ -124,7 +124,7 @@ fn describe_groups(person: &Person) -> String {
 
 impl JobTracker {
     /// Stores a new session and returns its token. The audit log records the login with the address `from`.
-    pub(crate) async fn start_login_session(
+    pub async fn start_login_session(
         &self,
         sso: &SsoOptions,
         request: SessionRequest,
@@ -139,21 +139,21 @@ impl JobTracker {
         let context = on_behalf_of(&text.id, &token, from);
         let stored = context.run(self.change_session(SetToken::Create(text.id.clone(), token))).await;
         stored.map_err(|error| SessionError::Unavailable(Reason::NoLeader, format!("{error}; try again")))?;
-        tracing::info!(%name, %role, subject = details.subject, session = %text.id, "a login session started");
+        raftsman_log::info!(%name, %role, subject = details.subject, session = %text.id, "a login session started");
         tokio::spawn(self.clone().delete_old_sessions(name, details.subject));
         Ok(text)
     }
 
     /// Ends a session on behalf of the current caller. If that takes long, it continues in the background.
-    pub(crate) async fn end_login_session(&self, id: TokenId) {
+    pub async fn end_login_session(&self, id: TokenId) {
         let tracker = self.clone();
         let revoke = async move {
             for _ in 0..LOGOUT_ATTEMPTS_MAX {
                 let Err(error) = tracker.change_session(SetToken::Revoke(id.clone())).await else { return };
-                tracing::debug!(%error, session = %id, "failed to end a login session; retrying");
+                raftsman_log::debug!(%error, session = %id, "failed to end a login session; retrying");
                 tokio::time::sleep(COMMIT_TIMEOUT).await;
             }
-            tracing::warn!(session = %id, "gave up ending a login session after its logout");
+            raftsman_log::warn!(session = %id, "gave up ending a login session after its logout");
         };
         let revoke = self.stopping().clone().run_until_cancelled_owned(with_current_caller(revoke));
         let _still_running = tokio::time::timeout(COMMIT_TIMEOUT, tokio::spawn(revoke)).await;
@@ -161,7 +161,7 @@ impl JobTracker {
 
     /// Ends the session that a new login has replaced in the browser. The id is untrusted, so the session must belong to
     /// the same person.
-    pub(crate) async fn end_replaced_session(&self, id: TokenId, subject: &str, from: Option<IpAddr>) {
+    pub async fn end_replaced_session(&self, id: TokenId, subject: &str, from: Option<IpAddr>) {
         let row = self.with_state(|machine| machine.tables().indexes().token(&id).cloned());
         let Some(row) = row.filter(|row| id.is_login_session() && SessionDetails::of(row).subject == subject)
         else {
@@ -217,7 +217,7 @@ impl JobTracker {
         });
         for id in old {
             if let Err(error) = self.change_session(SetToken::Revoke(id)).await {
-                return tracing::debug!(%error, "failed to delete an old login session; the next login retries");
+                return raftsman_log::debug!(%error, "failed to delete an old login session; the next login retries");
             }
         }
     }
@@ -230,6 +230,6 @@ fn on_behalf_of(id: &TokenId, session: &NewToken, from: Option<IpAddr>) -> Calle
 }
 
 /// Returns all stored sessions, including expired ones that no login has deleted yet.
-pub(crate) fn sessions(machine: &StateMachine) -> impl Iterator<Item = (&TokenId, &TokenRow)> {
+pub fn sessions(machine: &StateMachine) -> impl Iterator<Item = (&TokenId, &TokenRow)> {
     machine.tables().indexes().tokens().filter(|(id, _)| id.is_login_session()).map(|(id, row)| (id, &**row))
 }

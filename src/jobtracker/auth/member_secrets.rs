@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::node_state::member_secrets::{Cache, MemberSecrets};
+use crate::JobTracker;
+use crate::node_state::member_secrets::{Cache, MemberSecrets};
 
 /// How long a member may take to respond.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);

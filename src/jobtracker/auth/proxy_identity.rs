@@ -8,17 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::HeaderMap;
+use raftsman_domain::Role;
+use raftsman_protocol::Reason;
 use tokio::time::Instant;
 
 use super::authenticate::{AuthError, Caller};
 use super::login_sessions::{SessionError, SessionRequest};
-use crate::domain::Role;
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::node_state::auth::ProxySession;
-use crate::jobtracker::node_state::role_map::{Person, to_name};
-use crate::jobtracker::node_state::sso_options::{ProxyOptions, SsoOptions};
-use crate::jobtracker::node_state::token_format::TokenText;
-use crate::protocol::Reason;
+use crate::JobTracker;
+use crate::node_state::auth::ProxySession;
+use crate::node_state::role_map::{Person, to_name};
+use crate::node_state::sso_options::{ProxyOptions, SsoOptions};
+use crate::node_state::token_format::TokenText;
 
 /// Even the console's page waits this long, on a node that has not yet noticed the loss of its quorum.
 const START_TIMEOUT: Duration = Duration::from_secs(3);
@@ -27,7 +27,7 @@ const FAILURE_TTL: Duration = Duration::from_secs(3);
 
 impl JobTracker {
     /// The caller must have checked that the request came directly from a listed proxy.
-    pub(crate) async fn authenticate_by_proxy(
+    pub async fn authenticate_by_proxy(
         &self,
         headers: &HeaderMap,
         preferred: Option<Role>,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::jobtracker::JobTracker;
+use crate::JobTracker;
 
 /// A disk fills by less than 10% in this interval.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ pub(crate) async fn watch(tracker: JobTracker) {
             Ok(_) => warned = false,
             Err(_) if warned => {}
             Err(error) => {
-                tracing::warn!(%error, "failed to read free disk space");
+                raftsman_log::warn!(%error, "failed to read free disk space");
                 warned = true;
             }
         }

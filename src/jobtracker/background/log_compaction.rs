@@ -4,8 +4,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::jobtracker::JobTracker;
-use crate::storage::LogStore;
+use raftsman_storage::LogStore;
+
+use crate::JobTracker;
 
 /// How often the log size is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -43,7 +44,7 @@ pub(crate) async fn compact_log(tracker: JobTracker, log: LogStore) {
         let grown = log.appended_bytes().saturating_sub(bytes);
         let old = now.saturating_duration_since(taken) > AGE_MAX && metrics.applied_index > snapshot;
         if grown > LOG_BYTES_MAX || old {
-            tracing::info!(
+            raftsman_log::info!(
                 grown_bytes = grown,
                 applied = metrics.applied_index,
                 "triggering a snapshot because of the log's size or age"

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::jobtracker::JobTracker;
+use crate::JobTracker;
 
 /// How often the limits are read and the waiting runs are counted.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,12 +4,13 @@
 
 use std::time::Duration;
 
-use crate::domain::{Identity, Millis};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::leader::AdmissionQueue;
-use crate::state_machine::Command;
-use crate::state_machine::schema::command::{GroupSample, JobTrackerSample, Stats};
-use crate::state_machine::schema::stats::{JobTrackerStats, ProcessStats, SAMPLES_MAX};
+use raftsman_domain::{Identity, Millis};
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::command::{GroupSample, JobTrackerSample, Stats};
+use raftsman_state_machine::schema::stats::{JobTrackerStats, ProcessStats, SAMPLES_MAX};
+
+use crate::JobTracker;
+use crate::leader::AdmissionQueue;
 
 /// A sample that cannot be committed within this time is dropped. The next one follows a minute later.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -23,7 +24,7 @@ impl JobTracker {
         let groups = samples.map(|(group, depth)| GroupSample::of(group, self.now(), &depth)).collect();
         let command = Command::Stats(Stats { groups, ..Stats::default() });
         if let Err(error) = self.command(AdmissionQueue::Log, command, COMMIT_TIMEOUT).await {
-            tracing::debug!(%error, "failed to write the initial statistics; the time series start at the end of the minute");
+            raftsman_log::debug!(%error, "failed to write the initial statistics; the time series start at the end of the minute");
         }
     }
 }
@@ -60,7 +61,7 @@ pub(crate) async fn report(tracker: JobTracker) {
         let sample = JobTrackerSample { name: name.clone(), stats };
         let command = Command::Stats(Stats { jobtrackers: vec![sample], ..Stats::default() });
         if let Err(error) = tracker.command(AdmissionQueue::Log, command, COMMIT_TIMEOUT).await {
-            tracing::debug!(%error, "failed to write this JobTracker's statistics for this minute");
+            raftsman_log::debug!(%error, "failed to write this JobTracker's statistics for this minute");
         }
     }
 }

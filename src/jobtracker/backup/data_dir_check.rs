@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use crate::domain::Timestamp;
-use crate::state_machine::BaseError;
-use crate::storage::new_cluster::{BootstrapError, StoppedNode};
-use crate::storage::{DataDirError, DiskSpace};
+use raftsman_domain::Timestamp;
+use raftsman_state_machine::BaseError;
+use raftsman_storage::new_cluster::{BootstrapError, StoppedNode};
+use raftsman_storage::{DataDirError, DiskSpace};
 
 /// The reason why a data directory cannot be checked.
 #[derive(Debug, thiserror::Error)]

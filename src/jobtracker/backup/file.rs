@@ -13,11 +13,10 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
+use raftsman_domain::Timestamp;
+use raftsman_state_machine::{BaseError, Inventory, InventoryBuilder, RawRow};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-
-use crate::domain::Timestamp;
-use crate::state_machine::{BaseError, Inventory, InventoryBuilder, RawRow};
 
 /// The format that this release writes, and the newest that it reads.
 pub(super) const FORMAT: u32 = 1;

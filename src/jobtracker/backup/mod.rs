@@ -11,8 +11,9 @@ mod save;
 pub use data_dir_check::{DataDirCheckError, DataDirReport, check_data_dir};
 pub use file::{SnapshotContent, SnapshotFileError, SnapshotFileHeader, SnapshotSummary, inspect};
 pub use overdue::{OverdueCounts, OverdueItem, scan_overdue};
+pub use raftsman_state_machine::{
+    IdFloor, Inventory, MissedPolicy, QueueContent, SnapshotState, TableContent,
+};
 pub use recover::{RecoverError, Recovery, RecoveryImpact};
 pub use restore::{RestoreError, Restored, restore};
 pub use save::{Chunks, SaveError};
-
-pub use crate::state_machine::{IdFloor, Inventory, MissedPolicy, QueueContent, SnapshotState, TableContent};

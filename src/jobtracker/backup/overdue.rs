@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::io::Read;
 
+use raftsman_domain::Timestamp;
+use raftsman_state_machine::{Overdue, SnapshotState};
+
 use super::file::{FileReader, PartRows, SnapshotFileError, SnapshotSummary};
-use crate::domain::Timestamp;
-use crate::state_machine::{Overdue, SnapshotState};
 
 /// A run or schedule that was in flight when the snapshot was saved, or has become due since.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,13 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use raftsman_domain::Timestamp;
+use raftsman_state_machine::IdFloor;
+use raftsman_storage::blocking;
+use raftsman_storage::new_cluster::{BootstrapError, KnownCluster, StoppedNode};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-
-use crate::domain::Timestamp;
-use crate::state_machine::IdFloor;
-use crate::storage::blocking;
-use crate::storage::new_cluster::{BootstrapError, KnownCluster, StoppedNode};
 
 /// The timeout for connecting to another node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

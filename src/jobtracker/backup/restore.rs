@@ -3,12 +3,13 @@
 use std::fs::File;
 use std::path::Path;
 
+use raftsman_state_machine::schema::level::NEWEST;
+use raftsman_state_machine::{IdFloor, MissedPolicy, Restore};
+use raftsman_storage::Node;
+use raftsman_storage::new_cluster::{self, BootstrapError};
+
 use super::file::{FileReader, SnapshotFileError, SnapshotSummary, all_rows};
-use crate::jobtracker::NodeOptions;
-use crate::state_machine::schema::level::NEWEST;
-use crate::state_machine::{IdFloor, MissedPolicy, Restore};
-use crate::storage::Node;
-use crate::storage::new_cluster::{self, BootstrapError};
+use crate::NodeOptions;
 
 /// The reason why a restore failed. The data directory is unchanged.
 #[derive(Debug, thiserror::Error)]

@@ -7,16 +7,16 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use raftsman_state_machine::Key;
+use raftsman_state_machine::schema::codec;
+use raftsman_state_machine::schema::row::Row;
+use raftsman_storage::{StateCheckpoint, spawn_low_priority};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::super::JobTracker;
 use super::file::{FileWriter, SnapshotFileHeader};
-use crate::state_machine::Key;
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::row::Row;
-use crate::storage::{StateCheckpoint, spawn_low_priority};
 
 /// The size of a chunk, and the number of chunks that may be queued for the reader.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -55,7 +55,7 @@ impl JobTracker {
             let out =
                 ChunkWriter { sender: sender.clone(), runtime: runtime.clone(), chunk: BytesMut::new() };
             if let Err(error) = head.and_then(|head| write(copy, &head, out)) {
-                tracing::info!(%error, "snapshot save aborted");
+                raftsman_log::info!(%error, "snapshot save aborted");
                 // If the reader has disconnected, it does not need the error.
                 let _ = runtime
                     .block_on(async { timeout(READER_STALL_TIMEOUT, sender.send(Err(error.into()))).await });

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmTarget};
 use reqwest::Url;
 
 use super::constraints::Constraint;
 use super::{AlarmSettings, Config, SmtpSecurity};
-use crate::domain::{AlarmRule, AlarmSeverity, AlarmTarget};
-use crate::jobtracker::alarm::{
+use crate::alarm::{
     AlarmOptions, ChatBot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
 };
 

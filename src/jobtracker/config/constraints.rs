@@ -3,13 +3,13 @@
 
 use std::net::SocketAddr;
 
+use raftsman_domain::{FieldError, Kind, Millis};
+use raftsman_net::listener::Network;
 use reqwest::Url;
 
 use super::alarms::check_list_entries;
 use super::{AuthMode, Config, Size, TlsMode};
-use crate::domain::{FieldError, Kind, Millis};
-use crate::jobtracker::alarm::is_address;
-use crate::net::listener::Network;
+use crate::alarm::is_address;
 
 /// The minimum number of heartbeat intervals between a TaskTracker's last acknowledged heartbeat and stopping
 /// its jobs.

@@ -4,7 +4,7 @@
 use super::sources::from_text;
 use super::{LoadedConfig, resolve};
 
-pub(crate) fn config(data: &[u8]) {
+pub fn config(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let Some(loaded) = load(text) else { return };
     let again = load(&to_toml(&loaded)).expect("the effective settings form a valid file");

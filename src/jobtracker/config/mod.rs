@@ -8,8 +8,9 @@
 
 mod alarms;
 mod constraints;
-#[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod fuzz;
+#[cfg(feature = "test-support")]
+#[doc(hidden)]
+pub mod fuzz;
 mod node_options;
 mod old_keys;
 mod raft_timers;
@@ -24,16 +25,16 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use ::config::Value;
+use raftsman_domain::{FieldError, Millis};
+use raftsman_net::tls::Mode as TlsMode;
 use xxhash_rust::xxh3::xxh3_64;
 
-pub use reference::default_file;
 use setting::Setting;
-pub use setting::{AuthMode, LogFormat, Size, SmtpSecurity};
 use sources::SourceValue;
-pub use sources::{ConfigSources, Flag};
 
-use crate::domain::{FieldError, Millis};
-use crate::net::tls::Mode as TlsMode;
+pub use reference::default_file;
+pub use setting::{AuthMode, LogFormat, Size, SmtpSecurity};
+pub use sources::{ConfigSources, Flag};
 
 /// The name and description of a section, for the reference.
 struct SectionText {

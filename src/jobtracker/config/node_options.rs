@@ -2,14 +2,15 @@
 
 use std::path::PathBuf;
 
+use raftsman_domain::Kind;
+use raftsman_net::tls::{Files, Names};
+use raftsman_raft::RaftConfig;
+use raftsman_state_machine::schema::stats::MINUTE;
+use raftsman_storage::FlushPolicy;
+
 use super::{AuthMode, Config, alarms, sso};
-use crate::domain::Kind;
-use crate::jobtracker::leader::QueueCapacities;
-use crate::jobtracker::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
-use crate::net::tls::{Files, Names};
-use crate::raft::RaftConfig;
-use crate::state_machine::schema::stats::MINUTE;
-use crate::storage::FlushPolicy;
+use crate::leader::QueueCapacities;
+use crate::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
 
 impl Config {
     fn tls_options(&self) -> TlsOptions {

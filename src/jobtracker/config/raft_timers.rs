@@ -2,9 +2,10 @@
 //!
 //! A default changes only if it would be invalid. Every configuration that was valid without this step keeps its meaning.
 
+use raftsman_domain::Millis;
+
 use super::RaftSettings;
 use super::constraints::{ELECTION_TIMEOUT_MAX, HEARTBEATS_BEFORE_ELECTION};
-use crate::domain::Millis;
 
 const HEARTBEAT: &str = "raft.heartbeat";
 const MIN: &str = "raft.election_timeout_min";

@@ -39,7 +39,7 @@ fn write_description(file: &mut String, about: &[&str]) {
 fn page(allowed: impl Fn(&str, &str) -> String) -> String {
     let mut page = String::from(
         "# Configuration\n\n\
-         <!-- made from src/jobtracker/config: UPDATE_EXPECT=1 cargo test --features server config -->\n\n\
+         <!-- made from src/jobtracker/config: UPDATE_EXPECT=1 cargo test --lib config -->\n\n\
          A JobTracker reads its settings from these sources, and each overrides the ones before it: the defaults, a TOML\n\
          file (`--config FILE`, or `/etc/raftsman/raftsman.toml` if it exists), the environment, and flags.\n\
          The environment variable for `raft.heartbeat` is `RAFTSMAN_RAFT__HEARTBEAT`; variables without `__` are not settings.\n\
@@ -68,12 +68,13 @@ fn page(allowed: impl Fn(&str, &str) -> String) -> String {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{FieldError, Millis};
+    use raftsman_protocol::limit_display_name;
+    use raftsman_state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
+
     use super::*;
-    use crate::domain::{FieldError, Millis};
-    use crate::jobtracker::config::setting::{Setting, Size};
-    use crate::jobtracker::config::{ConfigError, ConfigSources, Flag, load};
-    use crate::protocol::limit_display_name;
-    use crate::state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
+    use crate::config::setting::{Setting, Size};
+    use crate::config::{ConfigError, ConfigSources, Flag, load};
 
     #[test]
     fn generated_page_and_default_file_are_up_to_date() {

@@ -7,9 +7,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use ::config::ValueKind;
-
-use crate::domain::Millis;
-use crate::net::tls::Mode as TlsMode;
+use raftsman_domain::Millis;
+use raftsman_net::tls::Mode as TlsMode;
 
 /// A type that a setting can have.
 pub(super) trait Setting: Sized {

@@ -3,17 +3,17 @@
 use std::path::PathBuf;
 
 use axum::http::HeaderName;
+use raftsman_domain::Millis;
+use raftsman_net::listener::Network;
+use raftsman_net::oidc::{DISCOVERY_PATH, Registration, is_protected};
 use reqwest::Url;
 
 use super::constraints::Constraint;
 use super::{AuthMode, Config, SsoSettings};
-use crate::domain::Millis;
-use crate::jobtracker::node_state::role_map::{RoleMap, RoleRule};
-use crate::jobtracker::node_state::sso_options::{
+use crate::node_state::role_map::{RoleMap, RoleRule};
+use crate::node_state::sso_options::{
     CALLBACK_PATH, ConsoleUrl, IdentitySource, OidcOptions, ProxyOptions, SsoOptions,
 };
-use crate::net::listener::Network;
-use crate::net::oidc::{DISCOVERY_PATH, Registration, is_protected};
 
 const LIFETIME_MIN: Millis = Millis::from_secs(1);
 /// A person who leaves keeps their access until their session ends.

@@ -1,7 +1,7 @@
 //! Tests the precedence of configuration sources and the validation errors.
 
 use super::*;
-use crate::jobtracker::NodeOptions;
+use crate::NodeOptions;
 
 fn sources(
     file: &str,

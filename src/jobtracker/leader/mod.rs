@@ -16,29 +16,27 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
+use raftsman_dispatch::DispatchConfig;
+use raftsman_dispatch::cron_planner::{self, UnplannedJob};
+use raftsman_domain::{Clock, Millis, Timestamp};
+use raftsman_fault_injection::failpoint::failpoint;
+use raftsman_raft::{Leadership, ProposeError, RaftNode};
+use raftsman_state_machine::{Applied, BaseError, find_purge};
+use raftsman_storage::{StateStore, blocking};
 use tokio::sync::{mpsc, watch};
+
+use slow_entries::EntryTimeline;
+use term::{InFlightEntry, LeaderState};
 
 pub use admission::controller::{
     AdmissionControl, AdmissionPermit, AdmissionQueue, QueueCapacities, QueueFull,
 };
-pub use admission::queues::weight_of;
-pub use slow_entries::{LatencyBreakdown, SlowEntries, SlowEntry};
-pub use term::{ProposalOutcome, ToLeader};
-
 // The name in earlier releases; see `compat.rs`.
 #[doc(hidden)]
 pub use admission::queues as lanes;
-
-use crate::domain::{Clock, Millis, Timestamp};
-use crate::fault_injection::failpoint::failpoint;
-use crate::fault_injection::planted::{self, Bug};
-use crate::jobtracker::dispatch::DispatchConfig;
-use crate::jobtracker::dispatch::cron_planner::{self, UnplannedJob};
-use crate::raft::{Leadership, ProposeError, RaftNode};
-use crate::state_machine::{Applied, BaseError, find_purge};
-use crate::storage::{StateStore, blocking};
-use slow_entries::EntryTimeline;
-use term::{InFlightEntry, LeaderState};
+pub use admission::queues::weight_of;
+pub use slow_entries::{LatencyBreakdown, SlowEntries, SlowEntry};
+pub use term::{ProposalOutcome, ToLeader};
 
 /// The maximum number of entries in flight: one is synced while the next is filled. One, three or four are no
 /// faster.
@@ -102,10 +100,7 @@ async fn lead(
     leadership: &mut watch::Receiver<Leadership>,
     handle: &watch::Sender<Option<LeaderHandle>>,
 ) -> Result<(), BaseError> {
-    if planted::is(Bug::NewLeaderDawdles) && term > 1 {
-        tokio::time::sleep(Duration::from_secs(15)).await;
-    }
-    failpoint!("leader::before_recover");
+    failpoint("leader::before_recover");
     let began = context.clock.monotonic();
     context.raft.raise_time(context.state.machine().read().now());
     let disk_low = Arc::clone(&context.disk_low);
@@ -125,18 +120,18 @@ async fn lead(
         in_flight: FuturesOrdered::new(),
     };
     let took = context.clock.monotonic().saturating_duration_since(began);
-    tracing::info!(term, ?took, "this JobTracker became the leader");
+    raftsman_log::info!(term, ?took, "this JobTracker became the leader");
     handle.send_replace(Some(LeaderHandle {
         term,
         admission: AdmissionControl::new(context.queue_capacities),
         messages,
     }));
-    failpoint!("leader::recovered");
+    failpoint("leader::recovered");
     let outcome = leader_term.run(term, leadership).await;
-    failpoint!("leader::before_step_down");
+    failpoint("leader::before_step_down");
     handle.send_replace(None);
     leader_term.close().await;
-    tracing::info!(term, "this JobTracker is no longer the leader");
+    raftsman_log::info!(term, "this JobTracker is no longer the leader");
     outcome
 }
 
@@ -164,7 +159,7 @@ impl LeaderTerm<'_> {
         loop {
             let now = self.now();
             if now.saturating_duration_since(seen) > STALL_THRESHOLD {
-                tracing::warn!(away = ?now.saturating_duration_since(seen), "the process was suspended or stalled");
+                raftsman_log::warn!(away = ?now.saturating_duration_since(seen), "the process was suspended or stalled");
                 self.state.on_process_resumed(now);
             }
             seen = now;
@@ -217,7 +212,7 @@ impl LeaderTerm<'_> {
         while self.in_flight.len() < IN_FLIGHT_MAX {
             let (now, at) = (self.now(), self.time());
             let Some((entry, proposed)) = self.state.build_entry(now, at) else { return };
-            failpoint!("leader::before_propose");
+            failpoint("leader::before_propose");
             let (at, applied) = (tokio::time::Instant::now(), self.context.raft.propose(entry));
             self.in_flight.push_back(Box::pin(async move { (proposed, at, applied.await) }));
         }
@@ -289,7 +284,6 @@ impl LeaderTerm<'_> {
 fn outcome_of(error: ProposeError) -> ProposalOutcome {
     match error {
         ProposeError::NotLeader { .. } | ProposeError::Stopped => ProposalOutcome::NotApplied,
-        ProposeError::Unknown if planted::is(Bug::UnknownReportedAsNotApplied) => ProposalOutcome::NotApplied,
         ProposeError::Unknown => ProposalOutcome::Unknown,
     }
 }

@@ -6,11 +6,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftsman_domain::{Millis, Timestamp};
+use raftsman_state_machine::schema::stats::minute_of;
+use raftsman_storage::ApplyTimings;
 use tokio::time::Instant;
-
-use crate::domain::{Millis, Timestamp};
-use crate::state_machine::schema::stats::minute_of;
-use crate::storage::ApplyTimings;
 
 /// The number of entries retained per minute.
 const ENTRIES_PER_MINUTE: usize = 10;

@@ -9,24 +9,24 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::RwLock;
+use raftsman_dispatch::DispatchConfig;
+use raftsman_domain::{
+    Action, BizLogLevel, BizLogLine, Clock, ExecutionId, Identity, JobSpec, Kind, Labels, Millis, NodeGroup,
+    RepeatSchedule, Schedule, SystemClock, TaskId, Timestamp,
+};
+use raftsman_state_machine::schema::command::{
+    Cancel, Complete, Completion, JobRef, RaiseLevel, Reclaim, ReclaimReason, RequestKey, Return, SetLimits,
+    Submit,
+};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::limits::Limits;
+use raftsman_state_machine::{BaseError, BaseStore, Command, RawRow, Reply, StateMachine};
 use tokio::sync::{mpsc, oneshot};
 
 use super::admission::queues;
 use super::term::{LeaderState, ProposalOutcome, ToLeader};
 use super::{AdmissionControl, AdmissionQueue, QueueCapacities};
-use crate::domain::{
-    self, Action, BizLogLevel, BizLogLine, Clock, ExecutionId, Identity, JobSpec, Kind, Labels, Millis,
-    NodeGroup, RepeatSchedule, Schedule, SystemClock, TaskId, Timestamp,
-};
-use crate::jobtracker::dispatch::DispatchConfig;
-use crate::jobtracker::session_messages::{ExecutionResult, FromTracker, Hello, LogLines, ToTracker};
-use crate::state_machine::schema::command::{
-    Cancel, Complete, Completion, JobRef, RaiseLevel, Reclaim, ReclaimReason, RequestKey, Return, SetLimits,
-    Submit,
-};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::limits::Limits;
-use crate::state_machine::{BaseError, BaseStore, Command, RawRow, Reply, StateMachine};
+use crate::session_messages::{ExecutionResult, FromTracker, Hello, LogLines, ToTracker};
 
 /// An empty base store, to which nothing is ever flushed.
 #[derive(Debug)]
@@ -223,7 +223,7 @@ fn pushed(inbox: &mut mpsc::Receiver<ToTracker>) -> Vec<ExecutionId> {
 }
 
 fn success(execution: ExecutionId) -> FromTracker {
-    let outcome = domain::Outcome {
+    let outcome = raftsman_domain::Outcome {
         action: Action::ExecuteSuccess,
         result: Bytes::new(),
         error: String::new(),
@@ -521,12 +521,12 @@ fn a_large_report_of_results_becomes_commands_that_replicas_can_decode() {
     let FromTracker::Completed { mut results, has_room } = success(ExecutionId::from_u64(1)) else {
         unreachable!()
     };
-    results[0].outcome.result = vec![0; domain::limits::RESULT_BYTES_MAX].into();
+    results[0].outcome.result = vec![0; raftsman_domain::limits::RESULT_BYTES_MAX].into();
     term.receive(stream, FromTracker::Completed { results: vec![results[0].clone(); 300], has_room });
     let mut completed = 0;
     for command in term.commit() {
-        let decoded = crate::state_machine::schema::codec::decode_command(
-            crate::state_machine::schema::codec::encode_command(&command),
+        let decoded = raftsman_state_machine::schema::codec::decode_command(
+            raftsman_state_machine::schema::codec::encode_command(&command),
         );
         if let Command::Complete(complete) = decoded.expect("replicas can decode it") {
             completed += complete.results.len();

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use raftsman_state_machine::schema::audit::{Note, NoteKind};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::{Command, StateMachine};
+
 use super::JobTracker;
-use crate::jobtracker::CallerContext;
-use crate::state_machine::schema::audit::{Note, NoteKind};
-use crate::state_machine::schema::level;
-use crate::state_machine::{Command, StateMachine};
+use crate::CallerContext;
 
 /// How long a completed operation waits for its audit record to commit.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,7 +26,7 @@ impl JobTracker {
         }
         let note = Command::Note(Note { kind: event, node: node.into(), detail: detail.into() });
         if let Err(error) = self.command(note.admission_queue(), note, AUDIT_TIMEOUT).await {
-            tracing::error!(what = event.action_name(), %error, "failed to write an audit record");
+            raftsman_log::error!(what = event.action_name(), %error, "failed to write an audit record");
         }
     }
 }

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftsman_net::rejection_log::RejectionLog;
+use raftsman_net::tls::{self, ActiveCertificate, Dialer, Files, Mode, Names, Port, TlsError};
+
 use super::{JobTracker, NodeOptions};
-use crate::net::rejection_log::RejectionLog;
-use crate::net::tls::{self, ActiveCertificate, Dialer, Files, Mode, Names, Port, TlsError};
 
 /// The files are checked this often even without new connections, so that a failed renewal is logged.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -71,7 +72,7 @@ impl Certificates {
         let address = Some(tracker.node().peer_addr.clone());
         let certificates = Certificates::load(options, peer_dialer, address, names, tracker.rejections())?;
         if let Some(problem) = certificates.peer_status().and_then(|status| status.problem) {
-            tracing::warn!(problem, "the peer certificate does not work in a cluster of several nodes");
+            raftsman_log::warn!(problem, "the peer certificate does not work in a cluster of several nodes");
         }
         let watched = tracker.shared.certificates.get_or_init(|| certificates.clone()).clone();
         tokio::spawn(tracker.stopping().clone().run_until_cancelled_owned(watched.watch()));

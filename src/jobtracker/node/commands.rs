@@ -5,19 +5,19 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt};
+use raftsman_domain::{Actor, JobSpec};
+use raftsman_raft::{Digest, ForwardError, ForwardTarget, Forwarded, Leadership, NotApplied};
+use raftsman_state_machine::schema::command::RequestKey;
+use raftsman_state_machine::{Command, JobState, Reply};
 use tokio::sync::oneshot;
 
 use super::JobTracker;
 use super::deduplication::Proposal;
 use super::leader_changes::{LEADER_POLL, LeaderChanges};
-use crate::domain::{Actor, JobSpec};
-use crate::jobtracker::leader::admission::messages;
-use crate::jobtracker::leader::admission::queues::{group_of, jobs_of, weight};
-use crate::jobtracker::leader::admission::rate_limits::QuotaExceeded;
-use crate::jobtracker::leader::{AdmissionPermit, AdmissionQueue, LeaderHandle, ProposalOutcome, ToLeader};
-use crate::raft::{Digest, ForwardError, ForwardTarget, Forwarded, Leadership, NotApplied};
-use crate::state_machine::schema::command::RequestKey;
-use crate::state_machine::{Command, JobState, Reply};
+use crate::leader::admission::messages;
+use crate::leader::admission::queues::{group_of, jobs_of, weight};
+use crate::leader::admission::rate_limits::QuotaExceeded;
+use crate::leader::{AdmissionPermit, AdmissionQueue, LeaderHandle, ProposalOutcome, ToLeader};
 
 /// The retry delay that is suggested to a caller when an admission queue is full.
 const BUSY_RETRY: Duration = Duration::from_millis(50);
@@ -65,7 +65,7 @@ impl Committed {
     }
 
     /// Returns the reply in the form in which the state machine produced it.
-    pub(crate) fn into_reply(self) -> Reply {
+    pub fn into_reply(self) -> Reply {
         if self.replayed { Reply::Duplicate(Box::new(self.reply)) } else { self.reply }
     }
 }

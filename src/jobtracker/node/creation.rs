@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use tokio::sync::{Mutex, OnceCell};
 
-pub(crate) struct ClusterCreation {
+#[derive(Debug)]
+pub struct ClusterCreation {
     /// Held while this node creates the cluster.
-    pub(crate) lock: Arc<Mutex<()>>,
+    pub lock: Arc<Mutex<()>>,
     /// Set once this node has nothing more to wait for.
-    pub(crate) finished: OnceCell<()>,
+    pub finished: OnceCell<()>,
     /// Whether the node already had a cluster id when it started.
-    pub(crate) precedes_start: bool,
+    pub precedes_start: bool,
 }
 
 impl ClusterCreation {
@@ -20,7 +21,7 @@ impl ClusterCreation {
     }
 
     /// Whether the cluster may still be on its way to its initial feature level.
-    pub(crate) fn is_pending(&self) -> bool {
+    pub fn is_pending(&self) -> bool {
         !self.precedes_start && !self.finished.initialized()
     }
 }

@@ -8,16 +8,17 @@
 
 use std::time::Duration;
 
+use raftsman_domain::Actor;
+use raftsman_state_machine::schema::command::{Audited, Deduplicated, RequestKey};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::reply::Rejection;
+use raftsman_state_machine::{Command, Reply, StateMachine};
+
 use super::super::caller_context::actor_of;
 use super::JobTracker;
 use super::commands::{CommandError, Committed};
 use super::response_cache::{CachedResponse, ResponseCacheKey};
-use crate::domain::Actor;
-use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle};
-use crate::state_machine::schema::command::{Audited, Deduplicated, RequestKey};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::{Command, Reply, StateMachine};
+use crate::leader::{AdmissionQueue, LeaderHandle};
 
 /// No timeout is needed: the leader's loop either replies to every command that it accepts, or ends.
 const NO_TIMEOUT: Duration = Duration::MAX;

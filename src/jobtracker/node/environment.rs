@@ -4,22 +4,21 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use raftsman_domain::Clock;
+#[cfg(feature = "server")]
+use raftsman_domain::SystemClock;
+#[cfg(feature = "server")]
+use raftsman_net::tls::Dialer;
+use raftsman_net::tls::Port;
+use raftsman_platform::Probe;
+#[cfg(feature = "server")]
+use raftsman_raft::TlsDial;
+use raftsman_raft::{Dial, ForwardTarget, RaftNode};
+#[cfg(feature = "server")]
+use raftsman_storage::fatal;
+use raftsman_storage::{OnFatal, StateOptions, Store, StoreError};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-
-use crate::domain::Clock;
-#[cfg(feature = "server")]
-use crate::domain::SystemClock;
-#[cfg(feature = "server")]
-use crate::net::tls::Dialer;
-use crate::net::tls::Port;
-use crate::platform::Probe;
-#[cfg(feature = "server")]
-use crate::raft::TlsDial;
-use crate::raft::{Dial, ForwardTarget, RaftNode};
-#[cfg(feature = "server")]
-use crate::storage::fatal;
-use crate::storage::{OnFatal, StateOptions, Store, StoreError};
 
 /// The clock, network, storage and process of a node, either real or simulated.
 pub struct NodeEnvironment {

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use raftsman_state_machine::schema::command::Guarded;
+use raftsman_state_machine::schema::guard::Guard;
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::reply::Rejection;
+use raftsman_state_machine::{Command, Reply, StateMachine};
+
 use super::JobTracker;
 use super::commands::{CommandError, Committed};
 use super::deduplication::Proposal;
-use crate::jobtracker::CallerContext;
-use crate::state_machine::schema::command::Guarded;
-use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::{Command, Reply, StateMachine};
+use crate::CallerContext;
 
 impl JobTracker {
     /// Proposes a command unless it exceeds the caller's scope. A denial is returned as a reply, like any

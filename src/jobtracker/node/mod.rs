@@ -23,6 +23,23 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
+use raftsman_dispatch::DispatchConfig;
+use raftsman_domain::{Clock, JobId, Millis, Timestamp};
+use raftsman_net::listener::ConnectionLimiter;
+use raftsman_net::rejection_log::RejectionLog;
+#[cfg(feature = "server")]
+use raftsman_net::tls::Dialer;
+use raftsman_net::tls::TlsError;
+use raftsman_platform::{FileShares, Probe, ProcessInfo};
+use raftsman_protocol::RpcError;
+use raftsman_raft::{Leadership, PeerIdentity, PendingRepair, RaftNode, RaftSetup, ReadError, StartError};
+use raftsman_state_machine::{BaseError, Rows, StateMachine};
+#[cfg(feature = "server")]
+use raftsman_storage::StateCheckpoint;
+use raftsman_storage::{
+    DataDir, DiskSpace, DiskUsage, LogStore, Node, OnFatal, StateOptions, StateStore, Store, StoreError,
+    blocking_in_place,
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -40,31 +57,14 @@ use super::node_state::group_labels::GroupLabels;
 use super::progress::Progress;
 use super::tasktracker_info::TaskTrackerRegistry;
 use super::waiters::{JobWatcher, Waiters};
-use crate::domain::{Clock, JobId, Millis, Timestamp};
-use crate::fault_injection::planted::{self, Bug};
-use crate::jobtracker::dispatch::DispatchConfig;
-use crate::net::listener::ConnectionLimiter;
-use crate::net::rejection_log::RejectionLog;
 #[cfg(feature = "server")]
-use crate::net::tls::Dialer;
-use crate::net::tls::TlsError;
-use crate::platform::{FileShares, Probe, ProcessInfo};
-use crate::protocol::RpcError;
-use crate::raft::{Leadership, PeerIdentity, PendingRepair, RaftNode, RaftSetup, ReadError, StartError};
-use crate::state_machine::{BaseError, Rows, StateMachine};
-#[cfg(feature = "server")]
-use crate::storage::StateCheckpoint;
-use crate::storage::{
-    DataDir, DiskSpace, DiskUsage, LogStore, Node, OnFatal, StateOptions, StateStore, Store, StoreError,
-    blocking_in_place,
-};
+use creation::ClusterCreation;
+use leader_changes::LEADER_POLL;
+
 #[cfg(feature = "server")]
 pub(super) use certificates::{Certificates, peer_dialer};
 pub use commands::{CommandError, Committed, queue_of};
-#[cfg(feature = "server")]
-use creation::ClusterCreation;
 pub use environment::{ClientPort, ListenAddresses, NodeEnvironment, OpenStore, PeerPort};
-use leader_changes::LEADER_POLL;
 pub use options::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
 pub use response_cache::{CachedResponse, ResponseCache, ResponseCacheKey};
 
@@ -430,13 +430,13 @@ impl JobTracker {
 
     /// Returns the dialer for the client ports of the other JobTrackers.
     #[cfg(feature = "server")]
-    pub(crate) fn dialer(&self) -> &Dialer {
+    pub fn dialer(&self) -> &Dialer {
         &self.shared.dialer
     }
 
     /// Returns what this node knows about the creation of its cluster.
     #[cfg(feature = "server")]
-    pub(crate) fn creation(&self) -> &ClusterCreation {
+    pub fn creation(&self) -> &ClusterCreation {
         &self.shared.creation
     }
 
@@ -507,9 +507,6 @@ impl JobTracker {
         if self.shared.raft.identity().cluster().is_none() {
             return Err(ReadError::NotLeader { leader: None });
         }
-        if planted::is(Bug::ReadWithoutQuorum) {
-            return Ok(self.with_state(StateMachine::applied_index));
-        }
         let deadline = tokio::time::Instant::now() + timeout;
         let mut changes = self.leader_changes();
         loop {
@@ -540,15 +537,15 @@ impl JobTracker {
         self.shared.serving.close();
         let drain = self.shared.options.drain;
         if tokio::time::timeout(drain, self.shared.serving.wait()).await.is_err() {
-            tracing::warn!(?drain, "drain timeout expired; stopping with requests still in flight");
+            raftsman_log::warn!(?drain, "drain timeout expired; stopping with requests still in flight");
         }
         self.shared.raft.shutdown().await;
         tokio::time::sleep(PEER_LINGER).await;
         self.shared.stopped.cancel();
         if let Err(error) = self.shared.state.flush().await {
-            tracing::error!(%error, "failed to flush the state; it will be replayed from the log at the next start");
+            raftsman_log::error!(%error, "failed to flush the state; it will be replayed from the log at the next start");
         }
-        tracing::info!(name = self.name(), "stopped");
+        raftsman_log::info!(name = self.name(), "stopped");
     }
 
     /// Returns the resource usage of this process, or `None` in the simulation.
@@ -598,7 +595,7 @@ impl JobTracker {
 
 fn pending_repair(data_dir: &Arc<Mutex<DataDir>>, timeout: Millis) -> Option<PendingRepair> {
     let repair = data_dir.lock().repair()?;
-    tracing::error!(
+    raftsman_log::error!(
         damage = repair.reason,
         %timeout,
         "waiting for a leader to repair this node; it does not count towards any quorum until \

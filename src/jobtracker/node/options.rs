@@ -4,16 +4,17 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::domain::Kind;
-use crate::jobtracker::leader::QueueCapacities;
-use crate::jobtracker::node_state::alarm_options::AlarmOptions;
+use raftsman_domain::Kind;
+use raftsman_net::listener::Network;
+use raftsman_net::tls;
+use raftsman_raft::RaftConfig;
+use raftsman_state_machine::schema::stats::MINUTE;
+use raftsman_storage::FlushPolicy;
+
+use crate::leader::QueueCapacities;
+use crate::node_state::alarm_options::AlarmOptions;
 #[cfg(feature = "server")]
-use crate::jobtracker::node_state::sso_options::SsoOptions;
-use crate::net::listener::Network;
-use crate::net::tls;
-use crate::raft::RaftConfig;
-use crate::state_machine::schema::stats::MINUTE;
-use crate::storage::FlushPolicy;
+use crate::node_state::sso_options::SsoOptions;
 
 /// The options with which a node is started.
 #[derive(Clone, Debug)]

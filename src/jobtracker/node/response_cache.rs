@@ -10,11 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftsman_domain::RequestId;
+use raftsman_state_machine::schema::command::Fingerprint;
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-use crate::domain::RequestId;
-use crate::state_machine::schema::command::Fingerprint;
 
 /// Many times the daily number of requests from operators and scripts, at a cost of a few megabytes.
 const RESPONSES_MAX: usize = 20_000;

@@ -4,13 +4,13 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftsman_domain::SystemClock;
+use raftsman_raft::TcpDial;
+use raftsman_storage::Store;
+use raftsman_storage::simulated_disk::MemDisk;
 use tokio::sync::mpsc;
 
 use super::{JobTracker, ListenAddresses, NodeEnvironment, NodeOptions};
-use crate::domain::SystemClock;
-use crate::raft::TcpDial;
-use crate::storage::Store;
-use crate::storage::simulated_disk::MemDisk;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::domain::{AlarmRule, AlarmSeverity, AlarmTarget, Millis};
+use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmTarget, Millis};
 
 /// How a node evaluates alarm rules and sends notifications.
 #[derive(Clone, Debug, PartialEq, Eq)]

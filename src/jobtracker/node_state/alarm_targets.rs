@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
+use raftsman_domain::AlarmTarget;
+use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
+
 use super::alarm_options::{AlarmOptions, ChatBot, MailOptions, WebhookOptions, mail_target};
-use crate::domain::AlarmTarget;
-use crate::state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
 
 /// A destination for notifications.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
+#[cfg(feature = "server")]
+use raftsman_domain::AlarmTarget;
+use raftsman_domain::{AlarmRule, AlarmSubject};
+use raftsman_state_machine::schema::alarm::AlarmRow;
 use tokio::sync::watch;
 
 use super::alarm_options::AlarmOptions;
 #[cfg(feature = "server")]
 use super::alarm_targets::DeliveryStats;
-#[cfg(feature = "server")]
-use crate::domain::AlarmTarget;
-use crate::domain::{AlarmRule, AlarmSubject};
-use crate::state_machine::schema::alarm::AlarmRow;
 
 /// Identifies an alarm by its rule and subject.
 pub(crate) type AlarmKey = (AlarmRule, AlarmSubject);

@@ -8,14 +8,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use raftsman_domain::{Timestamp, TokenId};
+use raftsman_protocol::Reason;
+use raftsman_state_machine::schema::token::SecretHash;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::member_secrets::MemberSecrets;
 use super::token_format::TokenText;
-use crate::domain::{Timestamp, TokenId};
-use crate::protocol::Reason;
-use crate::state_machine::schema::token::SecretHash;
 
 /// The file in the data directory that holds the node's admin secret.
 pub const ADMIN_TOKEN_FILE: &str = "admin-token";

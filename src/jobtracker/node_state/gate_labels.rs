@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use crate::state_machine::{GateUsage, StateMachine};
+use raftsman_state_machine::{GateUsage, StateMachine};
 
 /// The value of both labels for all remaining gates.
 const OTHER: &str = "other";

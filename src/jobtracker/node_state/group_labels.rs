@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::jobtracker::group_status::NodeGroupStatus;
-use crate::state_machine::schema::row::GroupRow;
+use raftsman_state_machine::schema::row::GroupRow;
+
+use crate::group_status::NodeGroupStatus;
 
 /// The label value for all remaining groups.
 const OTHER: &str = "other";
@@ -63,8 +64,9 @@ fn add(sum: &mut NodeGroupStatus, group: &NodeGroupStatus) {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::Millis;
+
     use super::*;
-    use crate::domain::Millis;
 
     fn groups(counts: &[(&str, u64)]) -> BTreeMap<String, NodeGroupStatus> {
         let group = |(name, n): &(&str, u64)| {

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use raftsman_state_machine::schema::token::SecretHash;
+use raftsman_storage::NodeId;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
-
-use crate::state_machine::schema::token::SecretHash;
-use crate::storage::NodeId;
 
 /// Enough for a fetch that is in flight and the one after it.
 const WAIT_MAX: Duration = Duration::from_secs(3);

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use crate::domain::{Identity, NodeGroup, Role, Scope};
+use raftsman_domain::{Identity, NodeGroup, Role, Scope};
 
 /// The roles that a person can have. Each includes the rights of those after it.
 const ROLES: [Role; 4] = [Role::Admin, Role::Operator, Role::Submitter, Role::Viewer];
@@ -12,18 +12,18 @@ const NAME_CHARS_MAX: usize = 64;
 
 /// A person whom the provider or the proxy has authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Person {
+pub struct Person {
     /// The name in the audit log and in job histories.
-    pub(crate) name: Identity,
+    pub name: Identity,
     /// The provider's permanent id for the person, or the value of the proxy's header.
-    pub(crate) subject: String,
+    pub subject: String,
     /// An address that the provider has verified.
-    pub(crate) email: Option<String>,
-    pub(crate) groups: Vec<String>,
+    pub email: Option<String>,
+    pub groups: Vec<String>,
 }
 
 /// Makes any text a valid name.
-pub(crate) fn to_name(text: &str) -> Identity {
+pub fn to_name(text: &str) -> Identity {
     let printable = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c });
     let name: String = printable.take(NAME_CHARS_MAX).collect();
     Identity::new(name).or_else(|_| Identity::new("unnamed")).expect("the substitute is a valid name")
@@ -56,7 +56,7 @@ enum Selector {
 
 impl RoleMap {
     /// Whether a person's email address can affect their role.
-    pub(crate) fn names_emails(&self) -> bool {
+    pub fn names_emails(&self) -> bool {
         self.0.iter().any(|rule| matches!(&rule.who, Selector::User(user) if user.contains('@')))
     }
 

@@ -1,17 +1,17 @@
 //! The options of single sign-on.
 
 use axum::http::HeaderName;
+use raftsman_domain::Millis;
+use raftsman_net::listener::Network;
+use raftsman_net::oidc::Registration;
 use reqwest::Url;
 
 use super::role_map::RoleMap;
-use crate::domain::Millis;
-use crate::net::listener::Network;
-use crate::net::oidc::Registration;
 
 /// The path of the redirect URL below the console's URL.
-pub(crate) const CALLBACK_PATH: &str = "/sso/callback";
+pub const CALLBACK_PATH: &str = "/sso/callback";
 /// The path at which the login page learns how a person can log in.
-pub(crate) const OPTIONS_PATH: &str = "/sso/options";
+pub const OPTIONS_PATH: &str = "/sso/options";
 
 #[derive(Clone, Debug)]
 pub struct SsoOptions {
@@ -54,29 +54,29 @@ pub struct ConsoleUrl(Url);
 
 impl ConsoleUrl {
     /// Returns `None` unless the URL's path ends with [`CALLBACK_PATH`].
-    pub(crate) fn from_redirect_url(url: Url) -> Option<ConsoleUrl> {
+    pub fn from_redirect_url(url: Url) -> Option<ConsoleUrl> {
         url.as_str().ends_with(CALLBACK_PATH).then_some(ConsoleUrl(url))
     }
 
-    pub(crate) fn redirect_url(&self) -> &Url {
+    pub fn redirect_url(&self) -> &Url {
         &self.0
     }
 
     /// Appends a path that starts with a slash.
-    pub(crate) fn join(&self, path: &str) -> String {
+    pub fn join(&self, path: &str) -> String {
         format!("{}{path}", self.0.as_str().strip_suffix(CALLBACK_PATH).unwrap_or_default())
     }
 }
 
 impl SsoOptions {
-    pub(crate) fn oidc(&self) -> Option<&OidcOptions> {
+    pub fn oidc(&self) -> Option<&OidcOptions> {
         match &self.source {
             IdentitySource::Oidc(oidc) => Some(oidc),
             IdentitySource::Proxy(_) => None,
         }
     }
 
-    pub(crate) fn proxy(&self) -> Option<&ProxyOptions> {
+    pub fn proxy(&self) -> Option<&ProxyOptions> {
         match &self.source {
             IdentitySource::Proxy(proxy) => Some(proxy),
             IdentitySource::Oidc(_) => None,

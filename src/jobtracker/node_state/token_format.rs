@@ -3,11 +3,10 @@
 
 use std::fmt;
 
+use raftsman_domain::TokenId;
+use raftsman_net::tls;
+use raftsman_state_machine::schema::token::SecretHash;
 use sha2::{Digest as _, Sha256};
-
-use crate::domain::TokenId;
-use crate::net::tls;
-use crate::state_machine::schema::token::SecretHash;
 
 /// The prefix of every token, which lets secret scanners find tokens in logs and repositories.
 const PREFIX: &str = "rft_";
@@ -84,7 +83,7 @@ mod tests {
         let session = TokenText::generate_for_login_session();
         assert!(session.id.is_login_session());
         assert!(!TokenId::new("ssoabcde").unwrap().is_login_session(), "an API token can have this id");
-        assert_eq!(crate::domain::redact_tokens(&session.reveal()), format!("{session:?}"));
+        assert_eq!(raftsman_domain::redact_tokens(&session.reveal()), format!("{session:?}"));
     }
 
     #[test]

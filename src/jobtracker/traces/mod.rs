@@ -12,15 +12,15 @@ mod settings;
 
 use std::time::Duration;
 
+use raftsman_domain::RunId;
+use raftsman_state_machine::{Command, Rows, StateMachine};
+use raftsman_storage::AppliedEntry;
 use tokio::sync::mpsc;
 
 use super::{JobTracker, LogTailError};
-use crate::domain::RunId;
-use crate::state_machine::{Command, Rows, StateMachine};
-use crate::storage::AppliedEntry;
+use settings::ExporterSettings;
 
 pub use runs::TraceParent;
-use settings::ExporterSettings;
 
 /// After a stop begins, entries that are in flight get this long to be applied and exported.
 const LINGER: Duration = Duration::from_millis(250);
@@ -41,7 +41,7 @@ pub(super) fn start(tracker: &JobTracker) {
             if let Err(error) = follow(&tracker, spans).await
                 && !tracker.stopping().is_cancelled()
             {
-                tracing::warn!(%error, "trace export has stopped");
+                raftsman_log::warn!(%error, "trace export has stopped");
             }
         };
         let flush_timeout = async {
@@ -50,7 +50,7 @@ pub(super) fn start(tracker: &JobTracker) {
         };
         tokio::select! {
             _ = futures_util::future::join(following, send::send(&settings, waiting)) => {}
-            () = flush_timeout => tracing::warn!("stopping before the last spans could be exported"),
+            () = flush_timeout => raftsman_log::warn!("stopping before the last spans could be exported"),
         }
         drop(delays_shutdown);
     });
@@ -107,7 +107,10 @@ impl SpanQueue {
             if self.spans.try_send(span).is_err() {
                 self.dropped += 1;
                 if self.dropped.is_power_of_two() {
-                    tracing::warn!(dropped = self.dropped, "the trace export queue is full; dropping spans");
+                    raftsman_log::warn!(
+                        dropped = self.dropped,
+                        "the trace export queue is full; dropping spans"
+                    );
                 }
             }
         }

@@ -7,12 +7,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use raftsman_domain::{Action, JobSpec, RunId, Schedule, Timestamp};
+use raftsman_state_machine::schema::row::{Attempt, AttemptEnd, FinalState, HistoryRow};
+use raftsman_state_machine::{BaseError, Rows, RunState};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::otlp::{Link, Span, SpanKind, attribute};
-use crate::domain::{Action, JobSpec, RunId, Schedule, Timestamp};
-use crate::state_machine::schema::row::{Attempt, AttemptEnd, FinalState, HistoryRow};
-use crate::state_machine::{BaseError, Rows, RunState};
 
 /// A parsed W3C `traceparent` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -170,13 +170,14 @@ impl Link {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::domain::{
+    use raftsman_domain::{
         Kind, Millis, NodeGroup, RepeatSchedule, Step, StepName, TaskId, TraceContext, Workflow,
     };
-    use crate::state_machine::schema::command::{RaiseLevel, RequestKey, Submit};
-    use crate::state_machine::schema::level::WORKFLOWS;
-    use crate::state_machine::{Command, Effect, EmptyBaseStore, LogEntry, StateMachine};
+    use raftsman_state_machine::schema::command::{RaiseLevel, RequestKey, Submit};
+    use raftsman_state_machine::schema::level::WORKFLOWS;
+    use raftsman_state_machine::{Command, Effect, EmptyBaseStore, LogEntry, StateMachine};
+
+    use super::*;
 
     /// Runs a traced workflow whose only step waits for a second. Returns the runs that ended: the child and the root.
     fn run_workflow(schedule: Schedule) -> (StateMachine, [RunId; 2]) {

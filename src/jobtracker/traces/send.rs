@@ -11,6 +11,8 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use prost::Message as _;
+use raftsman_domain::{Clock as _, SystemClock};
+use raftsman_net::http_client::{self, ProxyPolicy, client};
 use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
 use reqwest::{Client, Response};
 use tokio::sync::mpsc::Receiver;
@@ -18,8 +20,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::otlp::{self, Resource, ResourceSpans, ScopeSpans, Span, Traces, attribute};
 use super::settings::ExporterSettings;
-use crate::domain::{Clock as _, SystemClock};
-use crate::net::http_client::{self, ProxyPolicy, client};
 
 const RETRYABLE_STATUSES: [u16; 4] = [429, 502, 503, 504];
 const BACKOFF_FIRST: Duration = Duration::from_millis(500);
@@ -45,7 +45,7 @@ pub(super) async fn send(settings: &ExporterSettings, mut waiting: Receiver<Span
                 failed += 1;
                 // Log with exponentially decreasing frequency.
                 if failed.is_power_of_two() {
-                    tracing::warn!(
+                    raftsman_log::warn!(
                         error = format!("{error:#}"),
                         spans = count,
                         "trace export failed; dropping spans"

@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
+use raftsman_net::http_client::Trust;
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
-
-use crate::net::http_client::Trust;
 
 /// Returns the value of an environment variable.
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -49,10 +48,14 @@ impl ExporterSettings {
             _ => traces_url(endpoint),
         }?;
         if env.exporter("PROTOCOL", |it| Some(!it.eq_ignore_ascii_case("http/protobuf"))) == Some(true) {
-            tracing::warn!("OTEL_EXPORTER_OTLP_PROTOCOL is ignored: traces are exported as http/protobuf");
+            raftsman_log::warn!(
+                "OTEL_EXPORTER_OTLP_PROTOCOL is ignored: traces are exported as http/protobuf"
+            );
         }
         if env.exporter("CLIENT_CERTIFICATE", |_| Some(())).is_some() {
-            tracing::warn!("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE is ignored: mutual TLS is not supported");
+            raftsman_log::warn!(
+                "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE is ignored: mutual TLS is not supported"
+            );
         }
         let mut resource = BTreeMap::from([
             ("service.name".to_owned(), "raftsman".to_owned()),
@@ -96,7 +99,7 @@ impl Environment<'_> {
     fn parsed<T>(&self, name: &str, parse: fn(&str) -> Option<T>) -> Option<T> {
         let parsed = parse(&self.text(name)?);
         if parsed.is_none() {
-            tracing::warn!(variable = name, "ignoring an invalid environment variable");
+            raftsman_log::warn!(variable = name, "ignoring an invalid environment variable");
         }
         parsed
     }

@@ -7,8 +7,8 @@
 //! Redirects are not followed. Following one would turn a POST into a GET without a body, and could mistake a
 //! login page for a success.
 
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "test-support"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
@@ -19,12 +19,13 @@ use reqwest::redirect::Policy;
 use reqwest::{ClientBuilder, Url};
 use rustls::{ClientConfig, RootCertStore};
 
-pub(crate) use crate::net::tls::Trust;
-use crate::net::tls::{provider, roots};
+use crate::tls::{provider, roots};
+
+pub use crate::tls::Trust;
 
 /// Whether a request may go through a proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ProxyPolicy {
+pub enum ProxyPolicy {
     Never,
     /// Follows `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`, except for requests to the local
     /// host.
@@ -35,7 +36,7 @@ pub(crate) enum ProxyPolicy {
 ///
 /// # Errors
 /// Fails if the root certificates cannot be read or there are none.
-pub(crate) fn client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::Result<ClientBuilder> {
+pub fn client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::Result<ClientBuilder> {
     // Plain HTTP needs no root certificates, and must also work on a system that has none.
     let roots = if url.scheme() == "https" { roots(trust)? } else { RootCertStore::empty() };
     let tls = ClientConfig::builder_with_provider(provider())
@@ -55,10 +56,7 @@ pub(crate) fn client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::
 
 /// Reads a body until it ends or exceeds `bytes_max`. A longer result means that the body is incomplete.
 #[cfg(feature = "server")]
-pub(crate) async fn read_limited(
-    response: &mut reqwest::Response,
-    bytes_max: usize,
-) -> reqwest::Result<Vec<u8>> {
+pub async fn read_limited(response: &mut reqwest::Response, bytes_max: usize) -> reqwest::Result<Vec<u8>> {
     let mut body = Vec::new();
     while body.len() <= bytes_max
         && let Some(chunk) = response.chunk().await?

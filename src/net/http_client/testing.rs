@@ -13,17 +13,17 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 /// Returns the file of the CA that signed the server's certificate.
-pub(crate) fn ca_file() -> PathBuf {
+pub fn ca_file() -> PathBuf {
     testdata("ca.pem")
 }
 
-pub(crate) fn testdata(name: &str) -> PathBuf {
-    [env!("CARGO_MANIFEST_DIR"), "src/net/http_client/testdata", name].iter().collect()
+pub fn testdata(name: &str) -> PathBuf {
+    [env!("CARGO_MANIFEST_DIR"), "http_client/testdata", name].iter().collect()
 }
 
 /// Serves one request with status 200 and the body `ok`. The thread returns whether a request arrived after
 /// the handshake.
-pub(crate) fn https_service() -> (SocketAddr, JoinHandle<bool>) {
+pub fn https_service() -> (SocketAddr, JoinHandle<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("the listener is bound");
     let certificate =

@@ -26,7 +26,7 @@ const BYTES_PER_SECOND_MIN: u32 = 1024;
 #[error(
     "the request body stalled, or was slower than {BYTES_PER_SECOND_MIN} bytes/s, for {0:?}; send it again"
 )]
-pub(crate) struct BodyTimeout(Duration);
+pub struct BodyTimeout(Duration);
 
 /// Runs a request with a timeout on its body. While the handler waits for data, `on_wait` receives the time
 /// since which the body has been behind the minimum rate. The callback is dropped when the body ends.
@@ -34,7 +34,7 @@ pub(crate) struct BodyTimeout(Duration);
 ///
 /// # Errors
 /// Fails if the body timed out. The handler's own response is then discarded.
-pub(crate) async fn run_with_body_timeout<F: Future<Output = Response>>(
+pub async fn run_with_body_timeout<F: Future<Output = Response>>(
     request: Request,
     next: impl FnOnce(Request) -> F,
     timeout: Duration,

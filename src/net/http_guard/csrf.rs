@@ -20,7 +20,7 @@ const DESTINATION: &str = "sec-fetch-dest";
 
 /// The access that a request has, based on its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OriginAccess {
+pub enum OriginAccess {
     /// The request comes from a client other than a browser, or from a same-origin page.
     ReadWrite,
     /// The request must not change anything. Another site may have made the browser send it, but cannot read

@@ -7,7 +7,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use axum::body::{Body, BodyDataStream, Bytes};
+#[cfg(feature = "server")]
+use axum::body::Body;
+use axum::body::{BodyDataStream, Bytes};
 use axum::extract::Request;
 use axum::http::Version;
 use axum::http::header::EXPECT;
@@ -19,7 +21,7 @@ const DRAIN_BYTES_MAX: usize = 128 << 20;
 
 /// Makes a request drain its unread body for at most `timeout`. Reading the body does not time out.
 #[cfg(feature = "server")]
-pub(crate) fn drain_when_dropped(request: Request, timeout: Duration) -> Request {
+pub fn drain_when_dropped(request: Request, timeout: Duration) -> Request {
     if request.version() >= Version::HTTP_2 {
         return request;
     }

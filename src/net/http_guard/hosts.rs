@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// The host names that are allowed in addition to IP addresses and `localhost`.
 #[derive(Clone, Debug)]
-pub(crate) struct AllowedHosts {
+pub struct AllowedHosts {
     /// The server's own names.
     own: BTreeSet<String>,
     /// The names that the operator configured. Pages from these hosts may also reach the server under another
@@ -21,7 +21,7 @@ pub(crate) struct AllowedHosts {
 impl AllowedHosts {
     /// Creates the allowlist. Each name may include a port. `setting` is the setting that adds names, for
     /// error messages.
-    pub(crate) fn new<'a>(
+    pub fn new<'a>(
         own: impl IntoIterator<Item = &'a str>,
         configured: impl IntoIterator<Item = &'a str>,
         setting: &'static str,

@@ -19,15 +19,15 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 
-pub(crate) use body::run_with_body_timeout;
-pub(crate) use csrf::OriginAccess;
+pub use body::run_with_body_timeout;
+pub use csrf::OriginAccess;
 #[cfg(feature = "server")]
-pub(crate) use drain::drain_when_dropped;
-pub(crate) use hosts::AllowedHosts;
+pub use drain::drain_when_dropped;
+pub use hosts::AllowedHosts;
 
 /// Puts all current routes of `router`, including its fallback, behind the origin check. Handlers receive the
 /// request's [`OriginAccess`] as an extension.
-pub(crate) fn guarded(router: Router, hosts: AllowedHosts) -> Router {
+pub fn guarded(router: Router, hosts: AllowedHosts) -> Router {
     let check = |State(hosts): State<Arc<AllowedHosts>>, request: Request, next: Next| async move {
         guard(&hosts, request, |request| next.run(request)).await
     };
@@ -35,7 +35,7 @@ pub(crate) fn guarded(router: Router, hosts: AllowedHosts) -> Router {
 }
 
 /// Applies the origin check of [`guarded`] to one request.
-pub(crate) async fn guard<F: Future<Output = Response>>(
+pub async fn guard<F: Future<Output = Response>>(
     hosts: &AllowedHosts,
     mut request: Request,
     next: impl FnOnce(Request) -> F,
@@ -46,7 +46,7 @@ pub(crate) async fn guard<F: Future<Output = Response>>(
             next(request).await
         }
         Err(rejection) => {
-            tracing::debug!(path = request.uri().path(), refused = %rejection, "rejected a browser request");
+            raftsman_log::debug!(path = request.uri().path(), refused = %rejection, "rejected a browser request");
             forbidden(&rejection.to_string())
         }
     }
@@ -54,7 +54,7 @@ pub(crate) async fn guard<F: Future<Output = Response>>(
 
 /// Returns whether a proxy forwarded the request. Its connection then has the proxy's address, so it is never
 /// trusted as local.
-pub(crate) fn is_forwarded(headers: &HeaderMap) -> bool {
+pub fn is_forwarded(headers: &HeaderMap) -> bool {
     headers.keys().any(|name| {
         ["forwarded", "via", "x-real-ip"].contains(&name.as_str())
             || name.as_str().starts_with("x-forwarded-")
@@ -67,7 +67,7 @@ fn forbidden(reason: &str) -> Response {
 
 /// The response to a read-only request that tried to change something.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReadOnlyRejection;
+pub struct ReadOnlyRejection;
 
 impl IntoResponse for ReadOnlyRejection {
     fn into_response(self) -> Response {
@@ -83,7 +83,7 @@ impl OriginAccess {
     ///
     /// # Errors
     /// Returns the rejection response if the request is read-only.
-    pub(crate) fn require_write(self) -> Result<(), ReadOnlyRejection> {
+    pub fn require_write(self) -> Result<(), ReadOnlyRejection> {
         match self {
             OriginAccess::ReadWrite => Ok(()),
             OriginAccess::ReadOnly => Err(ReadOnlyRejection),

@@ -14,7 +14,7 @@ use tokio::time::Sleep;
 use tonic::transport::server::Connected;
 
 use super::limiter::{Activity, ConnectionPermit, UploadGuard};
-use crate::net::tls::Incoming;
+use crate::tls::Incoming;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const END_OF_HEAD: &[u8] = b"\r\n\r\n";

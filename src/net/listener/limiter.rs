@@ -214,7 +214,7 @@ impl ConnectionLimiter {
         let victim = longest.and_then(|(_, number)| open.activities.remove(&number));
         if open.warned.is_none_or(|warned| now.duration_since(warned) >= WARN_INTERVAL) {
             open.warned = Some(now);
-            tracing::warn!(
+            raftsman_log::warn!(
                 of = self.0.clients,
                 most = self.0.max,
                 "connection limit reached; evicting idle connections while new ones wait"

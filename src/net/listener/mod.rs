@@ -18,12 +18,12 @@ use futures_util::Stream;
 use futures_util::stream::unfold;
 use tokio::net::{TcpListener, TcpStream};
 
+use crate::tls::Port;
+
 pub use connection::{Connection, ConnectionInfo};
 pub use limiter::{ConnectionLimiter, UploadGuard};
 pub use proxies::{Network, client_address};
 pub use request_tracking::TrackedService;
-
-use crate::net::tls::Port;
 
 /// How long the listener waits after the system lacked the resources to accept a connection.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -43,7 +43,7 @@ pub fn accept(
         // tonic does not set TCP_NODELAY on listeners that it did not bind, which would add 43 ms to each
         // small response.
         if let Err(error) = tcp.set_nodelay(true) {
-            tracing::debug!(%error, "cannot set TCP_NODELAY; the connection is already closed");
+            raftsman_log::debug!(%error, "cannot set TCP_NODELAY; the connection is already closed");
         }
         let incoming = port.incoming(tcp, from);
         Some((Ok(Connection::new(incoming, from, permit, head_timeout)), (listener, port, limiter)))
@@ -58,7 +58,7 @@ async fn next(listener: &TcpListener) -> (TcpStream, SocketAddr) {
             Err(error) if is_connection_error(&error) => {}
             Err(error) => {
                 if !warned {
-                    tracing::warn!(%error, "cannot accept connections; see open_files in `raftsman help alarms`");
+                    raftsman_log::warn!(%error, "cannot accept connections; see open_files in `raftsman help alarms`");
                     warned = true;
                 }
                 tokio::time::sleep(ACCEPT_BACKOFF).await;

@@ -1,17 +1,17 @@
 //! Finds the client's address behind trusted reverse proxies.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
+use ipnet::{IpNet, Ipv6Net};
 use tonic::codegen::http::HeaderMap;
 
-/// One address, or a range in CIDR notation.
+/// One address, or a range in CIDR notation. IPv4 is mapped to IPv6, so both forms of an address match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Network {
-    /// The address as IPv6. IPv4 addresses are mapped.
-    address: u128,
-    host_bits: u32,
-}
+pub struct Network(Ipv6Net);
+
+/// The length of the prefix `::ffff:0:0/96`, which holds the IPv4-mapped addresses.
+const MAPPED_PREFIX_BITS: u8 = 96;
 
 impl FromStr for Network {
     type Err = String;
@@ -19,25 +19,35 @@ impl FromStr for Network {
     fn from_str(text: &str) -> Result<Network, String> {
         let invalid =
             || format!("has {text:?}; expected IP addresses or CIDR ranges, such as 127.0.0.1 or 10.0.0.0/8");
+        // The parser of `ipnet` is not used, because it accepts ambiguous addresses such as 010.0.0.0.
         let (address, prefix) =
             text.split_once('/').map_or((text, None), |(left, right)| (left, Some(right)));
         let address: IpAddr = address.parse().map_err(|_| invalid())?;
-        let width: u32 = if address.is_ipv4() { 32 } else { 128 };
-        let prefix = prefix.map_or(Ok(width), str::parse).map_err(|_| invalid())?;
-        Ok(Network { address: bits(address), host_bits: width.checked_sub(prefix).ok_or_else(invalid)? })
+        let network = match prefix {
+            Some(prefix) => {
+                IpNet::new(address, prefix.parse().map_err(|_| invalid())?).map_err(|_| invalid())?
+            }
+            None => IpNet::from(address),
+        };
+        Ok(Network(match network {
+            IpNet::V4(network) => {
+                Ipv6Net::new_assert(to_ipv6(address), MAPPED_PREFIX_BITS + network.prefix_len())
+            }
+            IpNet::V6(network) => network,
+        }))
     }
 }
 
 impl Network {
-    pub(crate) fn contains(self, address: IpAddr) -> bool {
-        (self.address ^ bits(address)).checked_shr(self.host_bits).unwrap_or(0) == 0
+    pub fn contains(self, address: IpAddr) -> bool {
+        self.0.contains(&to_ipv6(address))
     }
 }
 
-fn bits(address: IpAddr) -> u128 {
+fn to_ipv6(address: IpAddr) -> Ipv6Addr {
     match address {
-        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(address) => address.to_bits(),
+        IpAddr::V4(address) => address.to_ipv6_mapped(),
+        IpAddr::V6(address) => address,
     }
 }
 
@@ -85,8 +95,23 @@ mod tests {
     }
 
     #[test]
+    fn networks_ignore_host_bits_and_match_both_forms_of_an_ipv4_address() {
+        for (network, address, expected) in [
+            ("10.1.2.3/8", "10.0.0.0", true),
+            ("10.1.2.3/8", "11.0.0.0", false),
+            ("10.0.0.0/008", "::ffff:10.255.255.255", true),
+            ("::ffff:10.0.0.0/104", "10.0.0.1", true),
+            ("::/0", "192.0.2.1", true),
+            ("0.0.0.0/0", "2001:db8::1", false),
+        ] {
+            let is_contained = network.parse::<Network>().unwrap().contains(address.parse().unwrap());
+            assert_eq!(is_contained, expected, "{address} in {network}");
+        }
+    }
+
+    #[test]
     fn invalid_networks_are_rejected() {
-        for invalid in ["", "localhost", "10.0.0.0/33", "10.0.0.0/", "::/129"] {
+        for invalid in ["", "localhost", "10.0.0.0/33", "10.0.0.0/", "::/129", "010.0.0.0/8"] {
             assert!(invalid.parse::<Network>().is_err(), "{invalid}");
         }
         assert!("::/0".parse::<Network>().unwrap().contains("2001:db8::1".parse().unwrap()));

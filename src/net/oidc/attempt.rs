@@ -4,29 +4,30 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use sha2::{Digest as _, Sha256};
 
-use crate::net::tls;
+use crate::tls;
 
 /// One login, from the redirect to the provider until the callback.
-pub(crate) struct Attempt {
+#[expect(missing_debug_implementations, reason = "it holds only a secret")]
+pub struct Attempt {
     secret: [u8; 32],
 }
 
 impl Attempt {
-    pub(crate) fn begin() -> Attempt {
+    pub fn begin() -> Attempt {
         Attempt { secret: tls::random() }
     }
 
     /// The inverse of [`Attempt::reveal`].
-    pub(crate) fn resume(secret: &str) -> Option<Attempt> {
+    pub fn resume(secret: &str) -> Option<Attempt> {
         Some(Attempt { secret: URL_SAFE_NO_PAD.decode(secret).ok()?.try_into().ok()? })
     }
 
-    pub(crate) fn reveal(&self) -> String {
+    pub fn reveal(&self) -> String {
         URL_SAFE_NO_PAD.encode(self.secret)
     }
 
     /// Binds the callback to the browser that began the login.
-    pub(crate) fn state(&self) -> String {
+    pub fn state(&self) -> String {
         self.derive("state")
     }
 

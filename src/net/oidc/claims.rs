@@ -4,12 +4,12 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 #[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Claims(Map<String, Value>);
+pub struct Claims(Map<String, Value>);
 
 impl Claims {
     /// Returns a claim that is non-empty text. An `email` counts only if the provider has verified it, because
     /// many providers let a person enter any address.
-    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+    pub fn text(&self, name: &str) -> Option<&str> {
         // Amazon Cognito sends the flag as a string.
         let is_verified = || self.get("email_verified").is_some_and(|flag| flag == true || flag == "true");
         let text = self.get(name)?.as_str().filter(|text| !text.trim().is_empty());
@@ -17,7 +17,7 @@ impl Claims {
     }
 
     /// Returns a claim that is a list of strings or a single string.
-    pub(crate) fn list(&self, name: &str) -> Option<Vec<String>> {
+    pub fn list(&self, name: &str) -> Option<Vec<String>> {
         match self.get(name)?.as_array() {
             Some(items) => Some(items.iter().filter_map(Value::as_str).map(str::to_owned).collect()),
             None => self.text(name).map(|text| vec![text.to_owned()]),
@@ -25,7 +25,7 @@ impl Claims {
     }
 
     /// Whether the provider left the claim out because it is too large. Microsoft Entra does so for groups.
-    pub(crate) fn is_omitted(&self, name: &str) -> bool {
+    pub fn is_omitted(&self, name: &str) -> bool {
         let is_elsewhere = self.0.get("_claim_names").is_some_and(|names| names.get(name).is_some());
         !self.0.contains_key(name) && (is_elsewhere || (name == "groups" && self.0.contains_key("hasgroups")))
     }

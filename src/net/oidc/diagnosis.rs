@@ -21,14 +21,14 @@ const NOT_LOGGED_IN: [&str; 4] =
 
 /// The result of one check.
 #[derive(Clone, Debug)]
-pub(crate) struct Finding {
-    pub(crate) check: &'static str,
+pub struct Finding {
+    pub check: &'static str,
     /// What was found if the check passed.
-    pub(crate) result: Result<String, OidcError>,
+    pub result: Result<String, OidcError>,
 }
 
 /// Runs all checks. Each redirect URL comes with a URL on the same console, whose response mentions the redirect URL.
-pub(crate) async fn diagnose(registration: &Registration, consoles: &[(String, Url)]) -> Vec<Finding> {
+pub async fn diagnose(registration: &Registration, consoles: &[(String, Url)]) -> Vec<Finding> {
     let metadata = match discovery::discover(registration).await {
         Ok(metadata) => metadata,
         Err(error) => return vec![Finding { check: "issuer", result: Err(error) }],

@@ -6,14 +6,14 @@ const QUOTE_CHARS_MAX: usize = 300;
 /// What failed, and what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}; {fix}")]
-pub(crate) struct OidcError {
-    pub(crate) cause: Cause,
-    pub(crate) problem: String,
-    pub(crate) fix: String,
+pub struct OidcError {
+    pub cause: Cause,
+    pub problem: String,
+    pub fix: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub enum Cause {
     /// The provider is unreachable, or its settings and ours do not fit together.
     Provider,
     /// This login is invalid.

@@ -7,7 +7,7 @@ use reqwest::{Method, RequestBuilder, StatusCode, Url};
 use serde::de::DeserializeOwned;
 
 use super::{OidcError, Registration};
-use crate::net::http_client::{self, ProxyPolicy, Trust};
+use crate::http_client::{self, ProxyPolicy, Trust};
 
 /// A person waits for up to four requests in a row, and proxies commonly give up after a minute.
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Whether secrets may be sent to `url`: it uses TLS, or it is on this host.
-pub(crate) fn is_protected(url: &Url) -> bool {
+pub fn is_protected(url: &Url) -> bool {
     url.scheme() == "https" || (url.scheme() == "http" && http_client::is_localhost(url))
 }
 

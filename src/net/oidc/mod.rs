@@ -15,15 +15,15 @@ mod signature;
 
 use std::path::PathBuf;
 
-pub(crate) use attempt::Attempt;
-pub(crate) use claims::Claims;
-pub(crate) use diagnosis::{Finding, diagnose};
-pub(crate) use error::{Cause, OidcError};
-pub(crate) use http::is_protected;
-pub(crate) use provider::{AuthorizationResponse, Prompt, Provider};
+pub use attempt::Attempt;
+pub use claims::Claims;
+pub use diagnosis::{Finding, diagnose};
+pub use error::{Cause, OidcError};
+pub use http::is_protected;
+pub use provider::{AuthorizationResponse, Prompt, Provider};
 
 /// The path of the discovery document below the issuer.
-pub(crate) const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
+pub const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 /// Google deviates from the specification in its `iss` claim and its values for `prompt`.
 const GOOGLE_ISSUER: &str = "https://accounts.google.com";
 

@@ -21,7 +21,7 @@ const FAILURE_TTL: Duration = Duration::from_secs(1);
 const SECRET_FIX: &str = "check sso.client_id and sso.client_secret_file, and whether the secret has expired";
 
 #[derive(Debug)]
-pub(crate) struct Provider {
+pub struct Provider {
     registration: Registration,
     cached: Mutex<Option<CachedDiscovery>>,
 }
@@ -34,7 +34,7 @@ struct CachedDiscovery {
 
 /// Whether the provider interacts with the person.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Prompt {
+pub enum Prompt {
     IfNeeded,
     /// The provider does not reuse its own session, so that a different person can log in.
     Always,
@@ -43,11 +43,11 @@ pub(crate) enum Prompt {
 
 /// The parameters with which the provider redirects the browser to the callback.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct AuthorizationResponse<'a> {
-    pub(crate) code: Option<&'a str>,
-    pub(crate) issuer: Option<&'a str>,
-    pub(crate) error: Option<&'a str>,
-    pub(crate) error_description: Option<&'a str>,
+pub struct AuthorizationResponse<'a> {
+    pub code: Option<&'a str>,
+    pub issuer: Option<&'a str>,
+    pub error: Option<&'a str>,
+    pub error_description: Option<&'a str>,
 }
 
 #[derive(Deserialize)]
@@ -63,12 +63,12 @@ struct TokenError {
 }
 
 impl Provider {
-    pub(crate) fn new(registration: Registration) -> Provider {
+    pub fn new(registration: Registration) -> Provider {
         Provider { registration, cached: Mutex::default() }
     }
 
     /// Returns the URL at which the person logs in.
-    pub(crate) async fn begin(
+    pub async fn begin(
         &self,
         attempt: &Attempt,
         redirect_url: &str,
@@ -79,7 +79,7 @@ impl Provider {
 
     /// Redeems the code and returns the validated claims. The caller must have checked the state. UserInfo is read
     /// only if the claims of the ID token are not `sufficient`.
-    pub(crate) async fn finish(
+    pub async fn finish(
         &self,
         attempt: &Attempt,
         redirect_url: &str,
@@ -121,7 +121,9 @@ impl Provider {
             Ok(more) if more.text("sub") == claims.text("sub") => claims.complete_with(more),
             Ok(_) => return Err(OidcError::login("UserInfo describes another person", "check the provider")),
             // Missing claims can only reduce a person's access, and the ID token may be enough for a role.
-            Err(error) => tracing::warn!(%error, "cannot read UserInfo; the login uses only the ID token"),
+            Err(error) => {
+                raftsman_log::warn!(%error, "cannot read UserInfo; the login uses only the ID token")
+            }
         }
         Ok(())
     }

@@ -24,14 +24,14 @@ const NAME: &str = "Raftsman authority";
 
 /// The paths of a certificate and its private key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct CertificatePaths {
-    pub(crate) cert: PathBuf,
-    pub(crate) key: PathBuf,
+pub struct CertificatePaths {
+    pub cert: PathBuf,
+    pub key: PathBuf,
 }
 
 impl CertificatePaths {
     /// Returns the paths `NAME.pem` and `NAME-key.pem` in `directory`.
-    pub(crate) fn named(directory: &Path, name: &str) -> CertificatePaths {
+    pub fn named(directory: &Path, name: &str) -> CertificatePaths {
         CertificatePaths {
             cert: directory.join(format!("{name}.pem")),
             key: directory.join(format!("{name}-key.pem")),
@@ -88,7 +88,7 @@ fn common_name(name: &str) -> DistinguishedName {
 ///
 /// # Errors
 /// Fails if one of the files already exists or cannot be written.
-pub(crate) fn create(to: &CertificatePaths, days: u32) -> anyhow::Result<()> {
+pub fn create(to: &CertificatePaths, days: u32) -> anyhow::Result<()> {
     let mut params = ca_params();
     set_validity(&mut params, days)?;
     let key = KeyPair::generate()?;
@@ -99,7 +99,7 @@ pub(crate) fn create(to: &CertificatePaths, days: u32) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// Fails if the CA cannot be read, a name is invalid, or one of the files already exists.
-pub(crate) fn sign(
+pub fn sign(
     signer: &CertificatePaths,
     to: &CertificatePaths,
     names: &[String],

@@ -28,11 +28,11 @@ pub(crate) type Outgoing = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 /// help.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct ConnectionSecurityError(String);
+pub struct ConnectionSecurityError(String);
 
 /// Opens outgoing connections. Clones share their state.
 #[derive(Clone, Debug)]
-pub(crate) struct Dialer(Arc<DialerConfig>);
+pub struct Dialer(Arc<DialerConfig>);
 
 #[derive(Debug)]
 struct DialerConfig {
@@ -47,7 +47,7 @@ struct DialerConfig {
 
 impl Dialer {
     #[cfg(any(test, feature = "node"))]
-    pub(crate) fn plain() -> Dialer {
+    pub fn plain() -> Dialer {
         Dialer(Arc::new(DialerConfig {
             tls: None,
             falls_back: true,
@@ -60,7 +60,7 @@ impl Dialer {
     ///
     /// # Errors
     /// Fails if the files cannot be loaded.
-    pub(crate) fn of(mode: Mode, files: &Files, secret: bool) -> Result<Dialer, TlsError> {
+    pub fn of(mode: Mode, files: &Files, secret: bool) -> Result<Dialer, TlsError> {
         Dialer::with(mode, secret, || Reloadable::new(files.clone(), config))
     }
 
@@ -70,13 +70,13 @@ impl Dialer {
     /// # Errors
     /// Fails if the files cannot be loaded.
     #[cfg(feature = "server")]
-    pub(crate) fn for_peers(mode: Mode, files: &Files) -> Result<Dialer, TlsError> {
+    pub fn for_peers(mode: Mode, files: &Files) -> Result<Dialer, TlsError> {
         Dialer::with(mode, false, || Reloadable::verified(files.clone(), config, super::verify::as_client))
     }
 
     /// Returns the certificate in use, or `None` if the dialer connects in plain text.
     #[cfg(feature = "server")]
-    pub(crate) fn certificate(&self) -> Option<super::ActiveCertificate> {
+    pub fn certificate(&self) -> Option<super::ActiveCertificate> {
         self.0.tls.as_ref().map(Reloadable::in_use)
     }
 
@@ -101,7 +101,7 @@ impl Dialer {
     ///
     /// # Errors
     /// Fails if the lookup fails or times out.
-    pub(crate) async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
+    pub async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
         self.0.resolver.resolve(address).await
     }
 
@@ -110,7 +110,7 @@ impl Dialer {
     ///
     /// # Errors
     /// Fails if the connection cannot be established or does not meet the security requirements.
-    pub(crate) async fn connect(&self, address: &str, within: Duration) -> io::Result<Outgoing> {
+    pub async fn connect(&self, address: &str, within: Duration) -> io::Result<Outgoing> {
         let resolved = self.resolve(address).await?;
         tokio::time::timeout(within, self.handshake(address, &resolved)).await.unwrap_or_else(|_| {
             let problem = format!("{address} did not accept a connection within {within:?}");
@@ -188,11 +188,11 @@ fn config(files: &Files) -> Result<ClientConfig, TlsError> {
 
 /// Adapts a dialer and an address to tonic's connector interface.
 #[derive(Clone, Debug)]
-pub(crate) struct Connector {
-    pub(crate) dialer: Dialer,
-    pub(crate) address: Arc<str>,
+pub struct Connector {
+    pub dialer: Dialer,
+    pub address: Arc<str>,
     /// See [`Dialer::connect`]. tonic's own connect timeout would include the DNS lookup.
-    pub(crate) within: Duration,
+    pub within: Duration,
 }
 
 impl Service<Uri> for Connector {

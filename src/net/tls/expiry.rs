@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use raftsman_domain::{Clock as _, SystemClock};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
 #[cfg(feature = "server")]
 use super::ActiveCertificate;
 use super::{TlsError, Trust, provider, roots};
-use crate::domain::{Clock as _, SystemClock};
 
 const SECONDS_PER_DAY: u64 = 24 * 3600;
 /// The longest lifetime that is reported. Longer lifetimes need no monitoring.
@@ -18,13 +18,13 @@ const DAYS_MAX: u32 = 19_999;
 impl ActiveCertificate {
     /// Returns for how many days the certificate stays valid for clients that trust the same CAs, or 0 if it
     /// is not valid now.
-    pub(crate) fn days_left(&self) -> Option<u32> {
+    pub fn days_left(&self) -> Option<u32> {
         let (leaf, intermediates) = self.chain.split_first()?;
         Some(days_valid(leaf, intermediates, &self.trust).ok()?.unwrap_or(0))
     }
 
     /// Whether the certificate is rejected because no trusted CA issued it.
-    pub(crate) fn has_unknown_issuer(&self) -> bool {
+    pub fn has_unknown_issuer(&self) -> bool {
         let (Some((own, intermediates)), Ok(roots)) = (self.chain.split_first(), roots(&self.trust)) else {
             return false;
         };

@@ -98,11 +98,11 @@ type Make<T> = Box<dyn Fn(&Files) -> Result<T, TlsError> + Send + Sync>;
 /// The certificate that a port or a dialer uses now, which may be older than the files.
 #[derive(Clone, Debug)]
 #[cfg(feature = "server")]
-pub(crate) struct ActiveCertificate {
+pub struct ActiveCertificate {
     pub(super) chain: Vec<CertificateDer<'static>>,
     pub(super) trust: Trust,
     /// Why the current files cannot be used, or why peers would reject them.
-    pub(crate) problem: Option<String>,
+    pub problem: Option<String>,
 }
 
 /// A value that is built from TLS files and rebuilt when they change. While the files are inconsistent, as
@@ -193,7 +193,7 @@ impl<T> Reloadable<T> {
         let problem = match LoadedFiles::load(&self.files, &self.make, &self.verify) {
             Ok(loaded) if loaded.is_verified || !current.is_verified => {
                 if loaded.stamps != current.stamps || loaded.is_verified {
-                    tracing::info!(files = ?self.files, problem = loaded.problem, "reloaded the TLS files");
+                    raftsman_log::info!(files = ?self.files, problem = loaded.problem, "reloaded the TLS files");
                 }
                 *current = loaded;
                 return;
@@ -202,7 +202,7 @@ impl<T> Reloadable<T> {
             Err(error) => Some(error.to_string()),
         };
         if problem != current.problem {
-            tracing::warn!(
+            raftsman_log::warn!(
                 error = problem,
                 "cannot load the new TLS files; the previous certificate stays in use"
             );

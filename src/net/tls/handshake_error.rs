@@ -13,7 +13,7 @@ pub(super) fn is_not_tls(error: &io::Error) -> bool {
 /// Returns whether a connection ended because the other side rejected our certificate. In TLS 1.3, the alert
 /// arrives with the first response after the handshake, and the HTTP/2 layer preserves only its text.
 #[cfg(feature = "node")]
-pub(crate) fn is_certificate_rejected(error: &(dyn std::error::Error + 'static)) -> bool {
+pub fn is_certificate_rejected(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut chain = std::iter::successors(Some(error), |error| error.source());
     chain.any(|error| error.to_string().starts_with("received fatal alert: "))
 }

@@ -6,7 +6,7 @@
 //! in `http_client`.
 
 #[cfg(feature = "cli")]
-pub(crate) mod ca;
+pub mod ca;
 mod dial;
 #[cfg(feature = "cli")]
 mod expiry;
@@ -15,27 +15,30 @@ mod handshake_error;
 mod names;
 mod port;
 mod resolver;
+#[cfg(any(test, feature = "test-support"))]
+pub mod testing;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 mod trust;
 #[cfg(feature = "server")]
 mod verify;
 
-pub(crate) use dial::{ConnectionSecurityError, Connector, Dialer};
 #[cfg(feature = "cli")]
 use expiry::days_valid;
+
+pub use dial::{ConnectionSecurityError, Connector, Dialer};
 #[cfg(feature = "server")]
-pub(crate) use files::ActiveCertificate;
+pub use files::ActiveCertificate;
 pub use files::{Files, TlsError};
 #[cfg(feature = "node")]
-pub(crate) use handshake_error::is_certificate_rejected;
+pub use handshake_error::is_certificate_rejected;
 pub use names::Names;
 pub use port::{Incoming, Port};
 #[cfg(feature = "server")]
-pub(crate) use trust::random;
-pub(crate) use trust::{Trust, provider, roots};
+pub use trust::random;
+pub use trust::{Trust, provider, roots};
 #[cfg(feature = "server")]
-pub(crate) use verify::client_auth as verify_client_auth;
+pub use verify::client_auth as verify_client_auth;
 
 /// Whether connections are encrypted. The intermediate modes allow TLS to be enabled with rolling restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

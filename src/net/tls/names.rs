@@ -64,10 +64,7 @@ impl Names {
 
     /// Sets where [`Names::and_members`] gets the current peer addresses.
     #[cfg(feature = "server")]
-    pub(crate) fn with_member_source(
-        self,
-        addresses: impl Fn() -> Vec<String> + Send + Sync + 'static,
-    ) -> Names {
+    pub fn with_member_source(self, addresses: impl Fn() -> Vec<String> + Send + Sync + 'static) -> Names {
         match self.members {
             Members::Excluded => self,
             Members::Wanted | Members::From(_) => {
@@ -165,7 +162,7 @@ impl ClientCertVerifier for PeerVerifier {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::tls::tests::certificate;
+    use crate::tls::tests::certificate;
 
     #[test]
     fn a_certificate_is_known_by_any_of_its_names() {

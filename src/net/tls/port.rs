@@ -22,7 +22,7 @@ use super::files::Reloadable;
 use super::handshake_error::describe;
 use super::names::PeerVerifier;
 use super::{Files, Mode, Names, TlsError, Trust, provider, roots};
-use crate::net::rejection_log::{self, RejectionLog};
+use crate::rejection_log::{self, RejectionLog};
 
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
@@ -94,7 +94,7 @@ impl Port {
     /// # Errors
     /// Fails if the files cannot be loaded.
     #[cfg(feature = "server")]
-    pub(crate) fn for_peers_at(
+    pub fn for_peers_at(
         address: Option<String>,
         mode: Mode,
         files: &Files,
@@ -108,7 +108,7 @@ impl Port {
 
     /// Returns the certificate in use, or `None` if the port accepts only plain text.
     #[cfg(feature = "server")]
-    pub(crate) fn certificate(&self) -> Option<super::ActiveCertificate> {
+    pub fn certificate(&self) -> Option<super::ActiveCertificate> {
         self.0.as_ref().map(|tls| tls.config.in_use())
     }
 
@@ -267,7 +267,7 @@ fn send_rejection(tcp: &TcpStream, response: &[u8]) {
     let mut sent = [0; 4096];
     while tcp.try_read(&mut sent).is_ok_and(|read| read > 0) {}
     if let Err(error) = tcp.try_write(response) {
-        tracing::debug!(%error, "cannot send the rejection; the connection is already closed");
+        raftsman_log::debug!(%error, "cannot send the rejection; the connection is already closed");
     }
 }
 

@@ -5,38 +5,14 @@ use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio_util::either::Either;
 
 use super::ca::{self, CertificatePaths};
+use super::testing::TestCa;
 use super::*;
-use crate::net::rejection_log::RejectionLog;
-
-/// A temporary CA and the certificates that it has issued.
-pub(crate) struct TestCa(TempDir);
-
-impl TestCa {
-    pub(crate) fn new() -> TestCa {
-        let directory = tempfile::tempdir().expect("a directory");
-        ca::create(&CertificatePaths::named(directory.path(), "ca"), 30).expect("the CA can be created");
-        TestCa(directory)
-    }
-
-    /// Issues a certificate for these names and returns its files.
-    pub(crate) fn files(&self, names: &[&str]) -> Files {
-        let to = CertificatePaths::named(self.0.path(), &names[0].replace(':', "-"));
-        let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        ca::sign(&CertificatePaths::named(self.0.path(), "ca"), &to, &names, 10).expect("a certificate");
-        Files { ca: Some(self.0.path().join("ca.pem")), cert: Some(to.cert), key: Some(to.key) }
-    }
-
-    /// Returns the files for a side that trusts this CA and has no certificate.
-    pub(crate) fn trusted(&self) -> Files {
-        Files { ca: Some(self.0.path().join("ca.pem")), ..Files::default() }
-    }
-}
+use crate::rejection_log::RejectionLog;
 
 pub(super) fn certificate(names: &[&str]) -> CertificateDer<'static> {
     let test_ca = TestCa::new();

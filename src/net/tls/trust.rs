@@ -12,7 +12,7 @@ use super::TlsError;
 
 /// The source of the trusted root certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Trust {
+pub enum Trust {
     /// The certificates that this system trusts, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
     System,
     /// The certificates of a PEM file, and no others.
@@ -22,13 +22,13 @@ pub(crate) enum Trust {
     SystemAndFile(PathBuf),
 }
 
-pub(crate) fn provider() -> Arc<CryptoProvider> {
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
 /// Returns cryptographically secure random bytes.
 #[cfg(feature = "server")]
-pub(crate) fn random<const N: usize>() -> [u8; N] {
+pub fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     provider().secure_random.fill(&mut bytes).expect("the system's random number generator works");
     bytes
@@ -38,7 +38,7 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
 ///
 /// # Errors
 /// Fails if they cannot be read or there are none.
-pub(crate) fn roots(trust: &Trust) -> Result<RootCertStore, TlsError> {
+pub fn roots(trust: &Trust) -> Result<RootCertStore, TlsError> {
     match trust {
         Trust::System => {
             let mut roots = RootCertStore::empty();

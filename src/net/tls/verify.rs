@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
+use raftsman_domain::{Clock as _, SystemClock};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::dial::host;
 use super::{Files, TlsError, provider, roots};
-use crate::domain::{Clock as _, SystemClock};
 
 /// Checks that peers which connect to `address` accept the certificate. Without an address, its names are not
 /// checked.
@@ -43,7 +43,7 @@ pub(super) fn as_client(files: &Files) -> Result<(), TlsError> {
 ///
 /// # Errors
 /// Fails if the files cannot be read or the certificate is valid for servers only.
-pub(crate) fn client_auth(files: &Files) -> Result<(), TlsError> {
+pub fn client_auth(files: &Files) -> Result<(), TlsError> {
     let chain = chain(files)?;
     let is_valid_for = |usage| verify(files, &chain, usage).is_ok();
     if is_valid_for(KeyUsage::server_auth()) && !is_valid_for(KeyUsage::client_auth()) {

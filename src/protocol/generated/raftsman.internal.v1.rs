@@ -836,7 +836,7 @@ pub mod peer_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.internal.v1.PeerService", "Handshake"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Tests the connections to and from a node that is about to join.
         pub async fn probe(
@@ -857,7 +857,7 @@ pub mod peer_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Probe"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Sends a single AppendEntries request. Used for heartbeats, which have a dedicated connection.
         pub async fn append(
@@ -878,7 +878,7 @@ pub mod peer_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Append"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Pipelines AppendEntries requests. Responses arrive in request order.
         pub async fn stream_append(
@@ -928,7 +928,7 @@ pub mod peer_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Vote"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Asks whether the node would grant a vote (Raft pre-vote). Changes no state.
         pub async fn pre_vote(
@@ -952,7 +952,7 @@ pub mod peer_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "PreVote"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Transfers a snapshot of the whole state. The stream starts with a header and ends with an end marker.
         pub async fn install_snapshot(
@@ -1010,7 +1010,7 @@ pub mod peer_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.internal.v1.PeerService", "CheckRepair"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Transfers leadership to another node. Called by the leader.
         pub async fn transfer_leader(
@@ -1036,7 +1036,7 @@ pub mod peer_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.internal.v1.PeerService", "TransferLeader"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the log index that a linearizable read must wait for. The leader responds after it has confirmed its
         /// leadership with a majority.
@@ -1063,7 +1063,7 @@ pub mod peer_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.internal.v1.PeerService", "ReadIndex"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Forwards a command from a follower to the leader. A command is forwarded at most one hop.
         pub async fn forward(
@@ -1087,7 +1087,7 @@ pub mod peer_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Forward"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Announces a call that this JobTracker is about to relay to the client port on behalf of a client.
         pub async fn announce(
@@ -1111,7 +1111,7 @@ pub mod peer_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Announce"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the node's status for `raftsman cluster status`.
         pub async fn peer_status(
@@ -1137,7 +1137,7 @@ pub mod peer_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.internal.v1.PeerService", "PeerStatus"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the node's vote and log position. After a leader fails, the remaining nodes compare these to choose the
         /// first candidate.
@@ -1162,7 +1162,7 @@ pub mod peer_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Standing"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Opens a stream that each follower keeps open to the leader. A broken stream indicates that the leader's process may
         /// have exited.
@@ -1193,7 +1193,6 @@ pub mod peer_service_client {
     }
 }
 /// Generated server implementations.
-#[cfg(any(test, feature = "node"))]
 pub mod peer_service_server {
     #![allow(
         unused_variables,
@@ -1204,26 +1203,25 @@ pub mod peer_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with PeerServiceServer.
-    #[async_trait]
     pub trait PeerService: std::marker::Send + std::marker::Sync + 'static {
         /// Exchanges node identities and checks that both nodes belong to the same cluster.
-        async fn handshake(
+        fn handshake(
             &self,
             request: tonic::Request<super::HandshakeRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::HandshakeResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Tests the connections to and from a node that is about to join.
-        async fn probe(
+        fn probe(
             &self,
             request: tonic::Request<super::ProbeRequest>,
-        ) -> std::result::Result<tonic::Response<super::ProbeResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ProbeResponse>, tonic::Status>> + std::marker::Send;
         /// Sends a single AppendEntries request. Used for heartbeats, which have a dedicated connection.
-        async fn append(
+        fn append(
             &self,
             request: tonic::Request<super::AppendRequest>,
-        ) -> std::result::Result<tonic::Response<super::AppendResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::AppendResponse>, tonic::Status>> + std::marker::Send;
         /// Server streaming response type for the StreamAppend method.
         type StreamAppendStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::StreamAppendResponse, tonic::Status>,
@@ -1231,86 +1229,86 @@ pub mod peer_service_server {
             + std::marker::Send
             + 'static;
         /// Pipelines AppendEntries requests. Responses arrive in request order.
-        async fn stream_append(
+        fn stream_append(
             &self,
             request: tonic::Request<tonic::Streaming<super::StreamAppendRequest>>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<Self::StreamAppendStream>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Requests a vote for a candidate.
-        async fn vote(
+        fn vote(
             &self,
             request: tonic::Request<super::VoteRequest>,
-        ) -> std::result::Result<tonic::Response<super::VoteResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::VoteResponse>, tonic::Status>> + std::marker::Send;
         /// Asks whether the node would grant a vote (Raft pre-vote). Changes no state.
-        async fn pre_vote(
+        fn pre_vote(
             &self,
             request: tonic::Request<super::PreVoteRequest>,
-        ) -> std::result::Result<tonic::Response<super::PreVoteResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::PreVoteResponse>, tonic::Status>> + std::marker::Send;
         /// Transfers a snapshot of the whole state. The stream starts with a header and ends with an end marker.
-        async fn install_snapshot(
+        fn install_snapshot(
             &self,
             request: tonic::Request<tonic::Streaming<super::InstallSnapshotRequest>>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::InstallSnapshotResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Asks an unresponsive member whether it has damaged files. Called by the leader.
-        async fn check_repair(
+        fn check_repair(
             &self,
             request: tonic::Request<super::CheckRepairRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CheckRepairResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Transfers leadership to another node. Called by the leader.
-        async fn transfer_leader(
+        fn transfer_leader(
             &self,
             request: tonic::Request<super::TransferLeaderRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::TransferLeaderResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns the log index that a linearizable read must wait for. The leader responds after it has confirmed its
         /// leadership with a majority.
-        async fn read_index(
+        fn read_index(
             &self,
             request: tonic::Request<super::ReadIndexRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ReadIndexResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Forwards a command from a follower to the leader. A command is forwarded at most one hop.
-        async fn forward(
+        fn forward(
             &self,
             request: tonic::Request<super::ForwardRequest>,
-        ) -> std::result::Result<tonic::Response<super::ForwardResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ForwardResponse>, tonic::Status>> + std::marker::Send;
         /// Announces a call that this JobTracker is about to relay to the client port on behalf of a client.
-        async fn announce(
+        fn announce(
             &self,
             request: tonic::Request<super::AnnounceRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::AnnounceResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns the node's status for `raftsman cluster status`.
-        async fn peer_status(
+        fn peer_status(
             &self,
             request: tonic::Request<super::PeerStatusRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::PeerStatusResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns the node's vote and log position. After a leader fails, the remaining nodes compare these to choose the
         /// first candidate.
-        async fn standing(
+        fn standing(
             &self,
             request: tonic::Request<super::StandingRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::StandingResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the Watch method.
         type WatchStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::WatchResponse, tonic::Status>,
@@ -1319,10 +1317,10 @@ pub mod peer_service_server {
             + 'static;
         /// Opens a stream that each follower keeps open to the leader. A broken stream indicates that the leader's process may
         /// have exited.
-        async fn watch(
+        fn watch(
             &self,
             request: tonic::Request<super::WatchRequest>,
-        ) -> std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>> + std::marker::Send;
     }
     /// Raft consensus and the supporting calls between JobTrackers.
     #[derive(Debug)]
@@ -1430,8 +1428,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(HandshakeSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(HandshakeSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1473,8 +1471,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ProbeSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(ProbeSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1518,8 +1516,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(AppendSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(AppendSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1609,8 +1607,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(VoteSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(VoteSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1654,8 +1652,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(PreVoteSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(PreVoteSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1747,8 +1745,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(CheckRepairSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(CheckRepairSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1792,8 +1790,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(TransferLeaderSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(TransferLeaderSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1837,8 +1835,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ReadIndexSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(ReadIndexSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1882,8 +1880,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ForwardSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(ForwardSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1927,8 +1925,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(AnnounceSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(AnnounceSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1972,8 +1970,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(PeerStatusSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(PeerStatusSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2017,8 +2015,8 @@ pub mod peer_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(StandingSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = raftsman_protocol::unary::Method::new(StandingSvc(inner));
+                        let codec = raftsman_protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,

@@ -3296,7 +3296,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "OpenClient"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Submits one job. The call fails if the job is rejected.
         pub async fn submit_job(
@@ -3320,7 +3320,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "SubmitJob"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Submits a batch of jobs. Each job has its own result. A batch holds at most 10,000 jobs and 4 MiB.
         pub async fn submit(
@@ -3341,7 +3341,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Submit"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Cancels a job. The outcome indicates whether the job had started or finished.
         pub async fn cancel(
@@ -3362,7 +3362,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Cancel"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Stops a run that is executing. The TaskTracker first asks the execution to stop, and kills it after a grace period.
         /// The run is not retried.
@@ -3387,7 +3387,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Terminate"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Retries a finished run as a new run with the same scheduled time. If the request identifies a job, retries its last
         /// dead run, unless that run was already retried or dismissed.
@@ -3409,7 +3409,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Retry"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Removes a dead run from the dead queue without running it. The run stays in the history, and its job does not
         /// change. If the request identifies a job, dismisses its last dead run. Requires feature level 7.
@@ -3434,7 +3434,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "DismissRun"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Suspends a job. Running executions finish, but nothing else is dispatched until the job is resumed.
         pub async fn suspend(
@@ -3458,7 +3458,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Suspend"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Resumes a suspended job. Occurrences that became due during the suspension are skipped.
         pub async fn resume(
@@ -3479,7 +3479,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Resume"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Runs a job immediately. This works regardless of the schedule, even if the job is suspended, and does not change
         /// the schedule.
@@ -3504,7 +3504,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Trigger"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a job and its run history. Waiting runs are cancelled. A job cannot be deleted while a run is executing.
         pub async fn delete(
@@ -3525,7 +3525,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Delete"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Updates an active job atomically, creating its next revision. Runs that have not been dispatched use the new
         /// revision. Running executions keep their revision, and retries use the latest one.
@@ -3547,7 +3547,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Update"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns a job.
         pub async fn get_job(
@@ -3568,7 +3568,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "GetJob"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists all jobs, or the contents of one queue in that queue's order.
         pub async fn list_jobs(
@@ -3592,7 +3592,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "ListJobs"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the queue sizes and counters of each node group.
         pub async fn count_jobs(
@@ -3616,7 +3616,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "CountJobs"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists a job's run history. Every scheduled occurrence is recorded exactly once.
         pub async fn list_runs(
@@ -3640,7 +3640,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "ListRuns"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns a run.
         pub async fn get_run(
@@ -3661,7 +3661,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "GetRun"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Waits until a job or run finishes, or until the timeout expires.
         pub async fn wait(
@@ -3682,7 +3682,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Wait"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the job log entries of a job or run.
         pub async fn get_logs(
@@ -3706,7 +3706,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "GetLogs"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Searches the job log of all jobs.
         pub async fn search_logs(
@@ -3730,7 +3730,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "SearchLogs"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Streams new job log entries in the order of the replicated log. Each JobTracker streams the entries that it has
         /// applied. If the stream ends, resume it on any JobTracker with the last token.
@@ -3772,137 +3772,136 @@ pub mod job_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with JobServiceServer.
-    #[async_trait]
     pub trait JobService: std::marker::Send + std::marker::Sync + 'static {
         /// Opens a client session. The session's sequence numbers make each mutating call take effect exactly once.
-        async fn open_client(
+        fn open_client(
             &self,
             request: tonic::Request<super::OpenClientRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::OpenClientResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Submits one job. The call fails if the job is rejected.
-        async fn submit_job(
+        fn submit_job(
             &self,
             request: tonic::Request<super::SubmitJobRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::SubmitJobResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Submits a batch of jobs. Each job has its own result. A batch holds at most 10,000 jobs and 4 MiB.
-        async fn submit(
+        fn submit(
             &self,
             request: tonic::Request<super::SubmitRequest>,
-        ) -> std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>> + std::marker::Send;
         /// Cancels a job. The outcome indicates whether the job had started or finished.
-        async fn cancel(
+        fn cancel(
             &self,
             request: tonic::Request<super::CancelRequest>,
-        ) -> std::result::Result<tonic::Response<super::CancelResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::CancelResponse>, tonic::Status>> + std::marker::Send;
         /// Stops a run that is executing. The TaskTracker first asks the execution to stop, and kills it after a grace period.
         /// The run is not retried.
-        async fn terminate(
+        fn terminate(
             &self,
             request: tonic::Request<super::TerminateRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::TerminateResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Retries a finished run as a new run with the same scheduled time. If the request identifies a job, retries its last
         /// dead run, unless that run was already retried or dismissed.
-        async fn retry(
+        fn retry(
             &self,
             request: tonic::Request<super::RetryRequest>,
-        ) -> std::result::Result<tonic::Response<super::RetryResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::RetryResponse>, tonic::Status>> + std::marker::Send;
         /// Removes a dead run from the dead queue without running it. The run stays in the history, and its job does not
         /// change. If the request identifies a job, dismisses its last dead run. Requires feature level 7.
-        async fn dismiss_run(
+        fn dismiss_run(
             &self,
             request: tonic::Request<super::DismissRunRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DismissRunResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Suspends a job. Running executions finish, but nothing else is dispatched until the job is resumed.
-        async fn suspend(
+        fn suspend(
             &self,
             request: tonic::Request<super::SuspendRequest>,
-        ) -> std::result::Result<tonic::Response<super::SuspendResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SuspendResponse>, tonic::Status>> + std::marker::Send;
         /// Resumes a suspended job. Occurrences that became due during the suspension are skipped.
-        async fn resume(
+        fn resume(
             &self,
             request: tonic::Request<super::ResumeRequest>,
-        ) -> std::result::Result<tonic::Response<super::ResumeResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ResumeResponse>, tonic::Status>> + std::marker::Send;
         /// Runs a job immediately. This works regardless of the schedule, even if the job is suspended, and does not change
         /// the schedule.
-        async fn trigger(
+        fn trigger(
             &self,
             request: tonic::Request<super::TriggerRequest>,
-        ) -> std::result::Result<tonic::Response<super::TriggerResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::TriggerResponse>, tonic::Status>> + std::marker::Send;
         /// Deletes a job and its run history. Waiting runs are cancelled. A job cannot be deleted while a run is executing.
-        async fn delete(
+        fn delete(
             &self,
             request: tonic::Request<super::DeleteRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeleteResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::DeleteResponse>, tonic::Status>> + std::marker::Send;
         /// Updates an active job atomically, creating its next revision. Runs that have not been dispatched use the new
         /// revision. Running executions keep their revision, and retries use the latest one.
-        async fn update(
+        fn update(
             &self,
             request: tonic::Request<super::UpdateRequest>,
-        ) -> std::result::Result<tonic::Response<super::UpdateResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::UpdateResponse>, tonic::Status>> + std::marker::Send;
         /// Returns a job.
-        async fn get_job(
+        fn get_job(
             &self,
             request: tonic::Request<super::GetJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetJobResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GetJobResponse>, tonic::Status>> + std::marker::Send;
         /// Lists all jobs, or the contents of one queue in that queue's order.
-        async fn list_jobs(
+        fn list_jobs(
             &self,
             request: tonic::Request<super::ListJobsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListJobsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns the queue sizes and counters of each node group.
-        async fn count_jobs(
+        fn count_jobs(
             &self,
             request: tonic::Request<super::CountJobsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CountJobsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists a job's run history. Every scheduled occurrence is recorded exactly once.
-        async fn list_runs(
+        fn list_runs(
             &self,
             request: tonic::Request<super::ListRunsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListRunsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns a run.
-        async fn get_run(
+        fn get_run(
             &self,
             request: tonic::Request<super::GetRunRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetRunResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GetRunResponse>, tonic::Status>> + std::marker::Send;
         /// Waits until a job or run finishes, or until the timeout expires.
-        async fn wait(
+        fn wait(
             &self,
             request: tonic::Request<super::WaitRequest>,
-        ) -> std::result::Result<tonic::Response<super::WaitResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::WaitResponse>, tonic::Status>> + std::marker::Send;
         /// Returns the job log entries of a job or run.
-        async fn get_logs(
+        fn get_logs(
             &self,
             request: tonic::Request<super::GetLogsRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetLogsResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GetLogsResponse>, tonic::Status>> + std::marker::Send;
         /// Searches the job log of all jobs.
-        async fn search_logs(
+        fn search_logs(
             &self,
             request: tonic::Request<super::SearchLogsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::SearchLogsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the TailLogs method.
         type TailLogsStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::TailLogsResponse, tonic::Status>,
@@ -3911,10 +3910,10 @@ pub mod job_service_server {
             + 'static;
         /// Streams new job log entries in the order of the replicated log. Each JobTracker streams the entries that it has
         /// applied. If the stream ends, resume it on any JobTracker with the last token.
-        async fn tail_logs(
+        fn tail_logs(
             &self,
             request: tonic::Request<super::TailLogsRequest>,
-        ) -> std::result::Result<tonic::Response<Self::TailLogsStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::TailLogsStream>, tonic::Status>> + std::marker::Send;
     }
     /// Submits, manages and reads jobs.
     ///
@@ -4027,8 +4026,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(OpenClientSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(OpenClientSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4072,8 +4071,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SubmitJobSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SubmitJobSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4115,8 +4114,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SubmitSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SubmitSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4158,8 +4157,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(CancelSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(CancelSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4203,8 +4202,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(TerminateSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(TerminateSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4246,8 +4245,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(RetrySvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(RetrySvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4291,8 +4290,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(DismissRunSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(DismissRunSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4336,8 +4335,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SuspendSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SuspendSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4379,8 +4378,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ResumeSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ResumeSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4424,8 +4423,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(TriggerSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(TriggerSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4467,8 +4466,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(DeleteSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(DeleteSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4510,8 +4509,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(UpdateSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(UpdateSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4553,8 +4552,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetJobSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetJobSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4598,8 +4597,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListJobsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListJobsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4643,8 +4642,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(CountJobsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(CountJobsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4688,8 +4687,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListRunsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListRunsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4731,8 +4730,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetRunSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetRunSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4774,8 +4773,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(WaitSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(WaitSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4819,8 +4818,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetLogsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetLogsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4864,8 +4863,8 @@ pub mod job_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SearchLogsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SearchLogsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5366,7 +5365,7 @@ pub mod access_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AccessService", "GetCaller"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates a token. The secret is returned only in this response.
         pub async fn create_token(
@@ -5390,7 +5389,7 @@ pub mod access_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AccessService", "CreateToken"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists all tokens, without their secrets.
         pub async fn list_tokens(
@@ -5414,7 +5413,7 @@ pub mod access_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AccessService", "ListTokens"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Revokes a token. The revocation takes effect on all JobTrackers at once.
         pub async fn revoke_token(
@@ -5438,7 +5437,7 @@ pub mod access_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AccessService", "RevokeToken"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the unexpired sessions of people who logged in through single sign-on. To end one, pass its id to
         /// RevokeToken.
@@ -5465,7 +5464,7 @@ pub mod access_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.v1.AccessService", "ListLoginSessions"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Tests the single sign-on settings of the JobTracker that receives the call, by contacting the provider.
         pub async fn check_single_sign_on(
@@ -5491,7 +5490,7 @@ pub mod access_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.v1.AccessService", "CheckSingleSignOn"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -5507,57 +5506,56 @@ pub mod access_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AccessServiceServer.
-    #[async_trait]
     pub trait AccessService: std::marker::Send + std::marker::Sync + 'static {
         /// Returns the caller's identity and permissions. If authentication is disabled, every caller is an admin.
-        async fn get_caller(
+        fn get_caller(
             &self,
             request: tonic::Request<super::GetCallerRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::GetCallerResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Creates a token. The secret is returned only in this response.
-        async fn create_token(
+        fn create_token(
             &self,
             request: tonic::Request<super::CreateTokenRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CreateTokenResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists all tokens, without their secrets.
-        async fn list_tokens(
+        fn list_tokens(
             &self,
             request: tonic::Request<super::ListTokensRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListTokensResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Revokes a token. The revocation takes effect on all JobTrackers at once.
-        async fn revoke_token(
+        fn revoke_token(
             &self,
             request: tonic::Request<super::RevokeTokenRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::RevokeTokenResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists the unexpired sessions of people who logged in through single sign-on. To end one, pass its id to
         /// RevokeToken.
-        async fn list_login_sessions(
+        fn list_login_sessions(
             &self,
             request: tonic::Request<super::ListLoginSessionsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListLoginSessionsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Tests the single sign-on settings of the JobTracker that receives the call, by contacting the provider.
-        async fn check_single_sign_on(
+        fn check_single_sign_on(
             &self,
             request: tonic::Request<super::CheckSingleSignOnRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CheckSingleSignOnResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Manages API tokens and the sessions of single sign-on. Any JobTracker serves these calls.
     #[derive(Debug)]
@@ -5665,8 +5663,8 @@ pub mod access_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetCallerSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetCallerSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5710,8 +5708,8 @@ pub mod access_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(CreateTokenSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(CreateTokenSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5755,8 +5753,8 @@ pub mod access_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListTokensSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListTokensSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5800,8 +5798,8 @@ pub mod access_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(RevokeTokenSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(RevokeTokenSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5846,8 +5844,8 @@ pub mod access_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListLoginSessionsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListLoginSessionsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5892,8 +5890,8 @@ pub mod access_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(CheckSingleSignOnSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(CheckSingleSignOnSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6481,7 +6479,7 @@ pub mod alarm_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AlarmService", "ListAlarms"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence.
         pub async fn silence_alarm(
@@ -6505,7 +6503,7 @@ pub mod alarm_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AlarmService", "SilenceAlarm"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Ends a silence early.
         pub async fn unsilence_alarm(
@@ -6529,7 +6527,7 @@ pub mod alarm_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AlarmService", "UnsilenceAlarm"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Sends a test notification to a target. The responding JobTracker sends it immediately and does not retry.
         pub async fn test_target(
@@ -6553,7 +6551,7 @@ pub mod alarm_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AlarmService", "TestTarget"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates a notification target, or replaces the settings of one that this call created earlier. ListAlarms lists the
         /// targets. Requires feature level 8.
@@ -6578,7 +6576,7 @@ pub mod alarm_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AlarmService", "SetTarget"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a notification target. Targets from configuration files cannot be deleted. Requires feature level 8.
         pub async fn delete_target(
@@ -6602,7 +6600,7 @@ pub mod alarm_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AlarmService", "DeleteTarget"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -6618,58 +6616,57 @@ pub mod alarm_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AlarmServiceServer.
-    #[async_trait]
     pub trait AlarmService: std::marker::Send + std::marker::Sync + 'static {
         /// Lists active and recently resolved alarms. The list includes cluster-wide alarms and those that are local to the
         /// responding JobTracker.
-        async fn list_alarms(
+        fn list_alarms(
             &self,
             request: tonic::Request<super::ListAlarmsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListAlarmsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence.
-        async fn silence_alarm(
+        fn silence_alarm(
             &self,
             request: tonic::Request<super::SilenceAlarmRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::SilenceAlarmResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Ends a silence early.
-        async fn unsilence_alarm(
+        fn unsilence_alarm(
             &self,
             request: tonic::Request<super::UnsilenceAlarmRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::UnsilenceAlarmResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Sends a test notification to a target. The responding JobTracker sends it immediately and does not retry.
-        async fn test_target(
+        fn test_target(
             &self,
             request: tonic::Request<super::TestTargetRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::TestTargetResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Creates a notification target, or replaces the settings of one that this call created earlier. ListAlarms lists the
         /// targets. Requires feature level 8.
-        async fn set_target(
+        fn set_target(
             &self,
             request: tonic::Request<super::SetTargetRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::SetTargetResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Deletes a notification target. Targets from configuration files cannot be deleted. Requires feature level 8.
-        async fn delete_target(
+        fn delete_target(
             &self,
             request: tonic::Request<super::DeleteTargetRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DeleteTargetResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Lists and silences alarms, and tests notification targets. Any JobTracker serves these calls.
     #[derive(Debug)]
@@ -6777,8 +6774,8 @@ pub mod alarm_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListAlarmsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListAlarmsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6822,8 +6819,8 @@ pub mod alarm_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SilenceAlarmSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SilenceAlarmSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6867,8 +6864,8 @@ pub mod alarm_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(UnsilenceAlarmSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(UnsilenceAlarmSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6912,8 +6909,8 @@ pub mod alarm_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(TestTargetSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(TestTargetSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6957,8 +6954,8 @@ pub mod alarm_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SetTargetSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SetTargetSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7002,8 +6999,8 @@ pub mod alarm_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(DeleteTargetSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(DeleteTargetSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7262,7 +7259,7 @@ pub mod audit_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.AuditService", "ListAudit"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -7278,17 +7275,16 @@ pub mod audit_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AuditServiceServer.
-    #[async_trait]
     pub trait AuditService: std::marker::Send + std::marker::Sync + 'static {
         /// Lists operations that changed something, newest first. The caller must be an admin, or an operator of all node
         /// groups.
-        async fn list_audit(
+        fn list_audit(
             &self,
             request: tonic::Request<super::ListAuditRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListAuditResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Reads the audit log. Any JobTracker serves these calls.
     #[derive(Debug)]
@@ -7396,8 +7392,8 @@ pub mod audit_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListAuditSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListAuditSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7824,7 +7820,7 @@ pub mod calendar_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.CalendarService", "PreviewCron"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the calendars, without their days.
         pub async fn list_calendars(
@@ -7848,7 +7844,7 @@ pub mod calendar_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.CalendarService", "ListCalendars"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns one calendar with its days.
         pub async fn get_calendar(
@@ -7872,7 +7868,7 @@ pub mod calendar_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.CalendarService", "GetCalendar"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns each day of a month, with the runs that the calendar's jobs have on it.
         pub async fn get_calendar_month(
@@ -7898,7 +7894,7 @@ pub mod calendar_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.v1.CalendarService", "GetCalendarMonth"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates or replaces a calendar. Occurrences after the change follow the new days. Requires feature level 10.
         pub async fn set_calendar(
@@ -7922,7 +7918,7 @@ pub mod calendar_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.CalendarService", "SetCalendar"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a calendar that no active job uses.
         pub async fn delete_calendar(
@@ -7948,7 +7944,7 @@ pub mod calendar_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.v1.CalendarService", "DeleteCalendar"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -7964,56 +7960,55 @@ pub mod calendar_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with CalendarServiceServer.
-    #[async_trait]
     pub trait CalendarService: std::marker::Send + std::marker::Sync + 'static {
         /// Lists the next occurrences of a cron expression and describes it in natural language.
-        async fn preview_cron(
+        fn preview_cron(
             &self,
             request: tonic::Request<super::PreviewCronRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::PreviewCronResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists the calendars, without their days.
-        async fn list_calendars(
+        fn list_calendars(
             &self,
             request: tonic::Request<super::ListCalendarsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListCalendarsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns one calendar with its days.
-        async fn get_calendar(
+        fn get_calendar(
             &self,
             request: tonic::Request<super::GetCalendarRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::GetCalendarResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns each day of a month, with the runs that the calendar's jobs have on it.
-        async fn get_calendar_month(
+        fn get_calendar_month(
             &self,
             request: tonic::Request<super::GetCalendarMonthRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::GetCalendarMonthResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Creates or replaces a calendar. Occurrences after the change follow the new days. Requires feature level 10.
-        async fn set_calendar(
+        fn set_calendar(
             &self,
             request: tonic::Request<super::SetCalendarRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::SetCalendarResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Deletes a calendar that no active job uses.
-        async fn delete_calendar(
+        fn delete_calendar(
             &self,
             request: tonic::Request<super::DeleteCalendarRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DeleteCalendarResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Explains cron expressions, and manages the calendars of working days that cron jobs can follow.
     #[derive(Debug)]
@@ -8121,8 +8116,8 @@ pub mod calendar_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(PreviewCronSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(PreviewCronSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8167,8 +8162,8 @@ pub mod calendar_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListCalendarsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListCalendarsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8212,8 +8207,8 @@ pub mod calendar_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetCalendarSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetCalendarSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8258,8 +8253,8 @@ pub mod calendar_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetCalendarMonthSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetCalendarMonthSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8303,8 +8298,8 @@ pub mod calendar_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SetCalendarSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SetCalendarSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8349,8 +8344,8 @@ pub mod calendar_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(DeleteCalendarSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(DeleteCalendarSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8597,7 +8592,6 @@ pub mod leadership_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with LeadershipServiceServer.
-    #[async_trait]
     pub trait LeadershipService: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Subscribe method.
         type SubscribeStream: tonic::codegen::tokio_stream::Stream<
@@ -8607,10 +8601,10 @@ pub mod leadership_service_server {
             + 'static;
         /// Streams the responding JobTracker's view of the leadership. A message is sent immediately and after every change.
         /// If several JobTrackers disagree, use the message with the highest term.
-        async fn subscribe(
+        fn subscribe(
             &self,
             request: tonic::Request<super::SubscribeRequest>,
-        ) -> std::result::Result<tonic::Response<Self::SubscribeStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::SubscribeStream>, tonic::Status>> + std::marker::Send;
     }
     /// Notifies clients when a leader becomes available or unavailable.
     #[derive(Debug)]
@@ -9354,7 +9348,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "Status"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates a cluster from JobTrackers that can reach each other. Calling it again has no effect.
         pub async fn init(
@@ -9375,7 +9369,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "Init"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Adds a JobTracker as a learner. A learner receives the log but does not vote.
         pub async fn add_node(
@@ -9399,7 +9393,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "AddNode"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Promotes a learner that has caught up to a voter.
         pub async fn promote_node(
@@ -9423,7 +9417,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "PromoteNode"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Removes a JobTracker from the cluster.
         pub async fn remove_node(
@@ -9447,7 +9441,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "RemoveNode"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Transfers leadership to another JobTracker.
         pub async fn transfer_leader(
@@ -9471,7 +9465,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "TransferLeader"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Streams the entries that the responding JobTracker has applied, in log order. `raftsman help log-export` describes
         /// the format.
@@ -9545,7 +9539,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "Digest"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the cluster limits, such as retention periods. The limits are replicated, so they are the same on all
         /// JobTrackers.
@@ -9570,7 +9564,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "GetLimits"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Changes cluster limits. The changes apply to the whole cluster at once, and other limits keep their values.
         pub async fn set_limits(
@@ -9594,7 +9588,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "SetLimits"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Finishes an upgrade. Enables the features that require every JobTracker to run the new release. After this call, no
         /// JobTracker can be downgraded.
@@ -9619,7 +9613,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "FinishUpgrade"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -9635,47 +9629,46 @@ pub mod cluster_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ClusterServiceServer.
-    #[async_trait]
     pub trait ClusterService: std::marker::Send + std::marker::Sync + 'static {
         /// Returns the responding JobTracker's view of the cluster. Also works without a leader.
-        async fn status(
+        fn status(
             &self,
             request: tonic::Request<super::StatusRequest>,
-        ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>> + std::marker::Send;
         /// Creates a cluster from JobTrackers that can reach each other. Calling it again has no effect.
-        async fn init(
+        fn init(
             &self,
             request: tonic::Request<super::InitRequest>,
-        ) -> std::result::Result<tonic::Response<super::InitResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::InitResponse>, tonic::Status>> + std::marker::Send;
         /// Adds a JobTracker as a learner. A learner receives the log but does not vote.
-        async fn add_node(
+        fn add_node(
             &self,
             request: tonic::Request<super::AddNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::AddNodeResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::AddNodeResponse>, tonic::Status>> + std::marker::Send;
         /// Promotes a learner that has caught up to a voter.
-        async fn promote_node(
+        fn promote_node(
             &self,
             request: tonic::Request<super::PromoteNodeRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::PromoteNodeResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Removes a JobTracker from the cluster.
-        async fn remove_node(
+        fn remove_node(
             &self,
             request: tonic::Request<super::RemoveNodeRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::RemoveNodeResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Transfers leadership to another JobTracker.
-        async fn transfer_leader(
+        fn transfer_leader(
             &self,
             request: tonic::Request<super::TransferLeaderRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::TransferLeaderResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the ExportLog method.
         type ExportLogStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ExportLogResponse, tonic::Status>,
@@ -9684,10 +9677,10 @@ pub mod cluster_service_server {
             + 'static;
         /// Streams the entries that the responding JobTracker has applied, in log order. `raftsman help log-export` describes
         /// the format.
-        async fn export_log(
+        fn export_log(
             &self,
             request: tonic::Request<super::ExportLogRequest>,
-        ) -> std::result::Result<tonic::Response<Self::ExportLogStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ExportLogStream>, tonic::Status>> + std::marker::Send;
         /// Server streaming response type for the SaveSnapshot method.
         type SaveSnapshotStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SaveSnapshotResponse, tonic::Status>,
@@ -9696,45 +9689,45 @@ pub mod cluster_service_server {
             + 'static;
         /// Streams a backup of the responding JobTracker's tables. The bytes form a file for `raftsman snapshot restore`. The
         /// JobTracker continues to serve requests during the backup.
-        async fn save_snapshot(
+        fn save_snapshot(
             &self,
             request: tonic::Request<super::SaveSnapshotRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<Self::SaveSnapshotStream>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns the digest of the responding JobTracker's tables. All JobTrackers have the same digest at the same log
         /// index.
-        async fn digest(
+        fn digest(
             &self,
             request: tonic::Request<super::DigestRequest>,
-        ) -> std::result::Result<tonic::Response<super::DigestResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::DigestResponse>, tonic::Status>> + std::marker::Send;
         /// Returns the cluster limits, such as retention periods. The limits are replicated, so they are the same on all
         /// JobTrackers.
-        async fn get_limits(
+        fn get_limits(
             &self,
             request: tonic::Request<super::GetLimitsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::GetLimitsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Changes cluster limits. The changes apply to the whole cluster at once, and other limits keep their values.
-        async fn set_limits(
+        fn set_limits(
             &self,
             request: tonic::Request<super::SetLimitsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::SetLimitsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Finishes an upgrade. Enables the features that require every JobTracker to run the new release. After this call, no
         /// JobTracker can be downgraded.
-        async fn finish_upgrade(
+        fn finish_upgrade(
             &self,
             request: tonic::Request<super::FinishUpgradeRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::FinishUpgradeResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Inspects and administers the cluster of JobTrackers.
     #[derive(Debug)]
@@ -9842,8 +9835,8 @@ pub mod cluster_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(StatusSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(StatusSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9886,8 +9879,8 @@ pub mod cluster_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(InitSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(InitSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9931,8 +9924,8 @@ pub mod cluster_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(AddNodeSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(AddNodeSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9976,8 +9969,8 @@ pub mod cluster_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(PromoteNodeSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(PromoteNodeSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10021,8 +10014,8 @@ pub mod cluster_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(RemoveNodeSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(RemoveNodeSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10067,8 +10060,8 @@ pub mod cluster_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(TransferLeaderSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(TransferLeaderSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10204,8 +10197,8 @@ pub mod cluster_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(DigestSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(DigestSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10249,8 +10242,8 @@ pub mod cluster_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetLimitsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetLimitsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10294,8 +10287,8 @@ pub mod cluster_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SetLimitsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SetLimitsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10339,8 +10332,8 @@ pub mod cluster_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(FinishUpgradeSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(FinishUpgradeSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10764,7 +10757,7 @@ pub mod gate_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.GateService", "ListGates"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns one gate with its busiest, most delayed, halted and overridden keys.
         pub async fn get_gate(
@@ -10788,7 +10781,7 @@ pub mod gate_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.GateService", "GetGate"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates a gate or replaces its limits. Running jobs continue. From then on, limits that jobs declare are ignored.
         pub async fn set_gate(
@@ -10812,7 +10805,7 @@ pub mod gate_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.GateService", "SetGate"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Sets or removes the override of one key.
         pub async fn set_gate_key(
@@ -10836,7 +10829,7 @@ pub mod gate_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.GateService", "SetGateKey"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Reopens a key that a failed run has halted.
         pub async fn release_gate_key(
@@ -10860,7 +10853,7 @@ pub mod gate_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.GateService", "ReleaseGateKey"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a gate that has no active runs and no halted keys, together with its overrides.
         pub async fn delete_gate(
@@ -10884,7 +10877,7 @@ pub mod gate_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.GateService", "DeleteGate"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -10900,50 +10893,49 @@ pub mod gate_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with GateServiceServer.
-    #[async_trait]
     pub trait GateService: std::marker::Send + std::marker::Sync + 'static {
         /// Lists the gates with their current use.
-        async fn list_gates(
+        fn list_gates(
             &self,
             request: tonic::Request<super::ListGatesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListGatesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns one gate with its busiest, most delayed, halted and overridden keys.
-        async fn get_gate(
+        fn get_gate(
             &self,
             request: tonic::Request<super::GetGateRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetGateResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GetGateResponse>, tonic::Status>> + std::marker::Send;
         /// Creates a gate or replaces its limits. Running jobs continue. From then on, limits that jobs declare are ignored.
-        async fn set_gate(
+        fn set_gate(
             &self,
             request: tonic::Request<super::SetGateRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetGateResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SetGateResponse>, tonic::Status>> + std::marker::Send;
         /// Sets or removes the override of one key.
-        async fn set_gate_key(
+        fn set_gate_key(
             &self,
             request: tonic::Request<super::SetGateKeyRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::SetGateKeyResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Reopens a key that a failed run has halted.
-        async fn release_gate_key(
+        fn release_gate_key(
             &self,
             request: tonic::Request<super::ReleaseGateKeyRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ReleaseGateKeyResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Deletes a gate that has no active runs and no halted keys, together with its overrides.
-        async fn delete_gate(
+        fn delete_gate(
             &self,
             request: tonic::Request<super::DeleteGateRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DeleteGateResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Manages the gates of node groups. Changes require feature level 10.
     #[derive(Debug)]
@@ -11051,8 +11043,8 @@ pub mod gate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListGatesSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListGatesSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11096,8 +11088,8 @@ pub mod gate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetGateSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetGateSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11141,8 +11133,8 @@ pub mod gate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SetGateSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SetGateSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11186,8 +11178,8 @@ pub mod gate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SetGateKeySvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SetGateKeySvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11231,8 +11223,8 @@ pub mod gate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ReleaseGateKeySvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ReleaseGateKeySvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11276,8 +11268,8 @@ pub mod gate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(DeleteGateSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(DeleteGateSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11893,7 +11885,7 @@ pub mod job_client_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobClientService", "Hear"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists a node group's unacknowledged feedback and dead letters, ordered by run.
         pub async fn list_feedback(
@@ -11917,7 +11909,7 @@ pub mod job_client_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobClientService", "ListFeedback"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the node groups that have or have had feedback, with their counters.
         pub async fn list_feedback_groups(
@@ -11943,7 +11935,7 @@ pub mod job_client_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.v1.JobClientService", "ListFeedbackGroups"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Redelivers feedback immediately and resets its attempt count. Applies to dead letters and to feedback that is
         /// waiting for its next attempt. Calling it again has no further effect.
@@ -11970,7 +11962,7 @@ pub mod job_client_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.v1.JobClientService", "RetryFeedback"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Discards feedback so that it is never delivered. Calling it again has no further effect.
         pub async fn drop_feedback(
@@ -11994,7 +11986,7 @@ pub mod job_client_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobClientService", "DropFeedback"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -12010,7 +12002,6 @@ pub mod job_client_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with JobClientServiceServer.
-    #[async_trait]
     pub trait JobClientService: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Listen method.
         type ListenStream: tonic::codegen::tokio_stream::Stream<
@@ -12021,51 +12012,51 @@ pub mod job_client_service_server {
         /// Opens a stream on which one JobClient receives the feedback of its node group. Only the leader serves the stream;
         /// other JobTrackers reject it with NOT_LEADER. The client first sends ListenHello, and the leader responds with
         /// ListenWelcome.
-        async fn listen(
+        fn listen(
             &self,
             request: tonic::Request<tonic::Streaming<super::ListenRequest>>,
-        ) -> std::result::Result<tonic::Response<Self::ListenStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ListenStream>, tonic::Status>> + std::marker::Send;
         /// Long-polls for feedback and acknowledges feedback that has been handled. This is the alternative to Listen for a
         /// JobClient that cannot use streams. The call returns as soon as feedback is available, or after at most one second.
         /// Poll again immediately, on any JobTracker, even while handlers are running. If a JobClient does not poll for a few
         /// seconds, its unacknowledged feedback is delivered to other JobClients.
-        async fn hear(
+        fn hear(
             &self,
             request: tonic::Request<super::HearRequest>,
-        ) -> std::result::Result<tonic::Response<super::HearResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::HearResponse>, tonic::Status>> + std::marker::Send;
         /// Lists a node group's unacknowledged feedback and dead letters, ordered by run.
-        async fn list_feedback(
+        fn list_feedback(
             &self,
             request: tonic::Request<super::ListFeedbackRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListFeedbackResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists the node groups that have or have had feedback, with their counters.
-        async fn list_feedback_groups(
+        fn list_feedback_groups(
             &self,
             request: tonic::Request<super::ListFeedbackGroupsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListFeedbackGroupsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Redelivers feedback immediately and resets its attempt count. Applies to dead letters and to feedback that is
         /// waiting for its next attempt. Calling it again has no further effect.
-        async fn retry_feedback(
+        fn retry_feedback(
             &self,
             request: tonic::Request<super::RetryFeedbackRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::RetryFeedbackResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Discards feedback so that it is never delivered. Calling it again has no further effect.
-        async fn drop_feedback(
+        fn drop_feedback(
             &self,
             request: tonic::Request<super::DropFeedbackRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DropFeedbackResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Delivers the result of each run to a JobClient at least once, and manages feedback that has not been acknowledged.
     #[derive(Debug)]
@@ -12220,8 +12211,8 @@ pub mod job_client_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(HearSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(HearSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -12266,8 +12257,8 @@ pub mod job_client_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListFeedbackSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListFeedbackSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -12315,8 +12306,8 @@ pub mod job_client_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListFeedbackGroupsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListFeedbackGroupsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -12361,8 +12352,8 @@ pub mod job_client_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(RetryFeedbackSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(RetryFeedbackSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -12407,8 +12398,8 @@ pub mod job_client_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(DropFeedbackSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(DropFeedbackSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -12991,7 +12982,7 @@ pub mod monitor_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.MonitorService", "QuerySeries"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns current statistics for each node group. They comprise queue sizes, counters and the latency percentiles of
         /// the last minute.
@@ -13016,7 +13007,7 @@ pub mod monitor_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.MonitorService", "ListGroupStats"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the resource usage of a JobTracker or TaskTracker process. A JobTracker is queried directly, regardless of
         /// which JobTracker receives the call. For a TaskTracker, the values come from its most recent sample.
@@ -13041,7 +13032,7 @@ pub mod monitor_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.MonitorService", "GetProcess"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the slowest log entries on the leader, with a latency breakdown. Other JobTrackers forward the call to the
         /// leader.
@@ -13068,7 +13059,7 @@ pub mod monitor_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.v1.MonitorService", "ListSlowEntries"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the log filters of JobTrackers.
         pub async fn get_log_level(
@@ -13092,7 +13083,7 @@ pub mod monitor_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.MonitorService", "GetLogLevel"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Temporarily changes the log filters of JobTrackers, without a restart. The configured filter is restored
         /// afterwards.
@@ -13117,7 +13108,7 @@ pub mod monitor_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.MonitorService", "SetLogLevel"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -13133,61 +13124,60 @@ pub mod monitor_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with MonitorServiceServer.
-    #[async_trait]
     pub trait MonitorService: std::marker::Send + std::marker::Sync + 'static {
         /// Returns time series for a time range. The series are stored in replicated tables, so they survive leader changes.
         /// `raftsman help metrics` lists their names.
-        async fn query_series(
+        fn query_series(
             &self,
             request: tonic::Request<super::QuerySeriesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::QuerySeriesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns current statistics for each node group. They comprise queue sizes, counters and the latency percentiles of
         /// the last minute.
-        async fn list_group_stats(
+        fn list_group_stats(
             &self,
             request: tonic::Request<super::ListGroupStatsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListGroupStatsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns the resource usage of a JobTracker or TaskTracker process. A JobTracker is queried directly, regardless of
         /// which JobTracker receives the call. For a TaskTracker, the values come from its most recent sample.
-        async fn get_process(
+        fn get_process(
             &self,
             request: tonic::Request<super::GetProcessRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::GetProcessResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists the slowest log entries on the leader, with a latency breakdown. Other JobTrackers forward the call to the
         /// leader.
-        async fn list_slow_entries(
+        fn list_slow_entries(
             &self,
             request: tonic::Request<super::ListSlowEntriesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListSlowEntriesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns the log filters of JobTrackers.
-        async fn get_log_level(
+        fn get_log_level(
             &self,
             request: tonic::Request<super::GetLogLevelRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::GetLogLevelResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Temporarily changes the log filters of JobTrackers, without a restart. The configured filter is restored
         /// afterwards.
-        async fn set_log_level(
+        fn set_log_level(
             &self,
             request: tonic::Request<super::SetLogLevelRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::SetLogLevelResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Provides monitoring data and controls the log levels of JobTrackers.
     #[derive(Debug)]
@@ -13295,8 +13285,8 @@ pub mod monitor_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(QuerySeriesSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(QuerySeriesSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -13341,8 +13331,8 @@ pub mod monitor_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListGroupStatsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListGroupStatsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -13386,8 +13376,8 @@ pub mod monitor_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetProcessSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetProcessSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -13432,8 +13422,8 @@ pub mod monitor_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListSlowEntriesSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListSlowEntriesSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -13477,8 +13467,8 @@ pub mod monitor_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetLogLevelSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetLogLevelSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -13522,8 +13512,8 @@ pub mod monitor_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SetLogLevelSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SetLogLevelSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -14156,7 +14146,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "ListNodes"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the connect and disconnect events of nodes, newest first.
         pub async fn list_node_events(
@@ -14180,7 +14170,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "ListNodeEvents"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists node groups with their TaskTracker and job counts.
         pub async fn list_node_groups(
@@ -14204,7 +14194,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "ListNodeGroups"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a node group. Fails with GROUP_IN_USE while the group has active jobs, retained runs or online
         /// TaskTrackers.
@@ -14229,7 +14219,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "DeleteNodeGroup"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Pauses dispatch for a node group. Running jobs continue. Runs that become due stay queued until the group is
         /// resumed. They do not count as misfires, but start deadlines still apply.
@@ -14254,7 +14244,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "PauseGroup"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Resumes dispatch for a paused node group.
         pub async fn resume_group(
@@ -14278,7 +14268,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "ResumeGroup"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Stops dispatching jobs to a TaskTracker. Running jobs continue. The drain lasts until the TaskTracker is undrained,
         /// even across reconnects and restarts.
@@ -14303,7 +14293,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "DrainTaskTracker"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Resumes dispatching jobs to a drained TaskTracker.
         pub async fn undrain_task_tracker(
@@ -14329,7 +14319,7 @@ pub mod node_service_client {
                 .insert(
                     GrpcMethod::new("raftsman.v1.NodeService", "UndrainTaskTracker"),
                 );
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Sets a TaskTracker's concurrency. Lowering it does not interrupt running executions.
         pub async fn set_slots(
@@ -14353,7 +14343,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "SetSlots"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -14369,84 +14359,83 @@ pub mod node_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeServiceServer.
-    #[async_trait]
     pub trait NodeService: std::marker::Send + std::marker::Sync + 'static {
         /// Lists JobTrackers, TaskTrackers and the JobClients that listen for feedback. Only the leader knows the JobClients,
         /// so other JobTrackers omit them.
-        async fn list_nodes(
+        fn list_nodes(
             &self,
             request: tonic::Request<super::ListNodesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListNodesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists the connect and disconnect events of nodes, newest first.
-        async fn list_node_events(
+        fn list_node_events(
             &self,
             request: tonic::Request<super::ListNodeEventsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListNodeEventsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists node groups with their TaskTracker and job counts.
-        async fn list_node_groups(
+        fn list_node_groups(
             &self,
             request: tonic::Request<super::ListNodeGroupsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListNodeGroupsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Deletes a node group. Fails with GROUP_IN_USE while the group has active jobs, retained runs or online
         /// TaskTrackers.
-        async fn delete_node_group(
+        fn delete_node_group(
             &self,
             request: tonic::Request<super::DeleteNodeGroupRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DeleteNodeGroupResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Pauses dispatch for a node group. Running jobs continue. Runs that become due stay queued until the group is
         /// resumed. They do not count as misfires, but start deadlines still apply.
-        async fn pause_group(
+        fn pause_group(
             &self,
             request: tonic::Request<super::PauseGroupRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::PauseGroupResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Resumes dispatch for a paused node group.
-        async fn resume_group(
+        fn resume_group(
             &self,
             request: tonic::Request<super::ResumeGroupRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ResumeGroupResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Stops dispatching jobs to a TaskTracker. Running jobs continue. The drain lasts until the TaskTracker is undrained,
         /// even across reconnects and restarts.
-        async fn drain_task_tracker(
+        fn drain_task_tracker(
             &self,
             request: tonic::Request<super::DrainTaskTrackerRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DrainTaskTrackerResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Resumes dispatching jobs to a drained TaskTracker.
-        async fn undrain_task_tracker(
+        fn undrain_task_tracker(
             &self,
             request: tonic::Request<super::UndrainTaskTrackerRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::UndrainTaskTrackerResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Sets a TaskTracker's concurrency. Lowering it does not interrupt running executions.
-        async fn set_slots(
+        fn set_slots(
             &self,
             request: tonic::Request<super::SetSlotsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::SetSlotsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Lists nodes, their connection history and node groups, and pauses dispatch to them. Pauses and drains are replicated,
     /// so they survive failovers and restarts. The calls are safe to retry: setting a state that is already set changes
@@ -14556,8 +14545,8 @@ pub mod node_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListNodesSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListNodesSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -14601,8 +14590,8 @@ pub mod node_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListNodeEventsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListNodeEventsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -14646,8 +14635,8 @@ pub mod node_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListNodeGroupsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListNodeGroupsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -14691,8 +14680,8 @@ pub mod node_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(DeleteNodeGroupSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(DeleteNodeGroupSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -14736,8 +14725,8 @@ pub mod node_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(PauseGroupSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(PauseGroupSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -14781,8 +14770,8 @@ pub mod node_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ResumeGroupSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ResumeGroupSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -14827,8 +14816,8 @@ pub mod node_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(DrainTaskTrackerSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(DrainTaskTrackerSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -14873,8 +14862,8 @@ pub mod node_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(UndrainTaskTrackerSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(UndrainTaskTrackerSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -14918,8 +14907,8 @@ pub mod node_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SetSlotsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SetSlotsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -15493,7 +15482,7 @@ pub mod schedule_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ApplyJobs"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Removes jobs from a job set and ends their schedules. Runs that are due, executing or waiting for a retry finish,
         /// and the history stays. Jobs of other sets are left alone. A call holds at most 1,000 jobs.
@@ -15518,7 +15507,7 @@ pub mod schedule_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "PruneJobs"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the members of a job set, ordered by node group and task id.
         pub async fn list_job_set(
@@ -15542,7 +15531,7 @@ pub mod schedule_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListJobSet"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the retained revisions of a job, newest first. A job retains its last 20 changes.
         pub async fn list_revisions(
@@ -15566,7 +15555,7 @@ pub mod schedule_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListRevisions"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Updates an active job to the specification of an earlier revision, creating its next revision. Secret parameters
         /// keep their current values.
@@ -15591,7 +15580,7 @@ pub mod schedule_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "RollbackJob"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists active periodic jobs with their recent results. Failing and overdue jobs come first.
         pub async fn list_schedules(
@@ -15615,7 +15604,7 @@ pub mod schedule_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListSchedules"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -15631,60 +15620,59 @@ pub mod schedule_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ScheduleServiceServer.
-    #[async_trait]
     pub trait ScheduleService: std::marker::Send + std::marker::Sync + 'static {
         /// Creates or updates jobs so that they match their definitions, and records them as members of a job set. A call
         /// holds at most 1,000 jobs and 4 MiB. If any job is refused, no job changes. Due runs, retries and suspensions are
         /// left alone, and a job that has ended is not created again unless its definition has changed.
-        async fn apply_jobs(
+        fn apply_jobs(
             &self,
             request: tonic::Request<super::ApplyJobsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ApplyJobsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Removes jobs from a job set and ends their schedules. Runs that are due, executing or waiting for a retry finish,
         /// and the history stays. Jobs of other sets are left alone. A call holds at most 1,000 jobs.
-        async fn prune_jobs(
+        fn prune_jobs(
             &self,
             request: tonic::Request<super::PruneJobsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::PruneJobsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists the members of a job set, ordered by node group and task id.
-        async fn list_job_set(
+        fn list_job_set(
             &self,
             request: tonic::Request<super::ListJobSetRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListJobSetResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists the retained revisions of a job, newest first. A job retains its last 20 changes.
-        async fn list_revisions(
+        fn list_revisions(
             &self,
             request: tonic::Request<super::ListRevisionsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListRevisionsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Updates an active job to the specification of an earlier revision, creating its next revision. Secret parameters
         /// keep their current values.
-        async fn rollback_job(
+        fn rollback_job(
             &self,
             request: tonic::Request<super::RollbackJobRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::RollbackJobResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists active periodic jobs with their recent results. Failing and overdue jobs come first.
-        async fn list_schedules(
+        fn list_schedules(
             &self,
             request: tonic::Request<super::ListSchedulesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListSchedulesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Applies job definitions, reads and restores their revisions, and lists schedules with their recent results. Every
     /// JobTracker accepts every call. Calls that change something require feature level 8.
@@ -15793,8 +15781,8 @@ pub mod schedule_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ApplyJobsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ApplyJobsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -15838,8 +15826,8 @@ pub mod schedule_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(PruneJobsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(PruneJobsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -15883,8 +15871,8 @@ pub mod schedule_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListJobSetSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListJobSetSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -15929,8 +15917,8 @@ pub mod schedule_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListRevisionsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListRevisionsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -15974,8 +15962,8 @@ pub mod schedule_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(RollbackJobSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(RollbackJobSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -16020,8 +16008,8 @@ pub mod schedule_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListSchedulesSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListSchedulesSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -16311,7 +16299,7 @@ pub mod selection_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.SelectionService", "SelectJobs"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Applies one operation to up to 1,000 jobs or runs. Each is handled as by the corresponding single-job call, and a
         /// rejection does not affect the others. If the call fails, it may be partially applied. Retry it with the same
@@ -16337,7 +16325,7 @@ pub mod selection_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.SelectionService", "ActOnJobs"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -16353,27 +16341,26 @@ pub mod selection_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SelectionServiceServer.
-    #[async_trait]
     pub trait SelectionService: std::marker::Send + std::marker::Sync + 'static {
         /// Returns the ids of all results that ListJobs would return for the same filters. Jobs that are submitted later are
         /// not part of the selection.
-        async fn select_jobs(
+        fn select_jobs(
             &self,
             request: tonic::Request<super::SelectJobsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::SelectJobsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Applies one operation to up to 1,000 jobs or runs. Each is handled as by the corresponding single-job call, and a
         /// rejection does not affect the others. If the call fails, it may be partially applied. Retry it with the same
         /// Idempotency, and each operation takes effect once.
-        async fn act_on_jobs(
+        fn act_on_jobs(
             &self,
             request: tonic::Request<super::ActOnJobsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ActOnJobsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Applies an operation to many jobs or runs.
     ///
@@ -16484,8 +16471,8 @@ pub mod selection_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(SelectJobsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(SelectJobsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -16529,8 +16516,8 @@ pub mod selection_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ActOnJobsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ActOnJobsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -17679,7 +17666,7 @@ pub mod task_tracker_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Poll"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Reports log lines and progress of running executions. For TaskTrackers that use Poll. The call returns when the
         /// lines have been committed or dropped.
@@ -17701,7 +17688,7 @@ pub mod task_tracker_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Report"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Reports the results of executions. For TaskTrackers that use Poll. The call returns after the results are
         /// committed. Retry it with the same results until it succeeds.
@@ -17726,7 +17713,7 @@ pub mod task_tracker_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Complete"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns executions that the TaskTracker cannot start or had to interrupt. For TaskTrackers that use Poll. The runs
         /// become ready again.
@@ -17748,7 +17735,7 @@ pub mod task_tracker_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Return"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Stores items, or the steps with which the run continues, for a running execution. They take effect only if the
         /// execution then succeeds. The call returns after they are committed, and can be retried with the same request. Every
@@ -17771,7 +17758,7 @@ pub mod task_tracker_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Emit"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the outcomes and results of the predecessors of the step that a running execution belongs to, ordered by step
         /// and index. Only the TaskTracker that holds the execution may call it.
@@ -17796,7 +17783,7 @@ pub mod task_tracker_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "ReadInputs"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -17812,7 +17799,6 @@ pub mod task_tracker_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with TaskTrackerServiceServer.
-    #[async_trait]
     pub trait TaskTrackerService: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Session method.
         type SessionStream: tonic::codegen::tokio_stream::Stream<
@@ -17822,54 +17808,54 @@ pub mod task_tracker_service_server {
             + 'static;
         /// Opens the session stream of one TaskTracker process. Connect to the leader if possible; other JobTrackers relay the
         /// stream. The TaskTracker first sends Hello, and the cluster responds with Welcome or Refused.
-        async fn session(
+        fn session(
             &self,
             request: tonic::Request<tonic::Streaming<super::SessionRequest>>,
-        ) -> std::result::Result<tonic::Response<Self::SessionStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::SessionStream>, tonic::Status>> + std::marker::Send;
         /// Long-polls for jobs and serves as a heartbeat. This is the alternative to Session for a TaskTracker that cannot use
         /// streams. The call returns as soon as there is something to deliver, or after at most one second. Poll again
         /// immediately, on any JobTracker, even while executions are running, because polls are the only heartbeats.
-        async fn poll(
+        fn poll(
             &self,
             request: tonic::Request<super::PollRequest>,
-        ) -> std::result::Result<tonic::Response<super::PollResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::PollResponse>, tonic::Status>> + std::marker::Send;
         /// Reports log lines and progress of running executions. For TaskTrackers that use Poll. The call returns when the
         /// lines have been committed or dropped.
-        async fn report(
+        fn report(
             &self,
             request: tonic::Request<super::ReportRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status>> + std::marker::Send;
         /// Reports the results of executions. For TaskTrackers that use Poll. The call returns after the results are
         /// committed. Retry it with the same results until it succeeds.
-        async fn complete(
+        fn complete(
             &self,
             request: tonic::Request<super::CompleteRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CompleteResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Returns executions that the TaskTracker cannot start or had to interrupt. For TaskTrackers that use Poll. The runs
         /// become ready again.
-        async fn r#return(
+        fn r#return(
             &self,
             request: tonic::Request<super::ReturnRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReturnResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ReturnResponse>, tonic::Status>> + std::marker::Send;
         /// Stores items, or the steps with which the run continues, for a running execution. They take effect only if the
         /// execution then succeeds. The call returns after they are committed, and can be retried with the same request. Every
         /// call must have succeeded before the TaskTracker reports success. Requires feature level 9.
-        async fn emit(
+        fn emit(
             &self,
             request: tonic::Request<super::EmitRequest>,
-        ) -> std::result::Result<tonic::Response<super::EmitResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::EmitResponse>, tonic::Status>> + std::marker::Send;
         /// Lists the outcomes and results of the predecessors of the step that a running execution belongs to, ordered by step
         /// and index. Only the TaskTracker that holds the execution may call it.
-        async fn read_inputs(
+        fn read_inputs(
             &self,
             request: tonic::Request<super::ReadInputsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ReadInputsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Dispatches jobs to TaskTrackers and receives their results.
     #[derive(Debug)]
@@ -18024,8 +18010,8 @@ pub mod task_tracker_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(PollSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(PollSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -18069,8 +18055,8 @@ pub mod task_tracker_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ReportSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ReportSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -18114,8 +18100,8 @@ pub mod task_tracker_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(CompleteSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(CompleteSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -18159,8 +18145,8 @@ pub mod task_tracker_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ReturnSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ReturnSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -18203,8 +18189,8 @@ pub mod task_tracker_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(EmitSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(EmitSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -18249,8 +18235,8 @@ pub mod task_tracker_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ReadInputsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ReadInputsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -18803,7 +18789,7 @@ pub mod workflow_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "GetSteps"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the children of a step in index order. They remain listed after their jobs have expired.
         pub async fn list_children(
@@ -18827,7 +18813,7 @@ pub mod workflow_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "ListChildren"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Explains why a run or step is waiting, was skipped, started late or failed, and what would release it.
         pub async fn explain(
@@ -18851,7 +18837,7 @@ pub mod workflow_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Explain"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Submits a workflow that runs a copy of a periodic job once for each of its scheduled times in a range, at most
         /// 100,000. The periodic job itself is not affected. Requires feature level 9.
@@ -18876,7 +18862,7 @@ pub mod workflow_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Backfill"));
-            crate::protocol::unary::ask(&mut self.inner, req, path).await
+            crate::unary::ask(&mut self.inner, req, path).await
         }
     }
 }
@@ -18892,39 +18878,38 @@ pub mod workflow_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with WorkflowServiceServer.
-    #[async_trait]
     pub trait WorkflowService: std::marker::Send + std::marker::Sync + 'static {
         /// Returns the steps of a run with their progress. If the run has not started, all steps are pending. A run that is
         /// not a workflow has no steps.
-        async fn get_steps(
+        fn get_steps(
             &self,
             request: tonic::Request<super::GetStepsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::GetStepsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists the children of a step in index order. They remain listed after their jobs have expired.
-        async fn list_children(
+        fn list_children(
             &self,
             request: tonic::Request<super::ListChildrenRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListChildrenResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Explains why a run or step is waiting, was skipped, started late or failed, and what would release it.
-        async fn explain(
+        fn explain(
             &self,
             request: tonic::Request<super::ExplainRequest>,
-        ) -> std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>> + std::marker::Send;
         /// Submits a workflow that runs a copy of a periodic job once for each of its scheduled times in a range, at most
         /// 100,000. The periodic job itself is not affected. Requires feature level 9.
-        async fn backfill(
+        fn backfill(
             &self,
             request: tonic::Request<super::BackfillRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::BackfillResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Reads the steps of workflows, explains runs, and starts backfills. Workflows are submitted, cancelled and retried
     /// through JobService. Every JobTracker accepts every call.
@@ -19033,8 +19018,8 @@ pub mod workflow_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(GetStepsSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(GetStepsSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -19078,8 +19063,8 @@ pub mod workflow_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ListChildrenSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ListChildrenSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -19123,8 +19108,8 @@ pub mod workflow_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(ExplainSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(ExplainSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -19168,8 +19153,8 @@ pub mod workflow_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = crate::protocol::unary::Method::new(BackfillSvc(inner));
-                        let codec = crate::protocol::unary::Untyped;
+                        let method = crate::unary::Method::new(BackfillSvc(inner));
+                        let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,

@@ -26,7 +26,8 @@ pub(super) fn read(json: &str) -> Result<Bytes, String> {
         .map_err(|_| "is a string with an unpaired surrogate; send the bytes as base64".into())
 }
 
-pub(crate) fn from_base64(text: &str) -> Result<Bytes, String> {
+#[doc(hidden)]
+pub fn from_base64(text: &str) -> Result<Bytes, String> {
     BASE64_STANDARD.decode(text).map(Bytes::from).map_err(|error| format!("is not valid base64: {error}"))
 }
 

@@ -17,7 +17,8 @@ pub fn enum_name(enum_type: &EnumDescriptor, number: i32) -> String {
 }
 
 /// Returns the names of all values except `UNSPECIFIED`.
-pub(crate) fn all_names(enum_type: &EnumDescriptor) -> Vec<String> {
+#[doc(hidden)]
+pub fn all_names(enum_type: &EnumDescriptor) -> Vec<String> {
     enum_type
         .values()
         .filter(|value| value.number() != 0)

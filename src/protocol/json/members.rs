@@ -10,7 +10,8 @@ use serde_json::value::RawValue;
 const EXCERPT_BYTES_MAX: usize = 256;
 
 /// The members of an object, with their values unparsed.
-pub(crate) type Members<'a> = BTreeMap<String, &'a RawValue>;
+#[doc(hidden)]
+pub type Members<'a> = BTreeMap<String, &'a RawValue>;
 
 /// Returns the members of an object. Keeps at most `max + 1`, so that the caller can detect that there are
 /// too many.
@@ -45,7 +46,8 @@ pub(super) fn type_name(json: &RawValue) -> &'static str {
 }
 
 /// Returns the start of an untrusted name, so that an error does not echo megabytes of the request.
-pub(crate) fn excerpt(text: &str) -> &str {
+#[doc(hidden)]
+pub fn excerpt(text: &str) -> &str {
     let end = (0..=EXCERPT_BYTES_MAX.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
     &text[..end.unwrap_or(0)]
 }

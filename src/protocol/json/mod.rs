@@ -5,11 +5,10 @@
 //! results; the `bytes` module describes their lossless representation.
 
 mod bytes;
-#[cfg(feature = "server")]
-pub(crate) mod direct;
+#[doc(hidden)]
+pub mod direct;
 mod enum_names;
 mod members;
-#[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only a server reads requests"))]
 mod read;
 mod tree;
 mod write;
@@ -23,15 +22,16 @@ use prost_reflect::{DescriptorPool, FieldDescriptor, Kind};
 
 pub use bytes::{base64, bytes_to_json as shown_bytes};
 pub use enum_names::enum_name;
-#[cfg(feature = "server")]
-pub(crate) use members::Members;
+#[doc(hidden)]
+pub use members::Members;
 pub use read::{present_field_paths, read, read_text_at};
-#[cfg(feature = "server")]
-pub(crate) use read::{read_request, request_members};
+#[doc(hidden)]
+pub use read::{read_request, request_members};
 pub use tree::{Json, Object};
 pub use write::write;
 // Job files have the same form, but their reader keeps positions and their writer omits more.
-pub(crate) use {
+#[doc(hidden)]
+pub use {
     bytes::from_base64,
     enum_names::all_names as enum_value_names,
     members::excerpt,

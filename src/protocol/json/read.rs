@@ -14,14 +14,14 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value,
 };
+use raftsman_domain::{FieldError, Millis, Timestamp, nearest_name};
 use serde_json::value::RawValue;
 
 use super::members::{Members, excerpt, items, members, type_name};
 use super::write::{WellKnownType, entry_value};
 use super::{BASE64, bytes, enum_names};
-use crate::domain::{FieldError, Millis, Timestamp, nearest_name};
-use crate::protocol::limits::{DEPTH_MAX, ENTRIES_MAX, items_max, too_many_bytes, too_many_items};
-use crate::protocol::{RpcError, duration, timestamp};
+use crate::limits::{DEPTH_MAX, ENTRIES_MAX, items_max, too_many_bytes, too_many_items};
+use crate::{RpcError, duration, timestamp};
 
 /// Parsing stops after this many violations. No caller corrects more at once, and it bounds the work for
 /// untrusted input.
@@ -45,7 +45,8 @@ pub fn read(message: &mut DynamicMessage, json: &RawValue) -> Result<(), Vec<Fie
 ///
 /// # Errors
 /// If a limit is exceeded, or with one violation for each invalid field.
-pub(crate) fn read_request(
+#[doc(hidden)]
+pub fn read_request(
     message: &mut DynamicMessage,
     members: &Members<'_>,
     bytes_max: usize,
@@ -63,7 +64,8 @@ pub(crate) fn read_request(
 ///
 /// # Errors
 /// If it is not an object, or has too many members.
-pub(crate) fn request_members<'a>(at: &'static str, json: &'a RawValue) -> Result<Members<'a>, RpcError> {
+#[doc(hidden)]
+pub fn request_members<'a>(at: &'static str, json: &'a RawValue) -> Result<Members<'a>, RpcError> {
     match members(json, ENTRIES_MAX) {
         Ok(members) if members.len() > ENTRIES_MAX => Err(too_many_items(at, ENTRIES_MAX)),
         Ok(members) => Ok(members),
@@ -330,7 +332,8 @@ impl Reader {
 }
 
 /// Describes a name that is not a field of the message, and suggests a similar field name if there is one.
-pub(crate) fn unknown_field_problem(message: &MessageDescriptor, name: &str) -> String {
+#[doc(hidden)]
+pub fn unknown_field_problem(message: &MessageDescriptor, name: &str) -> String {
     let fields = message.fields().map(|field| field.name().to_owned());
     match nearest_name(excerpt(name), fields) {
         Some(nearest) => format!("is unknown; did you mean {nearest}?"),
@@ -339,20 +342,23 @@ pub(crate) fn unknown_field_problem(message: &MessageDescriptor, name: &str) -> 
 }
 
 /// Returns the bytes field for a companion name such as `payload_base64`.
-pub(crate) fn base64_target(message: &DynamicMessage, name: &str) -> Option<FieldDescriptor> {
+#[doc(hidden)]
+pub fn base64_target(message: &DynamicMessage, name: &str) -> Option<FieldDescriptor> {
     let field = message.descriptor().get_field_by_name(name.strip_suffix(BASE64)?)?;
     matches!(field.kind(), Kind::Bytes).then_some(field)
 }
 
 /// Returns the name of another field of the same oneof that is already set.
-pub(crate) fn conflicting_oneof_field(message: &DynamicMessage, field: &FieldDescriptor) -> Option<String> {
+#[doc(hidden)]
+pub fn conflicting_oneof_field(message: &DynamicMessage, field: &FieldDescriptor) -> Option<String> {
     let others = field.containing_oneof()?;
     let other = others.fields().find(|other| other != field && message.has_field(other));
     other.map(|other| other.name().to_owned())
 }
 
 /// Parses the text of a value that JSON does not represent as an object or a list.
-pub(crate) fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
+#[doc(hidden)]
+pub fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
     fn number<T: std::str::FromStr>(text: &str, value: impl Fn(T) -> Value) -> Result<Value, String> {
         text.parse().map(value).map_err(|_| format!("is {text}, which is not a number in this field's range"))
     }

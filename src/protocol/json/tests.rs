@@ -1,5 +1,5 @@
 //! Round-trip tests of the JSON conversion with random messages and bytes.
-//! `SEED=7 cargo test --lib wire::json` repeats one seed.
+//! `SEED=7 cargo test --lib json::` repeats one seed.
 
 use std::collections::BTreeSet;
 
@@ -8,12 +8,12 @@ use prost::Message as _;
 use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value,
 };
+use raftsman_domain::{Millis, Timestamp};
 use serde_json::value::RawValue;
 
 use super::write::{SECRET_PARAMS_FIELD, WellKnownType, entry_value};
 use super::{PROTOCOL, is_id, read, read_text_at, write};
-use crate::domain::{Millis, Timestamp};
-use crate::protocol::{duration, timestamp};
+use crate::{duration, timestamp};
 
 const SEEDS: u64 = 40;
 
@@ -236,12 +236,11 @@ fn payloads_of_steps_are_read_like_that_of_a_job() {
     let text = r#"{"steps":[{"payload":{"a":1}},{"payload":""},{"steps":[{"payload_base64":"/w=="}]}]}"#;
     let mut message = DynamicMessage::new(PROTOCOL.get_message_by_name("raftsman.v1.Job").unwrap());
     assert_eq!(read(&mut message, json(text)), Ok(()));
-    let steps = message.transcode_to::<crate::protocol::pb::Job>().unwrap().steps;
+    let steps = message.transcode_to::<crate::pb::Job>().unwrap().steps;
     let payloads = [&steps[0], &steps[1], &steps[2], &steps[2].steps[0]].map(|step| step.payload.as_deref());
     assert_eq!(payloads, [Some(&b"{\"a\":1}"[..]), Some(&b""[..]), None, Some(&b"\xff"[..])]);
 }
 
-#[cfg(feature = "server")]
 mod direct {
     use super::super::direct::Layout;
     use super::super::{read_request, request_members};
@@ -289,7 +288,7 @@ mod direct {
     #[test]
     fn secret_params_are_not_written() {
         let secret_params = [("password".to_owned(), "hunter2".to_owned())].into();
-        let job = crate::protocol::pb::Job { secret_params, ..Default::default() };
+        let job = crate::pb::Job { secret_params, ..Default::default() };
         let (layout, mut text) =
             (Layout::of(&PROTOCOL.get_message_by_name("raftsman.v1.Job").unwrap()), Vec::new());
         layout.write(&job.encode_to_vec(), &mut text).unwrap();

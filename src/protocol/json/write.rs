@@ -5,10 +5,11 @@ use prost_reflect::{
 };
 
 use super::{BASE64, Json, Object, bytes, enum_name, is_id};
-use crate::protocol::{read_duration, read_timestamp};
+use crate::{read_duration, read_timestamp};
 
 /// The field for secret params, which is accepted in requests but never written.
-pub(crate) const SECRET_PARAMS_FIELD: &str = "secret_params";
+#[doc(hidden)]
+pub const SECRET_PARAMS_FIELD: &str = "secret_params";
 
 /// Writes the fields in proto order. Numbers, booleans and lists are always written; other fields only when
 /// they are set.
@@ -52,7 +53,8 @@ pub(super) fn is_always_written(field: &FieldDescriptor) -> bool {
     !field.supports_presence() && (field.is_list() || !is_empty_when_absent)
 }
 
-pub(crate) fn entry_value(map: &FieldDescriptor) -> FieldDescriptor {
+#[doc(hidden)]
+pub fn entry_value(map: &FieldDescriptor) -> FieldDescriptor {
     let Kind::Message(entry) = map.kind() else { unreachable!("a map field has an entry message") };
     entry.map_entry_value_field()
 }
@@ -69,7 +71,8 @@ fn key_to_string(key: &MapKey) -> String {
 }
 
 /// Converts a value of `field` other than bytes, a list or a map.
-pub(crate) fn value_to_json(field: &FieldDescriptor, value: &Value) -> Json {
+#[doc(hidden)]
+pub fn value_to_json(field: &FieldDescriptor, value: &Value) -> Json {
     match value {
         Value::Bool(yes) => (*yes).into(),
         Value::I32(number) => (*number).into(),
@@ -96,7 +99,8 @@ pub(crate) fn value_to_json(field: &FieldDescriptor, value: &Value) -> Json {
 
 /// The well-known message types that JSON represents as a single string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WellKnownType {
+#[doc(hidden)]
+pub enum WellKnownType {
     Timestamp,
     Duration,
     /// A field mask.
@@ -104,7 +108,8 @@ pub(crate) enum WellKnownType {
 }
 
 impl WellKnownType {
-    pub(crate) fn of(message: &MessageDescriptor) -> Option<WellKnownType> {
+    #[doc(hidden)]
+    pub fn of(message: &MessageDescriptor) -> Option<WellKnownType> {
         match message.full_name() {
             "google.protobuf.Timestamp" => Some(WellKnownType::Timestamp),
             "google.protobuf.Duration" => Some(WellKnownType::Duration),

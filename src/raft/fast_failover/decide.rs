@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use crate::storage::{LogId, NodeId, Vote};
+use raftsman_storage::{LogId, NodeId, Vote};
 
 /// A voter's current vote and last log id.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,8 +98,9 @@ impl WatchOutcome {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_storage::types::log_id;
+
     use super::*;
-    use crate::storage::types::log_id;
 
     const STEP: Duration = Duration::from_millis(50);
 

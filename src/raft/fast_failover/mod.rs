@@ -17,6 +17,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::raft::TransferLeaderRequest;
+use raftsman_fault_injection::failpoint::failpoint;
+use raftsman_storage::NodeId;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -28,8 +30,6 @@ use super::pb;
 use super::transport::convert;
 use super::transport::dial::DialError;
 use super::transport::peers::{CallError, ConnectionKind, Peers};
-use crate::fault_injection::failpoint::failpoint;
-use crate::storage::NodeId;
 
 /// The maximum number of election attempts. Each takes twice as long as the previous one, so by then the
 /// normal election timeout has expired.
@@ -150,7 +150,7 @@ impl FastFailover {
     }
 
     async fn fail_over(&self, gone: &Leader, failure: &str) {
-        failpoint!("hand_over::before_take_over");
+        failpoint("hand_over::before_take_over");
         for attempt in 0..ATTEMPTS_MAX {
             let Some(before) = self.local_election_state().await else { return };
             if !self.wait_for_rank(gone).await {
@@ -158,12 +158,12 @@ impl FastFailover {
             }
             let Some(now) = self.local_election_state().await else { return };
             if voted_for_other(&before, &now) {
-                tracing::info!(
+                raftsman_log::info!(
                     term = now.vote.leader_id.term,
                     "fast failover: waiting for the election of another candidate"
                 );
             } else {
-                tracing::info!(
+                raftsman_log::info!(
                     gone = gone.id,
                     term = gone.term,
                     "fast failover: {failure}; starting an election"
@@ -223,7 +223,7 @@ impl FastFailover {
         match self.core.handle_transfer(request).await {
             Ok(Ok(())) => true,
             Ok(Err(refused)) => {
-                tracing::info!(%refused, "fast failover: the election cannot start yet");
+                raftsman_log::info!(%refused, "fast failover: the election cannot start yet");
                 true
             }
             Err(_) => false,

@@ -12,12 +12,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use raftsman_storage::NodeId;
 
 use super::{FastFailover, request_election_state};
-use crate::raft::leadership::Leader;
-use crate::raft::pb;
-use crate::raft::transport::peers::ConnectionKind;
-use crate::storage::NodeId;
+use crate::leadership::Leader;
+use crate::pb;
+use crate::transport::peers::ConnectionKind;
 
 impl FastFailover {
     /// Returns when all three conditions hold.

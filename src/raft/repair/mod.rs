@@ -13,13 +13,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftsman_storage::{NodeId, SnapshotMeta, Vote};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::node::RaftNode;
 use super::pb;
-use crate::storage::{self, NodeId, SnapshotMeta, Vote};
 
 /// Records durably that the repair is complete. It may block.
 pub type FinishRepair = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
@@ -27,7 +27,7 @@ pub type FinishRepair = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
 /// The repair that a node needs when it starts.
 #[derive(Clone)]
 pub struct PendingRepair {
-    pub repair: storage::Repair,
+    pub repair: raftsman_storage::Repair,
     pub finish: FinishRepair,
 }
 
@@ -126,10 +126,10 @@ impl RaftNode {
         self.wait_applied(index, timeout).await.map_err(|error| failed(&error))?;
         // The disk and the gate change together, also if the call is cancelled.
         let (finish, finished) = (Arc::clone(&pending.finish), self.shared.repair.finished.clone());
-        let finishing = storage::blocking(move || {
+        let finishing = raftsman_storage::blocking(move || {
             finish()?;
             finished.cancel();
-            tracing::info!(index, "repair finished: this node counts in quorums again");
+            raftsman_log::info!(index, "repair finished: this node counts in quorums again");
             Ok::<_, io::Error>(())
         });
         finishing.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     fn gate(term: Option<u64>) -> RepairGate {
-        let repair = storage::Repair { reason: "a test".into(), term };
+        let repair = raftsman_storage::Repair { reason: "a test".into(), term };
         RepairGate::new(Some(PendingRepair { repair, finish: Arc::new(|| Ok(())) }), 7)
     }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use openraft::Raft;
 use openraft::storage::RaftStateMachine;
+use raftsman_storage::{NodeId, Types};
 
 use super::super::error::Member;
 use super::super::fast_failover::request_election_state;
@@ -20,7 +21,6 @@ use super::super::pb;
 use super::super::transport::network::Network;
 use super::super::transport::peers::{CallError, ConnectionKind};
 use super::super::transport::snapshot_traits::SendableSnapshot;
-use crate::storage::{NodeId, Types};
 
 /// How often the leader checks for unresponsive members, and for the completion of its snapshot.
 const POLL_EVERY: Duration = Duration::from_millis(200);
@@ -105,15 +105,15 @@ where
         let Some(needed) = needed.filter(|needed| needed.ticket != 0 && self.has_majority()) else {
             return member.id;
         };
-        tracing::warn!(%member, "repairing a member that has damaged files");
+        raftsman_log::warn!(%member, "repairing a member that has damaged files");
         let restored = tokio::select! {
             restored = self.restore(&member, &needed) => restored,
             failure = self.keep_member_waiting(&member, needed.ticket) => Err(failure),
         };
         match restored {
-            Ok(()) => tracing::info!(%member, "repaired a member"),
+            Ok(()) => raftsman_log::info!(%member, "repaired a member"),
             Err(error) => {
-                tracing::warn!(%member, %error, "the repair of a member failed and will be retried");
+                raftsman_log::warn!(%member, %error, "the repair of a member failed and will be retried");
                 tokio::time::sleep(RETRY_AFTER).await;
             }
         }

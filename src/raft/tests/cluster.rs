@@ -7,6 +7,13 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use raftsman_domain::{Actor, Identity, SystemClock};
+use raftsman_net::listener::ConnectionLimiter;
+use raftsman_net::tls::Port;
+use raftsman_state_machine::schema::command::{ClientOpen, RequestKey};
+use raftsman_state_machine::{Applied, Command, LogEntry};
+use raftsman_storage::{Node, NodeId, StateOptions, StateStore, Store};
+use raftsman_test_kit::{ports, wait};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -22,13 +29,6 @@ use super::super::{
     RaftConfig, RaftNode, RaftSetup,
 };
 use super::partition::{PartitionDial, TestNetwork};
-use super::ports;
-use crate::domain::{Actor, Identity, SystemClock};
-use crate::net::listener::ConnectionLimiter;
-use crate::net::tls::Port;
-use crate::state_machine::schema::command::{ClientOpen, RequestKey};
-use crate::state_machine::{Applied, Command, LogEntry};
-use crate::storage::{Node, NodeId, StateOptions, StateStore, Store};
 
 /// The timeout of every wait in these tests. It is far longer than any step needs, but still reports a hang
 /// quickly.
@@ -151,7 +151,7 @@ impl TestNode {
     /// result is used to wait for the node's threads.
     pub(super) fn kill(mut self) -> KilledNode {
         let runtime = self.runtime.take().expect("the node is running");
-        let ending = std::thread::spawn(move || runtime.shutdown_timeout(TIMEOUT));
+        let ending = Some(Shutdown::of(runtime));
         let dir = self.dir.take().expect("the node has a directory");
         KilledNode { address: self.member.node.peer_addr.clone(), dir, ending }
     }
@@ -170,7 +170,25 @@ impl TestNode {
 impl Drop for TestNode {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
+            drop(Shutdown::of(runtime));
+        }
+    }
+}
+
+/// Shuts a node's runtime down in the background. Dropping this waits for the end, because RocksDB aborts a process
+/// that exits while another thread is closing a database.
+struct Shutdown(Option<std::thread::JoinHandle<()>>);
+
+impl Shutdown {
+    fn of(runtime: Runtime) -> Shutdown {
+        Shutdown(Some(std::thread::spawn(move || runtime.shutdown_timeout(TIMEOUT))))
+    }
+}
+
+impl Drop for Shutdown {
+    fn drop(&mut self) {
+        if let Some(thread) = self.0.take() {
+            thread.join().expect("the node's threads must exit");
         }
     }
 }
@@ -178,8 +196,8 @@ impl Drop for TestNode {
 /// The address and the data directory of a killed node, for restarting it.
 pub(super) struct KilledNode {
     address: String,
+    ending: Option<Shutdown>,
     dir: TempDir,
-    ending: std::thread::JoinHandle<()>,
 }
 
 impl KilledNode {
@@ -190,8 +208,7 @@ impl KilledNode {
     }
 
     fn wait_for_exit(&mut self) {
-        let ending = std::mem::replace(&mut self.ending, std::thread::spawn(|| {}));
-        ending.join().expect("the node's threads must exit");
+        self.ending = None;
     }
 
     /// Returns a copy of the node's data directory.
@@ -270,7 +287,7 @@ impl Cluster {
         let (network, config) = (self.network.clone(), self.config.clone());
         let subscriber = self.subscriber.clone();
         self.nodes.push(outside_runtime(move || {
-            ending.join().expect("the node's threads must exit");
+            drop(ending);
             TestNode::start(dir, &address, &network, config, subscriber)
         }));
     }
@@ -299,16 +316,11 @@ impl Cluster {
 
     /// Proposes an entry on the current leader and returns its index. Rejected or lost proposals are retried.
     pub(super) async fn apply(&self, name: &str) -> u64 {
-        let trying = async {
-            loop {
-                let leader = &self.nodes[self.leader().await];
-                match leader.node.propose(entry(leader, name)).await {
-                    Ok(applied) => return applied.index,
-                    Err(_) => tokio::task::yield_now().await,
-                }
-            }
-        };
-        tokio::time::timeout(TIMEOUT, trying).await.expect("the entry must be applied")
+        wait::until_async("the entry to be applied", async || {
+            let leader = &self.nodes[self.leader().await];
+            leader.node.propose(entry(leader, name)).await.map(|applied| applied.index)
+        })
+        .await
     }
 
     /// Waits until all nodes have applied `index`, and asserts that their digests are equal.

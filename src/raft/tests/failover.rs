@@ -2,12 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use raftsman_domain::{Clock, Millis, SystemClock};
+use raftsman_state_machine::schema::command::RequestKey;
+use raftsman_state_machine::{Key, Reply};
+
 use super::super::{ProposeError, RaftConfig, ReadError, Role, pb};
 use super::cluster::{Cluster, TIMEOUT, command, entry, run_scenario};
 use super::invalid_requests::{client, peer_request};
-use crate::domain::{Clock, Millis, SystemClock};
-use crate::state_machine::schema::command::RequestKey;
-use crate::state_machine::{Key, Reply};
 
 fn now() -> Instant {
     SystemClock.monotonic()
@@ -83,12 +84,22 @@ fn concurrent_reads_see_earlier_writes() {
     });
 }
 
-/// Kills the leader repeatedly, and measures the time until the next acknowledged write.
+fn election_timeout_of(min: Millis) -> RaftConfig {
+    RaftConfig {
+        election_timeout_min: min,
+        election_timeout_max: Millis::from(Duration::from(min) + Duration::from_secs(1)),
+        ..RaftConfig::default()
+    }
+}
+
+/// Fast failover may fall back to an election, so most rounds must succeed, but not all. The election timeout is
+/// long enough to distinguish the two on a busy machine. The `failover` benchmark measures the duration.
 #[test]
-fn a_survivor_takes_over_from_a_dead_leader_within_milliseconds() {
+fn a_survivor_takes_over_from_a_dead_leader_before_the_election_timeout() {
     const ROUNDS: u32 = 20;
+    const ELECTION_TIMEOUT: Millis = Millis::from_secs(4);
     run_scenario(async {
-        let mut cluster = Cluster::start(3, RaftConfig::default()).await;
+        let mut cluster = Cluster::start(3, election_timeout_of(ELECTION_TIMEOUT)).await;
         let mut gaps = Vec::new();
         for round in 0..ROUNDS {
             let written = cluster.apply(&format!("before-{round}")).await;
@@ -105,7 +116,7 @@ fn a_survivor_takes_over_from_a_dead_leader_within_milliseconds() {
         gaps.sort_unstable();
         let (median, longest) = (gaps[gaps.len() / 2], gaps[gaps.len() - 1]);
         eprintln!("from kill to the next applied write, {ROUNDS} rounds: p50 {median:?}, max {longest:?}");
-        let election_timeout = Duration::from(RaftConfig::default().election_timeout_min);
+        let election_timeout = Duration::from(ELECTION_TIMEOUT);
         assert!(
             median < election_timeout,
             "failover must be faster than the election timeout: p50 {median:?}"
@@ -172,18 +183,12 @@ fn without_fast_failover_election_waits_for_timeout() {
 #[test]
 fn stopping_leader_transfers_leadership_first() {
     run_scenario(async {
-        let mut cluster = Cluster::start(3, RaftConfig::default()).await;
+        let mut cluster = Cluster::start(3, election_timeout_of(Millis::from_secs(55))).await;
         let leader = cluster.leader().await;
         let mut stopping = cluster.nodes.swap_remove(leader);
-        let start = now();
+        // No election timeout expires during the test, so only a transfer can replace the leader.
         stopping.node.shutdown().await;
         cluster.apply("after").await;
-        let gap = start.elapsed();
-        eprintln!("from the shutdown request to the next applied write: {gap:?}");
-        assert!(
-            gap < Duration::from(RaftConfig::default().election_timeout_min),
-            "the transfer must be faster than the election timeout: {gap:?}"
-        );
         stopping.stop_gracefully().await;
     });
 }

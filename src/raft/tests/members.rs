@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use raftsman_storage::NodeId;
 
 use super::super::{CallError, MembershipError, RaftConfig, Role, pb};
 use super::cluster::{Cluster, TIMEOUT, TestNode, run_scenario};
 use super::invalid_requests::{client, peer_request};
-use crate::storage::NodeId;
 
 async fn cluster_with_learner(config: RaftConfig) -> (Cluster, usize, NodeId) {
     let mut cluster = Cluster::start(3, config).await;

@@ -9,5 +9,3 @@ mod invalid_requests;
 mod members;
 mod metrics_order;
 mod partition;
-#[path = "../../../tests/ports/mod.rs"]
-mod ports;

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use parking_lot::Mutex;
+use raftsman_storage::NodeId;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 
 use super::super::transport::dial::{Dial, DialError, DialFuture, Socket, TcpDial};
-use crate::storage::NodeId;
 
 /// The set of isolated nodes, and the node id at each address.
 #[derive(Debug)]

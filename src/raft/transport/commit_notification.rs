@@ -15,7 +15,7 @@ use std::task::Poll;
 use futures_util::stream::{self, Stream, StreamExt};
 use tokio::sync::watch;
 
-use crate::raft::core::Append;
+use crate::core::Append;
 
 /// The number of runtime scheduling rounds needed to send the jobs: one each for the leader's loop, the
 /// session and the connection.
@@ -74,12 +74,12 @@ pub(crate) fn delay_empty_appends(appends: impl Stream<Item = Append> + Unpin) -
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
+    use raftsman_storage::types::log_id;
+    use raftsman_storage::{Entry, Payload, Vote};
     use tokio::sync::mpsc;
     use tokio_stream::wrappers::UnboundedReceiverStream;
 
     use super::*;
-    use crate::storage::types::log_id;
-    use crate::storage::{Entry, Payload, Vote};
 
     /// Returns an append of `entries` entries after `previous`, with everything up to `previous` committed.
     fn append(previous: u64, entries: u64) -> Append {

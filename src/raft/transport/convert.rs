@@ -9,14 +9,14 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-
-use crate::raft::pb;
-use crate::state_machine::schema::codec::CodecError;
-use crate::storage::encoding;
-use crate::storage::types::log_id;
-use crate::storage::{
+use raftsman_state_machine::schema::codec::CodecError;
+use raftsman_storage::encoding;
+use raftsman_storage::types::log_id;
+use raftsman_storage::{
     Entry, LogId, Membership, Node, Payload, Proposal, SnapshotMeta, StoredMembership, Types, Vote,
 };
+
+use crate::pb;
 
 /// An invalid peer message, which no known JobTracker version sends.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -291,10 +291,10 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use prost::Message;
+    use raftsman_domain::Timestamp;
+    use raftsman_state_machine::{Command, LogEntry};
 
     use super::*;
-    use crate::domain::Timestamp;
-    use crate::state_machine::{Command, LogEntry};
 
     fn membership() -> Membership {
         let node = |name: &str| Node {

@@ -14,10 +14,9 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hyper_util::rt::TokioIo;
+use raftsman_net::tls::Dialer;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::codegen::{Service, http::Uri};
-
-use crate::net::tls::Dialer;
 
 /// A host that takes longer counts as unresponsive, and is retried later.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -72,7 +71,7 @@ impl Dial for TcpDial {
 
 /// TCP, with TLS if the dialer is configured for it.
 #[derive(Clone, Debug)]
-pub(crate) struct TlsDial(pub(crate) Dialer);
+pub struct TlsDial(pub Dialer);
 
 impl Dial for TlsDial {
     fn dial(&self, address: &str) -> DialFuture {

@@ -25,6 +25,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use raftsman_storage::{Node, NodeId, Types, Vote, blocking};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -32,9 +33,8 @@ use super::commit_notification;
 use super::convert::{self, MalformedMessage};
 use super::peers::{CallError, ConnectionKind, PeerClient, Peers};
 use super::snapshot_traits::{SendableSnapshot, part_out};
-use crate::raft::error::Member;
-use crate::raft::pb;
-use crate::storage::{Node, NodeId, Types, Vote, blocking};
+use crate::error::Member;
+use crate::pb;
 
 /// The minimum and maximum backoff for an unreachable peer.
 const RETRY_AFTER_MIN: Duration = Duration::from_millis(10);
@@ -305,7 +305,7 @@ impl<P: SendableSnapshot> RaftClient<P> {
         if let Ok(Err(error)) = reading.await {
             // The receiver got no end marker and installed nothing. Its error is only a consequence of this
             // one.
-            tracing::error!(%error, to = self.target, "failed to read a snapshot for sending");
+            raftsman_log::error!(%error, to = self.target, "failed to read a snapshot for sending");
         }
         let response = result.map_err(|error| self.rpc_error(error, RPCTypes::InstallSnapshot))?;
         let vote = convert::required_vote(response.vote).map_err(|malformed| self.malformed(&malformed))?;
@@ -396,10 +396,10 @@ async fn read_snapshot(
 #[cfg(test)]
 mod tests {
     use openraft::raft::StreamAppendError;
+    use raftsman_storage::types::log_id;
+    use raftsman_storage::{Entry, Payload};
 
     use super::*;
-    use crate::storage::types::log_id;
-    use crate::storage::{Entry, Payload};
 
     async fn session(sent: usize, responses: Vec<AppendResult>) -> Vec<AppendResult> {
         let closed_error = RPCError::Network(NetworkError::from_string("hung up"));

@@ -11,6 +11,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use raftsman_domain::{Clock, Timestamp};
+use raftsman_net::tls;
+use raftsman_protocol::FRAME_BYTES;
+use raftsman_storage::NodeId;
 use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
@@ -18,14 +22,10 @@ use tonic::{Code, Request, Response, Status};
 use super::convert::MalformedMessage;
 use super::dial::{Connector, Dial, DialError};
 use super::round_trips::RoundTrips;
-use crate::domain::{Clock, Timestamp};
-use crate::net::tls;
-use crate::protocol::FRAME_BYTES;
-use crate::raft::clock::{LocalTime, MajorityClock, Skew};
-use crate::raft::identity::PeerIdentity;
-use crate::raft::pb;
-use crate::raft::pb::peer_service_client::PeerServiceClient;
-use crate::storage::NodeId;
+use crate::clock::{LocalTime, MajorityClock, Skew};
+use crate::identity::PeerIdentity;
+use crate::pb;
+use crate::pb::peer_service_client::PeerServiceClient;
 
 /// The maximum message size in both directions. It is many times the size of an append, which the log store's
 /// read limit bounds.
@@ -354,10 +354,11 @@ fn dial_error(status: &Status) -> Option<&DialError> {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::SystemClock;
+    use raftsman_storage::Node;
+
     use super::*;
-    use crate::domain::SystemClock;
-    use crate::raft::TcpDial;
-    use crate::storage::Node;
+    use crate::TcpDial;
 
     const DEADLINE: Duration = Duration::from_secs(2);
     const STEP: Duration = Duration::from_millis(100);

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::storage::NodeId;
+use raftsman_storage::NodeId;
 
 /// One sample is taken per second, so the estimate follows a route change within this many seconds.
 const SAMPLES_MAX: usize = 5;

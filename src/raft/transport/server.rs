@@ -13,6 +13,11 @@ use futures_util::Stream;
 use futures_util::stream::{BoxStream, StreamExt};
 use openraft::raft::AppendEntriesResponse;
 use parking_lot::Mutex;
+use raftsman_net::listener::{self, ConnectionLimiter, TrackedService};
+use raftsman_net::tls::Port;
+use raftsman_protocol::FRAME_BYTES;
+use raftsman_state_machine::schema::level;
+use raftsman_storage::{NodeId, SnapshotChunk};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -25,21 +30,16 @@ use super::peers::{
     CONNECTION_WINDOW_BYTES, KEEPALIVE, KEEPALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_WINDOW_BYTES,
 };
 use super::snapshot_traits::chunk_in;
-use crate::net::listener::{self, ConnectionLimiter, TrackedService};
-use crate::net::tls::Port;
-use crate::protocol::FRAME_BYTES;
-use crate::raft::address_change;
-use crate::raft::core::{Append, RaftStopped};
-use crate::raft::error::{Member, ReadError};
-use crate::raft::forward::{self, ForwardTarget};
-use crate::raft::identity::Envelope;
-use crate::raft::node::{RaftNode, Shared};
-use crate::raft::pb;
-use crate::raft::pb::install_snapshot_request::Part;
-use crate::raft::pb::peer_service_server::{PeerService, PeerServiceServer};
-use crate::raft::probe;
-use crate::state_machine::schema::level;
-use crate::storage::{NodeId, SnapshotChunk};
+use crate::address_change;
+use crate::core::{Append, RaftStopped};
+use crate::error::{Member, ReadError};
+use crate::forward::{self, ForwardTarget};
+use crate::identity::Envelope;
+use crate::node::{RaftNode, Shared};
+use crate::pb;
+use crate::pb::install_snapshot_request::Part;
+use crate::pb::peer_service_server::{PeerService, PeerServiceServer};
+use crate::probe;
 
 /// A connection is closed if it has not sent the HTTP/2 preface within this time.
 const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -166,7 +166,6 @@ fn stopped(error: RaftStopped) -> Status {
     Status::aborted(format!("Raft has stopped on this node: {error}"))
 }
 
-#[tonic::async_trait]
 impl PeerService for PeerPort {
     async fn handshake(&self, request: Request<pb::HandshakeRequest>) -> RpcResult<pb::HandshakeResponse> {
         let from = Envelope::read(request.metadata()).ok().map(|envelope| envelope.from);
@@ -425,7 +424,7 @@ async fn next_part(parts: &mut Streaming<pb::InstallSnapshotRequest>) -> Result<
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, Status> {
-    let done = crate::storage::blocking(work).await;
+    let done = raftsman_storage::blocking(work).await;
     let done = done.map_err(|error| Status::internal(format!("writing the snapshot panicked: {error}")))?;
     done.map_err(|error| Status::internal(format!("cannot receive the snapshot: {error}")))
 }

@@ -5,9 +5,10 @@
 
 use std::io;
 
-use crate::raft::pb;
-use crate::raft::pb::install_snapshot_request::Part;
-use crate::storage::{self, SnapshotChunk, SnapshotData, SnapshotReader, StateStore};
+use raftsman_storage::{SnapshotChunk, SnapshotData, SnapshotReader, StateStore};
+
+use crate::pb;
+use crate::pb::install_snapshot_request::Part;
 
 /// A snapshot that can be sent.
 pub trait SendableSnapshot: Send + 'static {
@@ -62,13 +63,13 @@ impl SnapshotSink for StateStore {
     }
 }
 
-impl SnapshotReceiver<SnapshotData> for storage::SnapshotReceiver {
+impl SnapshotReceiver<SnapshotData> for raftsman_storage::SnapshotReceiver {
     fn push(&mut self, chunk: SnapshotChunk) -> io::Result<()> {
-        storage::SnapshotReceiver::push(self, chunk).map_err(io::Error::other)
+        raftsman_storage::SnapshotReceiver::push(self, chunk).map_err(io::Error::other)
     }
 
     fn finish(self: Box<Self>) -> io::Result<SnapshotData> {
-        storage::SnapshotReceiver::finish(*self).map_err(io::Error::other)
+        raftsman_storage::SnapshotReceiver::finish(*self).map_err(io::Error::other)
     }
 }
 

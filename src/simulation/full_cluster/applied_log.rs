@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::Timestamp;
+use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
+use raftsman_storage::AppliedEntry;
+
 use super::super::history::{CheckFailure, History};
-use crate::domain::Timestamp;
-use crate::state_machine::{Applied, Command, LogEntry, Reply};
-use crate::storage::AppliedEntry;
 
 #[derive(Debug)]
 struct LogRecord {

@@ -6,10 +6,10 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use raftsman_domain::{Clock, SystemClock};
 
 use super::minimise::minimise;
 use super::required_coverage;
-use crate::domain::{Clock, SystemClock};
 
 /// Without `--twice`, one seed in this many is still run twice to check determinism.
 const TWICE_EVERY: u64 = 20;
@@ -49,16 +49,10 @@ pub(super) struct SeedOutput {
     pub(super) failure: String,
 }
 
-/// Runs a seed in a child process, optionally with a planted bug.
-pub(super) fn run_in_child(seed: u64, skip: &BTreeSet<usize>, bug: Option<&str>) -> SeedOutput {
+/// Runs a seed in a child process.
+pub(super) fn run_in_child(seed: u64, skip: &BTreeSet<usize>) -> SeedOutput {
     let mut command = Command::new(std::env::current_exe().expect("the path of the executable is known"));
     command.args(["--seed", &seed.to_string(), "--here"]).stderr(Stdio::null());
-    #[cfg(feature = "planted-bugs")]
-    if let Some(bug) = bug {
-        command.env(crate::fault_injection::planted::VARIABLE, bug);
-    }
-    #[cfg(not(feature = "planted-bugs"))]
-    debug_assert_eq!(bug, None, "this build has no planted bugs");
     if !skip.is_empty() {
         let skip: Vec<String> = skip.iter().map(ToString::to_string).collect();
         command.args(["--skip", &skip.join(",")]);
@@ -146,10 +140,10 @@ pub(super) fn run(batch: &Batch) -> ExitCode {
 }
 
 fn run_seed(seed: u64, batch: &Batch, totals: &Mutex<Totals>) {
-    let output = run_in_child(seed, &batch.skip, None);
+    let output = run_in_child(seed, &batch.skip);
     // A failure must be reproducible.
     let twice = batch.twice || seed.is_multiple_of(TWICE_EVERY) || !output.passed;
-    let again = twice.then(|| run_in_child(seed, &batch.skip, None));
+    let again = twice.then(|| run_in_child(seed, &batch.skip));
     let mut lines = format!("{} | {}", output.line, output.options);
     if !output.passed {
         lines += &format!("\n  broken {}", output.failure);

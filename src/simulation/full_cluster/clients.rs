@@ -6,19 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftsman_domain::{JobId, NodeGroup, Position, RequestId, RunId, TaskId};
+use raftsman_jobtracker::{CommandError, Committed, queue_of};
+use raftsman_state_machine::schema::command::{
+    Cancel, Fingerprint, JobRef, RequestKey, Retry, RetryTarget, Submit, Terminate,
+};
+use raftsman_state_machine::schema::reply::SubmitReply;
+use raftsman_state_machine::{Command, Reply, StateMachine};
 
 use super::super::coverage::RareEvent;
 use super::super::history::CheckFailure;
 use super::super::jobs;
 use super::super::tracker::Ms;
 use super::world::{SimEvent, World};
-use crate::domain::{JobId, NodeGroup, Position, RequestId, RunId, TaskId};
-use crate::jobtracker::{CommandError, Committed, queue_of};
-use crate::state_machine::schema::command::{
-    Cancel, Fingerprint, JobRef, RequestKey, Retry, RetryTarget, Submit, Terminate,
-};
-use crate::state_machine::schema::reply::SubmitReply;
-use crate::state_machine::{Command, Reply, StateMachine};
 
 #[derive(Debug)]
 pub(super) struct Call {
@@ -315,7 +315,7 @@ impl World {
     }
 
     /// Schedules a cancel that arrives at about the job's due time.
-    fn race_cancel(&mut self, spec: &Arc<crate::domain::JobSpec>) {
+    fn race_cancel(&mut self, spec: &Arc<raftsman_domain::JobSpec>) {
         let key = JobRef::Key(spec.node_group.clone(), spec.task_id.clone());
         let due: Ms =
             spec.one_shot_due(self.true_time()).map_or(500, |due| due.since(self.true_time()).get());

@@ -12,7 +12,7 @@ use super::single_seed;
 const HELP: &str = "\
 Simulates whole clusters from seeds: JobTrackers, TaskTrackers and JobClients in one process on virtual time.
 
-Usage: raftsman-simulation --seed S | --seeds A..B | --seconds N | --regressions FILE | --planted [options]
+Usage: raftsman-simulation --seed S | --seeds A..B | --seconds N | --regressions FILE [options]
 
   --seed S            Run one seed
   --seeds A..B        Run the seeds from A up to but excluding B
@@ -24,8 +24,6 @@ Usage: raftsman-simulation --seed S | --seeds A..B | --seconds N | --regressions
   --minimise          Rerun a failing seed with fewer and fewer faults
   --skip N,M          Omit the faults with these numbers
   --jobs N            The number of parallel processes (default: one per core)
-  --planted           Search for planted bugs, with up to 50 seeds each (needs the planted-bugs feature)
-  --bug NAME          With --planted: search only for this bug, from any suite
   --faults            List a seed's faults and exit
   --trace             Run one seed in this process and print all events to stderr
   --of TEXT           Run one seed in this process and print the commands and replies that contain TEXT
@@ -33,7 +31,7 @@ Usage: raftsman-simulation --seed S | --seeds A..B | --seconds N | --regressions
 
 Exit codes:
   0  All seeds passed
-  1  A seed failed, two traces differed, or a planted bug was missed
+  1  A seed failed, or two traces differed
   2  Coverage was too low to be conclusive, or the command line is invalid";
 
 #[derive(Clone, Debug, Default)]
@@ -48,8 +46,6 @@ struct Args {
     minimise: bool,
     skip: BTreeSet<usize>,
     jobs: Option<usize>,
-    planted: bool,
-    bug: Option<String>,
     faults: bool,
     trace: bool,
     batch_from_args: Option<String>,
@@ -59,6 +55,7 @@ struct Args {
 
 /// The entry point of `raftsman-simulation`.
 pub fn main() -> ExitCode {
+    raftsman_state_machine::use_small_thresholds();
     let args = match parse(std::env::args().skip(1)) {
         Ok(args) => args,
         Err(problem) => {
@@ -78,7 +75,6 @@ pub fn main() -> ExitCode {
         [seed] if args.here || args.trace || args.batch_from_args.is_some() => {
             single_seed::run(*seed, &args.skip, args.trace, args.batch_from_args.as_deref())
         }
-        _ if args.planted => search_planted_bugs(&args),
         _ => batch::run(&batch_from_args(args)),
     }
 }
@@ -99,8 +95,6 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Args, String> {
             "--minimise" => args.minimise = true,
             "--skip" => args.skip = value()?.split(',').map(number).collect::<Result<_, _>>()?,
             "--jobs" => args.jobs = Some(number(&value()?)?),
-            "--planted" => args.planted = true,
-            "--bug" => args.bug = Some(value()?),
             "--faults" => args.faults = true,
             "--trace" => args.trace = true,
             "--of" => args.batch_from_args = Some(value()?),
@@ -109,10 +103,10 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Args, String> {
         }
     }
     let has_work = !args.seeds.is_empty() || !args.regressions.is_empty() || args.seconds.is_some();
-    if has_work || args.planted || args.help {
+    if has_work || args.help {
         Ok(args)
     } else {
-        Err("no seeds to run; pass --seed, --seeds, --seconds, --regressions or --planted".into())
+        Err("no seeds to run; pass --seed, --seeds, --seconds or --regressions".into())
     }
 }
 
@@ -128,17 +122,6 @@ fn batch_from_args(args: Args) -> Batch {
 
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
-}
-
-#[cfg(feature = "planted-bugs")]
-fn search_planted_bugs(args: &Args) -> ExitCode {
-    super::planted_bugs::run(args.bug.as_deref(), args.jobs.unwrap_or_else(cores))
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn search_planted_bugs(args: &Args) -> ExitCode {
-    eprintln!("this build has no planted bugs (--bug: {:?}); build with the planted-bugs feature", args.bug);
-    ExitCode::from(2)
 }
 
 fn number<T: std::str::FromStr>(text: &str) -> Result<T, String> {

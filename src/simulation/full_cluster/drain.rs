@@ -1,14 +1,15 @@
 //! The final phase of the full-cluster simulation. After all faults are healed, the cluster must drain,
 //! converge and satisfy every guarantee.
 
+use raftsman_domain::JobId;
+use raftsman_state_machine::StateMachine;
+use raftsman_state_machine::schema::command::JobRef;
+use raftsman_storage::simulated_disk::DiskBehavior;
+
 use super::super::guarantees;
 use super::super::history::CheckFailure;
 use super::super::tracker::Ms;
 use super::world::{SimEvent, World};
-use crate::domain::JobId;
-use crate::state_machine::StateMachine;
-use crate::state_machine::schema::command::JobRef;
-use crate::storage::simulated_disk::DiskBehavior;
 
 /// The time within which a healed cluster must have a working leader.
 const LEADS_WITHIN: Ms = 10_000;

@@ -1,5 +1,7 @@
 //! Injects and heals the faults of the full-cluster simulation.
 
+use raftsman_storage::simulated_disk::{Crash, DiskBehavior, IO_ERROR, NO_SPACE};
+
 use super::super::coverage::RareEvent;
 use super::super::history::CheckFailure;
 use super::super::tracker::Ms;
@@ -7,7 +9,6 @@ use super::net::NetworkPath;
 use super::options::{FaultKind, FaultTarget};
 use super::trackers::KEEPALIVE;
 use super::world::{SKEW, SimEvent, World};
-use crate::storage::simulated_disk::{Crash, DiskBehavior, IO_ERROR, NO_SPACE};
 
 /// How long a power cut may be delayed to coincide with an unsynced write.
 const POWER_CUT_DELAY_MAX: Ms = 200;

@@ -12,17 +12,17 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use raftsman_domain::{Clock, Millis, Timestamp};
+use raftsman_jobtracker::{JobTracker, ListenAddresses, NodeEnvironment, NodeOptions};
+use raftsman_raft::Leadership;
+use raftsman_raft::transport::server;
+use raftsman_storage::simulated_disk::{Crash, MemDisk};
+use raftsman_storage::{AppliedEntry, LogStore, NodeId, StateStore, Store, Vote};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{broadcast, watch};
 
 use super::super::tracker::Ms;
 use super::net::{Net, address_of};
-use crate::domain::{Clock, Millis, Timestamp};
-use crate::jobtracker::{JobTracker, ListenAddresses, NodeEnvironment, NodeOptions};
-use crate::raft::Leadership;
-use crate::raft::transport::server;
-use crate::storage::simulated_disk::{Crash, MemDisk};
-use crate::storage::{AppliedEntry, LogStore, NodeId, StateStore, Store, Vote};
 
 /// A host's clocks. The wall clock follows simulated time with an error, and the monotonic clock is that of
 /// the host's runtime.

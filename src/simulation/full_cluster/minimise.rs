@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use raftsman_domain::{Clock, SystemClock};
+
 use super::batch::run_in_child;
 use super::options::Options;
-use crate::domain::{Clock, SystemClock};
 
 /// The time limit for minimising one seed, so that a slow seed does not use up the time of the others.
 const TIME_LIMIT: Duration = Duration::from_secs(300);
@@ -19,7 +20,7 @@ pub(super) fn minimise(seed: u64, skip: &BTreeSet<usize>, failure: &str) {
         if SystemClock.monotonic().duration_since(began) > TIME_LIMIT {
             return false;
         }
-        let output = run_in_child(seed, skip, None);
+        let output = run_in_child(seed, skip);
         !output.passed && failure_signature(&output.failure) == signature
     };
     if !fails(skip) {
@@ -30,7 +31,7 @@ pub(super) fn minimise(seed: u64, skip: &BTreeSet<usize>, failure: &str) {
     let remaining =
         smallest(faults, |remaining| fails(&(0..count).filter(|fault| !remaining.contains(fault)).collect()));
     let left_out: BTreeSet<usize> = (0..count).filter(|fault| !remaining.contains(fault)).collect();
-    let output = run_in_child(seed, &left_out, None);
+    let output = run_in_child(seed, &left_out);
     println!(
         "seed {seed} minimised: {} of {count} faults are enough ({}): --seed {seed}{}\n  broken {}",
         remaining.len(),

@@ -17,8 +17,6 @@ mod host;
 mod minimise;
 mod net;
 mod options;
-#[cfg(feature = "planted-bugs")]
-mod planted_bugs;
 mod readmit;
 mod required_coverage;
 mod single_seed;

@@ -14,14 +14,14 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::Stream;
 use parking_lot::Mutex;
+use raftsman_raft::{Dial, DialError, DialFuture, Socket};
+use raftsman_storage::simulated_disk::Crash;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
 
 use super::super::rng::Rng;
 use super::super::tracker::Ms;
 use super::trace::Trace;
-use crate::raft::{Dial, DialError, DialFuture, Socket};
-use crate::storage::simulated_disk::Crash;
 
 /// The connect timeout, as in the real TCP connector.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,15 +5,16 @@
 use std::fmt;
 use std::time::Duration;
 
+use raftsman_domain::Millis;
+use raftsman_jobtracker::leader::QueueCapacities;
+use raftsman_jobtracker::{NodeOptions, SessionTimes};
+use raftsman_raft::RaftConfig;
+use raftsman_storage::FlushPolicy;
+use raftsman_storage::simulated_disk::{Crash, DiskBehavior};
+
 use super::super::rng::Rng;
 use super::super::tracker::{Ms, RECLAIM_AFTER};
 use super::net::NetworkPath;
-use crate::domain::Millis;
-use crate::jobtracker::leader::QueueCapacities;
-use crate::jobtracker::{NodeOptions, SessionTimes};
-use crate::raft::RaftConfig;
-use crate::storage::FlushPolicy;
-use crate::storage::simulated_disk::{Crash, DiskBehavior};
 
 #[derive(Clone, Debug)]
 pub(super) struct Options {

@@ -1,13 +1,14 @@
 //! Simulates the replacement of a wiped JobTracker. It returns as a new node, and an operator removes the old
 //! node and makes the new one a voter.
 
+use raftsman_raft::Member;
+use raftsman_storage::simulated_disk::Crash;
+use raftsman_storage::{Node, NodeId};
+
 use super::super::history::CheckFailure;
 use super::super::tracker::Ms;
 use super::net::address_of;
 use super::world::{SimEvent, World};
-use crate::raft::Member;
-use crate::storage::simulated_disk::Crash;
-use crate::storage::{Node, NodeId};
 
 /// The interval between the operator's steps.
 const STEP_INTERVAL: Ms = 500;

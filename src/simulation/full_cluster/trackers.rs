@@ -6,6 +6,13 @@
 
 use std::collections::VecDeque;
 
+use raftsman_domain::{Action, ExecutionId, Millis, Outcome};
+use raftsman_jobtracker::leader::{LeaderHandle, ToLeader, weight_of};
+use raftsman_jobtracker::session_messages::{
+    self, ExecutionResult, FromTracker as Said, LogLines, OUTBOX_MESSAGES_MAX, Outbox, ToTracker as Tells,
+};
+use raftsman_state_machine::schema::command::{Completion, ReclaimReason};
+use raftsman_state_machine::schema::reply::Push;
 use tokio::sync::mpsc;
 
 use super::super::coverage::RareEvent;
@@ -15,14 +22,6 @@ use super::super::tracker::{
     FromTracker, Hello, Ms, RECLAIM_AFTER, STOP_GRACE, Stopping, ToTracker, Tracker, TrackerAction,
 };
 use super::world::{SimEvent, World};
-use crate::domain::{Action, ExecutionId, Millis, Outcome};
-use crate::fault_injection::planted::{self, Bug};
-use crate::jobtracker::leader::{LeaderHandle, ToLeader, weight_of};
-use crate::jobtracker::session_messages::{
-    self, ExecutionResult, FromTracker as Said, LogLines, OUTBOX_MESSAGES_MAX, Outbox, ToTracker as Tells,
-};
-use crate::state_machine::schema::command::{Completion, ReclaimReason};
-use crate::state_machine::schema::reply::Push;
 
 /// The time after which a silent connection is considered dead.
 pub(super) const KEEPALIVE: Ms = 3_000;
@@ -178,7 +177,7 @@ impl World {
         let Some(up) = self.hosts[host].up.as_ref() else { return };
         let raft = up.tracker.raft().clone();
         self.hosts[host].spawn(async move {
-            if planted::is(Bug::HeartbeatWithoutQuorum) || raft.read_index().await.is_ok() {
+            if raft.read_index().await.is_ok() {
                 // The stream may have closed.
                 let _ = outbox.try_send(Tells::HeartbeatAck(sequence));
             }

@@ -8,6 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use raftsman_domain::{ExecutionId, Identity, Millis, NodeGroup, Timestamp};
+use raftsman_raft::Member;
+use raftsman_state_machine::schema::command::JobRef;
+use raftsman_storage::Node;
 use tempfile::TempDir;
 
 use super::super::coverage::RareEvent;
@@ -22,10 +26,6 @@ use super::net::{Net, address_of};
 use super::options::Options;
 use super::trace::Trace;
 use super::trackers::SessionStream;
-use crate::domain::{ExecutionId, Identity, Millis, NodeGroup, Timestamp};
-use crate::raft::Member;
-use crate::state_machine::schema::command::JobRef;
-use crate::storage::Node;
 
 const TRACKER_WAKE_INTERVAL: Ms = 100;
 /// The maximum error of a correct clock.

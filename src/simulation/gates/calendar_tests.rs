@@ -3,17 +3,18 @@
 
 use std::sync::Arc;
 
-use crate::domain::{
+use raftsman_dispatch::cron_planner::{self, UnplannedJob};
+use raftsman_domain::{
     CalendarDay, CronSchedule, Day, DstRule, JobSpec, Millis, MisfirePolicy, RunId, Schedule, Timestamp,
     WorkCalendar,
 };
-use crate::jobtracker::dispatch::cron_planner::{self, UnplannedJob};
-use crate::simulation::replica::Disk;
-use crate::state_machine::schema::calendar::SetCalendar;
-use crate::state_machine::schema::command::{Plan, RaiseLevel, RequestKey, Submit};
-use crate::state_machine::schema::level::GATES;
-use crate::state_machine::schema::reply::SubmitReply;
-use crate::state_machine::{Command, LogEntry, Reply, StateMachine};
+use raftsman_state_machine::schema::calendar::SetCalendar;
+use raftsman_state_machine::schema::command::{Plan, RaiseLevel, RequestKey, Submit};
+use raftsman_state_machine::schema::level::GATES;
+use raftsman_state_machine::schema::reply::SubmitReply;
+use raftsman_state_machine::{Command, LogEntry, Reply, StateMachine};
+
+use crate::replica::Disk;
 
 struct Script {
     machine: StateMachine,
@@ -67,6 +68,7 @@ fn shifted(expression: &str, shift: i32) -> JobSpec {
 /// Runs the job from the 10th to the 19th with the first holidays, and changes them at noon of the given days. Returns the
 /// day and the hour at which each run was created.
 fn starts(spec: JobSpec, holidays: &[i8], changes: &[(i8, &[i8])]) -> Vec<(i8, u8)> {
+    raftsman_state_machine::use_small_thresholds();
     let machine = StateMachine::open(Arc::new(Disk::default())).unwrap();
     let (mut it, mut starts) = (Script { machine, now: time(10, 0) }, Vec::new());
     it.run(Command::RaiseLevel(RaiseLevel { to: GATES }));

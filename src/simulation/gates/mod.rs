@@ -10,22 +10,22 @@ use std::sync::Arc;
 
 use jiff::ToSpan as _;
 use jiff::tz::TimeZone;
-
-pub(super) use starts::StartChecker;
-
-use super::jobs;
-use super::rng::Rng;
-use super::world::World;
-use crate::domain::{
+use raftsman_domain::{
     CalendarDay, CalendarName, CronSchedule, Day, Debounce, DstRule, GateHold, GateKey, GateLimits, GateName,
     JobGate, JobSpec, KeyLimits, Millis, NodeGroup, OnConflict, Rate, Schedule, TaskId, Timestamp,
     WorkCalendar,
 };
-use crate::state_machine::Command;
-use crate::state_machine::schema::calendar::SetCalendar;
-use crate::state_machine::schema::command::{RaiseLevel, RequestKey, Submit};
-use crate::state_machine::schema::gate::{ChangeGate, GateChange};
-use crate::state_machine::schema::level::GATES;
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::calendar::SetCalendar;
+use raftsman_state_machine::schema::command::{RaiseLevel, RequestKey, Submit};
+use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
+use raftsman_state_machine::schema::level::GATES;
+
+use super::jobs;
+use super::rng::Rng;
+use super::world::World;
+
+pub(super) use starts::StartChecker;
 
 /// The seeds from this one on simulate gates, debouncing and calendars.
 pub(super) const FIRST_SEED: u64 = 1 << 33;

@@ -8,20 +8,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::domain::{
+use raftsman_domain::{
     GateHold, GateKey, GateLimits, GateName, JobId, JobSpec, KeyLimits, NodeGroup, Rate, RunId, Timestamp,
 };
-use crate::simulation::coverage::RareEvent;
-use crate::simulation::history::{CheckFailure, History};
-use crate::state_machine::schema::gate::{ChangeGate, GateChange};
-use crate::state_machine::schema::reply::{OperationReply, Push, SubmitReply};
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState};
-use crate::state_machine::{Applied, Command, LogEntry, Reply, RunState, StateMachine};
+use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
+use raftsman_state_machine::schema::reply::{OperationReply, Push, SubmitReply};
+use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, FinalState};
+use raftsman_state_machine::{Applied, Command, LogEntry, Reply, RunState, StateMachine};
+
+use crate::coverage::RareEvent;
+use crate::history::{CheckFailure, History};
 
 type GateId = (NodeGroup, GateName);
 
 #[derive(Debug, Default)]
-pub(in crate::simulation) struct StartChecker {
+pub(crate) struct StartChecker {
     gates: BTreeMap<GateId, Gate>,
     /// The jobs that may have or get active runs.
     active_jobs: BTreeSet<JobId>,
@@ -93,7 +94,7 @@ impl StartChecker {
     }
 
     /// Checks the entry that `machine` has just applied.
-    pub(in crate::simulation) fn entry(
+    pub(crate) fn entry(
         &mut self,
         (entry, applied): (&LogEntry, &Applied),
         machine: &StateMachine,
@@ -347,7 +348,7 @@ fn activated_jobs(reply: &Reply) -> Vec<JobId> {
 
 #[test]
 fn bucket_allows_its_burst_and_then_its_rate() {
-    let rate = Rate { count: 2, period: crate::domain::Millis::new(1_000), burst: Some(2) };
+    let rate = Rate { count: 2, period: raftsman_domain::Millis::new(1_000), burst: Some(2) };
     let allows = |times: &[u64]| {
         let mut bucket = Bucket::default();
         times.iter().all(|ms| bucket.take(rate, Timestamp::from_millis(*ms)).is_some())

@@ -6,14 +6,14 @@
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
+use raftsman_domain::{CalendarName, JobId, Timestamp, WorkCalendar};
+use raftsman_state_machine::Reply;
+use raftsman_state_machine::schema::calendar::SetCalendar;
+use raftsman_state_machine::schema::command::Plan;
+use raftsman_state_machine::schema::reply::Rejection;
 
 use super::{History, Revision};
-use crate::domain::{CalendarName, JobId, Timestamp, WorkCalendar};
-use crate::simulation::coverage::RareEvent;
-use crate::state_machine::Reply;
-use crate::state_machine::schema::calendar::SetCalendar;
-use crate::state_machine::schema::command::Plan;
-use crate::state_machine::schema::reply::Rejection;
+use crate::coverage::RareEvent;
 
 /// A plan decided with `calendar` about the occurrences up to `until` that no earlier plan had reached.
 #[derive(Debug)]
@@ -55,15 +55,12 @@ impl History {
     }
 
     /// The times at which the calendar changed.
-    pub(in crate::simulation) fn calendar_edits(
-        &self,
-        name: &CalendarName,
-    ) -> impl Iterator<Item = Timestamp> {
+    pub(crate) fn calendar_edits(&self, name: &CalendarName) -> impl Iterator<Item = Timestamp> {
         self.calendars.get(name).into_iter().flatten().map(|(since, _)| *since)
     }
 
     /// Returns whether the job's occurrence at `time` is on a working day.
-    pub(in crate::simulation) fn is_working_time(
+    pub(crate) fn is_working_time(
         &self,
         (job, revision): (JobId, &Revision),
         zone: &TimeZone,

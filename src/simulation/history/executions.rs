@@ -1,11 +1,12 @@
 //! Tracks executions: which session received which run and how each execution ended. Checks that every
 //! dispatch was allowed.
 
+use raftsman_domain::{ExecutionId, JobSpec, JobType, RunId, SessionId, Timestamp};
+use raftsman_state_machine::schema::command::{Completion, ReclaimReason, TrackerOnline};
+use raftsman_state_machine::schema::reply::{CompleteReply, Push};
+
 use super::{CheckFailure, Execution, ExecutionEnd, History, Session};
-use crate::domain::{ExecutionId, JobSpec, JobType, RunId, SessionId, Timestamp};
-use crate::simulation::coverage::RareEvent;
-use crate::state_machine::schema::command::{Completion, ReclaimReason, TrackerOnline};
-use crate::state_machine::schema::reply::{CompleteReply, Push};
+use crate::coverage::RareEvent;
 
 impl History {
     pub(super) fn online(&mut self, online: &TrackerOnline, session: SessionId) {
@@ -68,7 +69,7 @@ impl History {
 
     /// Returns whether a stop of this execution is justified at `true_time`, because it was requested or the
     /// execution timed out.
-    pub(in crate::simulation) fn may_be_stopped(&self, execution: ExecutionId, true_time: Timestamp) -> bool {
+    pub(crate) fn may_be_stopped(&self, execution: ExecutionId, true_time: Timestamp) -> bool {
         let Some(known) = self.executions.get(&execution) else { return true };
         let is_late = known.timeout.is_some_and(|timeout| true_time >= known.since + timeout);
         known.end.is_some()

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{ExecutionId, JobId, JobType, RunId};
+use raftsman_state_machine::Reply;
+use raftsman_state_machine::schema::command::{JobRef, RetryTarget, Submit};
+use raftsman_state_machine::schema::reply::{CancelReply, Rejection, SubmitReply};
+
 use super::{CheckFailure, ExecutionEnd, History, Revision};
-use crate::domain::{ExecutionId, JobId, JobType, RunId};
-use crate::simulation::coverage::RareEvent;
-use crate::state_machine::Reply;
-use crate::state_machine::schema::command::{JobRef, RetryTarget, Submit};
-use crate::state_machine::schema::reply::{CancelReply, Rejection, SubmitReply};
+use crate::coverage::RareEvent;
 
 impl History {
     pub(super) fn submitted(&mut self, submit: &Submit, reply: &Reply) -> Result<(), CheckFailure> {

@@ -15,14 +15,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use super::coverage::{EventCounts, RareEvent};
-use crate::domain::{
+use raftsman_domain::{
     Action, CalendarName, ClientId, ExecutionId, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Parent,
     RequestId, RunId, SessionId, Timestamp, WorkCalendar,
 };
-use crate::state_machine::schema::command::{OfflineReason, ReclaimReason, RequestKey};
-use crate::state_machine::{Applied, Command, LogEntry, Reply};
+use raftsman_state_machine::schema::command::{OfflineReason, ReclaimReason, RequestKey};
+use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
+
+use super::coverage::{EventCounts, RareEvent};
 
 /// A human-readable description of a violated guarantee.
 pub(super) type CheckFailure = String;

@@ -1,12 +1,13 @@
 //! Checks the guarantees of suspend, resume, trigger and delete: a suspended job does not run, a trigger
 //! starts one run, and a deleted job is gone.
 
+use raftsman_domain::{JobId, JobType, RunId, Timestamp};
+use raftsman_state_machine::Reply;
+use raftsman_state_machine::schema::command::Plan;
+use raftsman_state_machine::schema::reply::OperationReply;
+
 use super::{CheckFailure, History};
-use crate::domain::{JobId, JobType, RunId, Timestamp};
-use crate::simulation::coverage::RareEvent;
-use crate::state_machine::Reply;
-use crate::state_machine::schema::command::Plan;
-use crate::state_machine::schema::reply::OperationReply;
+use crate::coverage::RareEvent;
 
 /// The state of a suspended job.
 #[derive(Clone, Copy, Debug)]
@@ -150,7 +151,7 @@ impl History {
     }
 
     /// Returns whether the run was triggered, which may start it before its due time.
-    pub(in crate::simulation) fn was_triggered(&self, run: RunId) -> bool {
+    pub(crate) fn was_triggered(&self, run: RunId) -> bool {
         self.triggered.contains_key(&run)
     }
 }

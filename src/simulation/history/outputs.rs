@@ -1,17 +1,18 @@
 //! Tracks the items and steps that executions emit, and checks that they take effect only after a success.
 
+use raftsman_domain::{Action, ExecutionId, Parent, RunId};
+use raftsman_state_machine::Reply;
+use raftsman_state_machine::schema::reply::{Push, Rejection};
+use raftsman_state_machine::schema::workflow::Emit;
+
 use super::{CheckFailure, ExecutionEnd, History};
-use crate::domain::{Action, ExecutionId, Parent, RunId};
-use crate::simulation::coverage::RareEvent;
-use crate::state_machine::Reply;
-use crate::state_machine::schema::reply::{Push, Rejection};
-use crate::state_machine::schema::workflow::Emit;
+use crate::coverage::RareEvent;
 
 /// What the cluster has accepted from one execution.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::simulation) struct Output {
-    pub(in crate::simulation) items: usize,
-    pub(in crate::simulation) has_steps: bool,
+pub(crate) struct Output {
+    pub(crate) items: usize,
+    pub(crate) has_steps: bool,
 }
 
 impl History {
@@ -53,7 +54,7 @@ impl History {
     }
 
     /// Returns the output of the run's successful execution. It is empty if there is none.
-    pub(in crate::simulation) fn published(&self, run: RunId) -> Output {
+    pub(crate) fn published(&self, run: RunId) -> Output {
         let last = self.executions_by_run.get(&run).and_then(|executions| executions.last());
         let succeeded = last.filter(|execution| self.is_success(**execution));
         succeeded.and_then(|execution| self.outputs.get(execution)).copied().unwrap_or_default()

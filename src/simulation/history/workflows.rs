@@ -1,8 +1,9 @@
 //! Tracks the children of workflows, and checks that none starts early, twice, or against a cancel or suspension.
 
+use raftsman_domain::{Action, Children, JobId, JobSpec, OnFailure, Parent, RunId, Step, StepName, When};
+
 use super::{CheckFailure, ExecutionEnd, History};
-use crate::domain::{Action, Children, JobId, JobSpec, OnFailure, Parent, RunId, Step, StepName, When};
-use crate::simulation::coverage::RareEvent;
+use crate::coverage::RareEvent;
 
 impl History {
     /// Returns the newest specification of a job if it is a workflow.
@@ -82,7 +83,7 @@ impl History {
     /// Whether each child of a top-level step has succeeded in some run of the job. A step without a kind has no
     /// executions of its own, so it counts as successful. The items of a step differ between runs, so only those of the
     /// first run count, and only while it is the only run.
-    pub(in crate::simulation) fn has_succeeded(&self, job: JobId, step: &Step) -> bool {
+    pub(crate) fn has_succeeded(&self, job: JobId, step: &Step) -> bool {
         let total = match &step.fan_out.children {
             Children::Shards(count) => *count,
             Children::ItemsFrom(source) => {
@@ -103,7 +104,7 @@ impl History {
     }
 
     /// The number of items that the children of a step have published for its successors.
-    pub(in crate::simulation) fn items_of(&self, parent: RunId, step: &StepName) -> u32 {
+    pub(crate) fn items_of(&self, parent: RunId, step: &StepName) -> u32 {
         let children = self.children.iter().filter(|(_, place)| place.run == parent && place.step == *step);
         let outputs = children.map(|(run, _)| self.published(*run)).filter(|output| !output.has_steps);
         u32::try_from(outputs.map(|output| output.items).sum::<usize>()).expect("few items")
@@ -111,7 +112,7 @@ impl History {
 
     /// Whether the run is a child whose parent was terminated, or whose root was cancelled or can time out or stop on a
     /// failure.
-    pub(in crate::simulation) fn may_be_cancelled_by_root(&self, run: RunId) -> bool {
+    pub(crate) fn may_be_cancelled_by_root(&self, run: RunId) -> bool {
         let Some(place) = self.children.get(&run) else { return false };
         let may_halt = |spec: &JobSpec| {
             spec.workflow_timeout().is_some()

@@ -1,23 +1,25 @@
 //! A model of one leader term: the real dispatcher and planner, driven by the protocol of the leader's loop.
 //!
 //! It follows the rules of `jobtracker::leader` without its channels. Messages and applied entries go in, and
-//! proposals and messages come out. All its state is lost when the term ends.
+//! proposals and messages come out. All its state is lost when the term ends. docs/decisions/simulation.md
+//! explains why this simulation does not run the real loop.
 
 mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
-use sessions::executions_of;
+use raftsman_dispatch::cron_planner::UnplannedJob;
+use raftsman_dispatch::{DispatchConfig, Dispatcher, Event, ExpectedRuns, Intent, RoutedDemand};
+use raftsman_domain::{ExecutionId, Kind, NodeGroup, SessionId, Timestamp};
+use raftsman_state_machine::schema::command::{
+    Dispatch, JobPlan, OfflineReason, Plan, Reclaim, ReclaimReason,
+};
+use raftsman_state_machine::schema::limits::PLAN_JOBS_MAX;
+use raftsman_state_machine::schema::reply::Rejection;
+use raftsman_state_machine::{Applied, Command, Effect, LogEntry, Reply, StateMachine};
 
 use super::tracker::{Hello, Ms, ToTracker};
-use crate::domain::{ExecutionId, Kind, NodeGroup, SessionId, Timestamp};
-use crate::jobtracker::dispatch::cron_planner::UnplannedJob;
-use crate::jobtracker::dispatch::{DispatchConfig, Dispatcher, Event, Intent, ReadyCounts, RoutedDemand};
-use crate::state_machine::schema::command::{Dispatch, JobPlan, OfflineReason, Plan, Reclaim, ReclaimReason};
-use crate::state_machine::schema::limits::PLAN_JOBS_MAX;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::{Applied, Command, Effect, LogEntry, Reply, StateMachine};
 
 const COMMANDS_MAX: usize = 64;
 const EXPIRE_EVERY: Ms = 10_000;
@@ -63,7 +65,7 @@ pub(super) struct LeaderTerm {
     streams: BTreeMap<SessionId, u64>,
     by_stream: BTreeMap<u64, SessionId>,
     dirty: BTreeSet<NodeGroup>,
-    expected: BTreeMap<NodeGroup, ReadyCounts>,
+    expected: ExpectedRuns,
     ticking: bool,
     next_due: Option<Timestamp>,
     needs_plan: bool,
@@ -94,16 +96,7 @@ impl LeaderTerm {
         timeouts: DispatchConfig,
         now: Now,
     ) -> LeaderTerm {
-        let mut dispatcher = Dispatcher::new(timeouts);
-        for (session, (group, identity)) in machine.tables().indexes().sessions() {
-            let row = machine.tables().tracker_row(group, identity).expect("memory does not fail");
-            if row.is_some_and(|row| row.is_online()) {
-                dispatcher.step(now.instant, Event::Recovered { session, node_group: group.clone() });
-                let pushes =
-                    executions_of(machine, session, |_| true).into_iter().map(|(push, _)| push).collect();
-                dispatcher.step(now.instant, Event::Started { session, reserved: 0, pushes });
-            }
-        }
+        let dispatcher = Dispatcher::recover(timeouts, machine, now.instant).expect("memory does not fail");
         LeaderTerm {
             term,
             node,
@@ -114,7 +107,7 @@ impl LeaderTerm {
             streams: BTreeMap::new(),
             by_stream: BTreeMap::new(),
             dirty: machine.tables().indexes().ready_groups().map(|(group, _)| group.clone()).collect(),
-            expected: BTreeMap::new(),
+            expected: ExpectedRuns::default(),
             ticking: false,
             next_due: machine.tables().indexes().next_due(),
             needs_plan: true,
@@ -235,7 +228,7 @@ impl LeaderTerm {
         let expected: Vec<_> =
             expected.into_iter().map(|((group, kind), count)| (group, kind, count)).collect();
         for (group, kind, count) in &expected {
-            *self.expected.entry(group.clone()).or_default().entry(kind.clone()).or_default() += count;
+            self.expected.add(group, kind, *count);
             self.dirty.insert(group.clone());
         }
         expected
@@ -246,8 +239,12 @@ impl LeaderTerm {
         dirty.iter().for_each(|group| self.count_executing(now, machine, group));
         let (mut groups, mut routed) = (BTreeMap::new(), Vec::new());
         for group in dirty {
-            let demand = RoutedDemand::of(self.dispatcher.roster(), machine.tables().indexes(), &group);
-            let Some(ready) = self.estimate(machine, &group, &demand) else { continue };
+            let (roster, indexes) = (self.dispatcher.roster(), machine.tables().indexes());
+            if roster.free(&group) == 0 || indexes.is_paused(&group) {
+                continue;
+            }
+            let demand = RoutedDemand::of(roster, indexes, &group);
+            let ready = self.expected.estimate_ready(roster, indexes, &group, &demand);
             routed.extend(self.dispatcher.assign_routed(demand));
             groups.insert(group, ready);
         }
@@ -278,32 +275,6 @@ impl LeaderTerm {
         }
     }
 
-    /// Estimates a group's plain ready runs, including those in proposed submits and excluding those already
-    /// requested for dispatch.
-    fn estimate(
-        &self,
-        machine: &StateMachine,
-        group: &NodeGroup,
-        routed: &RoutedDemand,
-    ) -> Option<ReadyCounts> {
-        if self.dispatcher.roster().free(group) == 0 || machine.tables().indexes().is_paused(group) {
-            return None;
-        }
-        let mut ready: ReadyCounts = self.expected.get(group).cloned().unwrap_or_default();
-        if let Some(kinds) = machine.tables().indexes().ready(group) {
-            for (kind, count) in kinds.plain_counts() {
-                *ready.entry(kind.clone()).or_default() += count;
-            }
-        }
-        let mut requested = self.dispatcher.roster().reserved(group) as usize - routed.in_flight;
-        for count in ready.values_mut() {
-            let taken = requested.min(*count);
-            *count -= taken;
-            requested -= taken;
-        }
-        Some(ready)
-    }
-
     /// Handles the applied entry at `index`. If this term proposed it, its replies and effects are processed.
     pub(super) fn applied(&mut self, now: Now, machine: &StateMachine, index: u64, applied: Applied) {
         if self.in_flight.front().is_none_or(|proposed| proposed.index != Some(index)) {
@@ -311,7 +282,7 @@ impl LeaderTerm {
         }
         let Some(proposed) = self.in_flight.pop_front() else { return };
         for (group, kind, count) in &proposed.expected {
-            self.expect_less(group, kind, *count);
+            self.expected.remove(group, kind, *count);
         }
         for (origin, reply) in proposed.origins.into_iter().zip(applied.replies) {
             if let Origin::Completed { session, executions } = &origin {
@@ -323,14 +294,6 @@ impl LeaderTerm {
         }
         applied.effects.into_iter().for_each(|effect| self.effect(effect));
         self.next_due = machine.tables().indexes().next_due();
-    }
-
-    fn expect_less(&mut self, group: &NodeGroup, kind: &Kind, count: usize) {
-        let Some(ready) = self.expected.get_mut(group) else { return };
-        if let Some(expected) = ready.get_mut(kind) {
-            *expected = expected.saturating_sub(count);
-        }
-        ready.retain(|_, count| *count > 0);
     }
 
     fn handle_reply(&mut self, now: Now, machine: &StateMachine, origin: Origin, reply: Reply) {

@@ -3,29 +3,25 @@
 
 use std::collections::BTreeSet;
 
-use super::{LeaderTerm, Now, Origin, Output};
-use crate::domain::{ExecutionId, Millis, RunId, SessionId};
-use crate::jobtracker::dispatch::{Attachment, Event};
-use crate::simulation::tracker::{FromTracker, Hello, ToTracker};
-use crate::state_machine::schema::command::{
+use raftsman_dispatch::recovery::{executions_of, is_stopped};
+use raftsman_dispatch::{Attachment, Event};
+use raftsman_domain::{ExecutionId, Millis, SessionId};
+use raftsman_state_machine::schema::command::{
     BizLog, Complete, OfflineReason, Reclaim, ReclaimReason, Return, TrackerOffline, TrackerOnline,
 };
-use crate::state_machine::schema::reply::Push;
-use crate::state_machine::schema::row::ActiveState;
-use crate::state_machine::{Command, StateMachine};
+use raftsman_state_machine::schema::reply::Push;
+use raftsman_state_machine::schema::row::ActiveState;
+use raftsman_state_machine::{Command, StateMachine};
+
+use super::{LeaderTerm, Now, Origin, Output};
+use crate::tracker::{FromTracker, Hello, ToTracker};
 
 const RECONCILE_EVERY: u64 = 4;
 /// Reconciliation ignores executions dispatched within this time, because their push may still be in flight.
 const RECONCILE_GRACE: Millis = Millis::from_secs(2);
 
 impl LeaderTerm {
-    pub(in crate::simulation) fn receive(
-        &mut self,
-        now: Now,
-        machine: &StateMachine,
-        stream: u64,
-        message: FromTracker,
-    ) {
+    pub(crate) fn receive(&mut self, now: Now, machine: &StateMachine, stream: u64, message: FromTracker) {
         if let FromTracker::Hello(hello) = message {
             return self.hello(machine, hello, stream);
         }
@@ -120,14 +116,17 @@ impl LeaderTerm {
         self.out.push(Output::Send(stream, ToTracker::Welcome { term: self.term }));
         for execution in &hello.running {
             let is_wanted = match machine.tables().indexes().execution(*execution) {
-                Some((run, holder)) if holder == session => !is_stopped(machine, run),
+                Some((run, holder)) if holder == session => {
+                    !is_stopped(machine, run).expect("memory does not fail")
+                }
                 Some(_) | None => false,
             };
             if !is_wanted {
                 self.out.push(Output::Send(stream, ToTracker::Terminate(*execution)));
             }
         }
-        let missing = executions_of(machine, session, |execution| !held.contains(&execution));
+        let missing = executions_of(machine, session, |execution| !held.contains(&execution))
+            .expect("memory does not fail");
         let (stopped, wanted): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(_, stopped)| *stopped);
         if !stopped.is_empty() {
             let executions = stopped.into_iter().map(|(push, _)| push.execution).collect();
@@ -158,7 +157,7 @@ impl LeaderTerm {
         self.dirty.insert(hello.node_group);
     }
 
-    pub(in crate::simulation) fn detached(&mut self, now: Now, stream: u64) {
+    pub(crate) fn detached(&mut self, now: Now, stream: u64) {
         if let Some(session) = self.by_stream.get(&stream).copied() {
             self.close_stream(session);
             self.dispatcher.step(now.instant, Event::Detached { session, stream });
@@ -190,40 +189,4 @@ impl LeaderTerm {
             self.out.push(Output::Send(*stream, message));
         }
     }
-}
-
-fn is_stopped(machine: &StateMachine, run: RunId) -> bool {
-    machine.tables().active_run(run).expect("memory").is_none_or(|active| active.stop.is_some())
-}
-
-/// Rebuilds the pushes of a session's executions from the tables, each with whether it was asked to stop.
-pub(super) fn executions_of(
-    machine: &StateMachine,
-    session: SessionId,
-    wanted: impl Fn(ExecutionId) -> bool,
-) -> Vec<(Push, bool)> {
-    let tables = machine.tables();
-    let push = |execution: ExecutionId| {
-        let (run, _) = tables.indexes().execution(execution)?;
-        let active = tables.active_run(run).expect("memory")?;
-        let spec = tables.spec_of(run, &active).expect("memory")?;
-        let (due, attempt, retries, reclaims) =
-            (active.due, active.executions, active.retries, active.reclaims);
-        let start_by = active.start_by.filter(|_| attempt == 1);
-        Some((
-            Push {
-                execution,
-                run,
-                spec,
-                due,
-                planned: active.planned(),
-                start_by,
-                attempt,
-                retries,
-                reclaims,
-            },
-            active.stop.is_some(),
-        ))
-    };
-    tables.indexes().executions_of(session).filter(|execution| wanted(*execution)).filter_map(push).collect()
 }

@@ -1,12 +1,12 @@
 //! Deletes feedback that a JobClient has acknowledged. Missing items are ignored: they were already
 //! acknowledged or discarded.
 
-use crate::state_machine::lifecycle::feedback;
-use crate::state_machine::schema::command::AckFeedback;
-use crate::state_machine::schema::limits::FEEDBACK_BATCH_MAX;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::feedback;
+use crate::schema::command::AckFeedback;
+use crate::schema::limits::FEEDBACK_BATCH_MAX;
+use crate::schema::reply::Reply;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &AckFeedback) -> Result<Reply, BaseError> {
     let group = &command.client_group;

@@ -1,15 +1,15 @@
 //! Records which targets were notified of which alarms. The next leader resends every notification that is
 //! not recorded here.
 
-use crate::state_machine::schema::command::AlarmsNotified;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::JOB_SETS;
-use crate::state_machine::schema::limits::ALARM_TARGETS_MAX;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::target::TARGETS_MAX;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::AlarmsNotified;
+use crate::schema::key::Key;
+use crate::schema::level::JOB_SETS;
+use crate::schema::limits::ALARM_TARGETS_MAX;
+use crate::schema::reply::Reply;
+use crate::schema::row::Row;
+use crate::schema::target::TARGETS_MAX;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &AlarmsNotified) -> Result<Reply, BaseError> {
     let stored_targets_max = if change.feature_level() >= JOB_SETS { TARGETS_MAX } else { 0 };

@@ -4,19 +4,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, JobSpec};
+
 use super::common::idempotency;
 use super::{submit, update};
-use crate::domain::{JobId, JobSpec};
-use crate::state_machine::lifecycle::active::is_active;
-use crate::state_machine::lifecycle::{gates, revision_history, start};
-use crate::state_machine::query::job_set::{Decision, Planner, Step, definition_hash};
-use crate::state_machine::schema::job_set::{
-    AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, SetMemberRow,
-};
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::{JobRow, LoggedOperation, Recurrence, Requester, StoredReply};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::active::is_active;
+use crate::lifecycle::{gates, revision_history, start};
+use crate::query::job_set::{Decision, Planner, Step, definition_hash};
+use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, SetMemberRow};
+use crate::schema::reply::Reply;
+use crate::schema::row::{JobRow, LoggedOperation, Recurrence, Requester, StoredReply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &ApplyJobs) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {

@@ -1,10 +1,10 @@
 //! Applies the wrapped command unchanged, then writes an audit record with the caller's identity.
 
 use super::common::audit_records::{PendingAudit, caller_name};
-use crate::state_machine::schema::command::Audited;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::Audited;
+use crate::schema::reply::Reply;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, audited: &Audited) -> Result<Reply, BaseError> {
     let before = PendingAudit::capture(change, &audited.inner)?;

@@ -4,13 +4,14 @@
 //! Lines that exceed the limit or were lost in transit are summarized by a single line that holds their
 //! count.
 
-use crate::domain::{BizLogLine, RunId};
-use crate::state_machine::schema::command::{BizLog, ExecutionLines};
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::{ActiveRun, JobLogKind, JobLogRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::job_log::{self, LineWriter};
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{BizLogLine, RunId};
+
+use crate::schema::command::{BizLog, ExecutionLines};
+use crate::schema::reply::Reply;
+use crate::schema::row::{ActiveRun, JobLogKind, JobLogRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::job_log::{self, LineWriter};
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, log: &BizLog) -> Result<Reply, BaseError> {
     for lines in &log.lines {

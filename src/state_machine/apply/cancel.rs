@@ -5,17 +5,17 @@
 //! gets no further attempt. Occurrences that are due but not yet settled are settled first, so that each of
 //! them appears in the run history.
 
-use crate::domain::JobId;
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::apply::common::{idempotency, job_lookup};
-use crate::state_machine::lifecycle::active::is_active;
-use crate::state_machine::lifecycle::stop::cancel_run;
-use crate::state_machine::lifecycle::{end, occurrences};
-use crate::state_machine::schema::command::Cancel;
-use crate::state_machine::schema::reply::{CancelReply, Reply};
-use crate::state_machine::schema::row::{LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::JobId;
+
+use crate::apply::common::{idempotency, job_lookup};
+use crate::lifecycle::active::is_active;
+use crate::lifecycle::stop::cancel_run;
+use crate::lifecycle::{end, occurrences};
+use crate::schema::command::Cancel;
+use crate::schema::reply::{CancelReply, Reply};
+use crate::schema::row::{LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, cancel: &Cancel) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &cancel.request, |change| {
@@ -39,11 +39,7 @@ fn cancel_job(change: &mut Change<'_>, job: JobId, cancel: &Cancel) -> Result<Ca
     stop_recurrence(change, job)?;
     let mut was_dispatched = false;
     for (run, live) in change.active_runs(job)? {
-        let is_overlooked = live.execution().is_some() && planted::is(Bug::CancelledWhileExecuting);
-        was_dispatched |= live.executions > 0 && !is_overlooked;
-        if live.execution().is_some() && planted::is(Bug::ExecutingIsNotFound) {
-            return Ok(CancelReply::NotFound);
-        }
+        was_dispatched |= live.executions > 0;
         cancel_run(change, run, &live)?;
     }
     end_if_idle(change, job)?;

@@ -1,16 +1,17 @@
 //! Creates, changes or deletes a gate, overrides one of its keys, or reopens a halted key. No run is rewritten: the gate
 //! index applies the new limits to the runs that wait.
 
-use crate::domain::gate::limits::OVERRIDES_MAX;
-use crate::domain::{FieldError, GateKey, GateLimits, KeyLimits};
-use crate::state_machine::index::gates::GateState;
-use crate::state_machine::lifecycle::gates;
-use crate::state_machine::query::references;
-use crate::state_machine::schema::gate::{ChangeGate, GateChange, GateRow};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::gate::limits::OVERRIDES_MAX;
+use raftsman_domain::{FieldError, GateKey, GateLimits, KeyLimits};
+
+use crate::index::gates::GateState;
+use crate::lifecycle::gates;
+use crate::query::references;
+use crate::schema::gate::{ChangeGate, GateChange, GateRow};
+use crate::schema::key::Key;
+use crate::schema::reply::{Rejection, Reply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &ChangeGate) -> Result<Reply, BaseError> {
     let (group, name) = (&command.node_group, &command.name);

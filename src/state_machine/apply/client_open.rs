@@ -1,13 +1,14 @@
 //! Opens a session for a JobClient process. Requests within a session carry sequence numbers for
 //! deduplication.
 
-use crate::domain::ClientId;
-use crate::state_machine::apply::common::idempotency;
-use crate::state_machine::schema::command::ClientOpen;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::ClientRow;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::ClientId;
+
+use crate::apply::common::idempotency;
+use crate::schema::command::ClientOpen;
+use crate::schema::reply::Reply;
+use crate::schema::row::ClientRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Not idempotent: a resent command opens another session, and the unused session eventually expires.
 pub(super) fn apply(change: &mut Change<'_>, _open: &ClientOpen) -> Result<Reply, BaseError> {

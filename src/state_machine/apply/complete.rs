@@ -6,29 +6,23 @@
 
 use std::sync::Arc;
 
-use crate::domain::{Action, RunId, Timestamp};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::requeue::end_attempt;
-use crate::state_machine::lifecycle::workflow::output;
-use crate::state_machine::lifecycle::{revision, suspension};
-use crate::state_machine::schema::command::{Complete, Completion};
-use crate::state_machine::schema::reply::{CompleteReply, Reply};
-use crate::state_machine::schema::row::{
+use raftsman_domain::{Action, RunId, Timestamp};
+
+use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::requeue::end_attempt;
+use crate::lifecycle::workflow::output;
+use crate::lifecycle::{revision, suspension};
+use crate::schema::command::{Complete, Completion};
+use crate::schema::reply::{CompleteReply, Reply};
+use crate::schema::row::{
     ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, HistoryRow, JobLogKind, JobLogRow, StopReason,
 };
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::job_log;
-use crate::state_machine::tables::transaction::Change;
+use crate::tables::base_store::BaseError;
+use crate::tables::job_log;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, complete: &Complete) -> Result<Reply, BaseError> {
-    let replies = complete.results.iter().map(|result| {
-        if planted::is(Bug::FirstResultForAll) {
-            let outcome = complete.results[0].outcome.clone();
-            return complete_execution(change, &Completion { outcome, ..result.clone() });
-        }
-        complete_execution(change, result)
-    });
+    let replies = complete.results.iter().map(|result| complete_execution(change, result));
     replies.collect::<Result<_, _>>().map(Reply::Completed)
 }
 
@@ -40,8 +34,6 @@ fn complete_execution(change: &mut Change<'_>, result: &Completion) -> Result<Co
     // The index shows the state before this command, so check the row too: a batch may contain the same
     // result twice.
     let current = current.filter(|(_, live)| live.execution().is_some_and(|(id, _)| id == result.execution));
-    let by_run = planted::is(Bug::CompleteByRun) && current.is_none();
-    let current = if by_run { executing_run(change, result.run)? } else { current };
     let Some((run, live)) = current else { return handle_duplicate_or_stale(change, result) };
     let mut live = ActiveRun::clone(&live);
     let action = result.outcome.action;
@@ -57,11 +49,6 @@ fn complete_execution(change: &mut Change<'_>, result: &Completion) -> Result<Co
         Action::ExecuteLater | Action::ExecuteException => retry_or_end(change, run, live, result),
     }?;
     Ok(CompleteReply::Accepted)
-}
-
-/// Returns the run if it is executing, regardless of which execution. Used only by [`Bug::CompleteByRun`].
-fn executing_run(change: &Change<'_>, run: RunId) -> Result<Option<(RunId, Arc<ActiveRun>)>, BaseError> {
-    Ok(change.active_run(run)?.filter(|live| live.execution().is_some()).map(|live| (run, live)))
 }
 
 fn end_with(
@@ -86,8 +73,7 @@ fn retry_or_end(
     mut live: ActiveRun,
     result: &Completion,
 ) -> Result<(), BaseError> {
-    let is_ignored = |stop: &StopReason| *stop == StopReason::Cancel && planted::is(Bug::RetryAfterCancel);
-    match live.stop.filter(|stop| !is_ignored(stop)) {
+    match live.stop {
         Some(StopReason::Cancel) => return end_with(change, run, live, FinalState::Cancelled, result),
         Some(StopReason::Terminate) => return end_with(change, run, live, FinalState::Failed, result),
         None if live.superseded => return end_with(change, run, live, FinalState::Failed, result),

@@ -2,11 +2,11 @@
 //! the first response.
 
 use super::common::idempotency;
-use crate::state_machine::schema::command::{Deduplicated, RequestKey};
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::StoredReply;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::{Deduplicated, RequestKey};
+use crate::schema::reply::Reply;
+use crate::schema::row::StoredReply;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &Deduplicated) -> Result<Reply, BaseError> {
     let key = RequestKey::Id { id: command.id.clone(), fingerprint: command.fingerprint };

@@ -5,22 +5,23 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::domain::{JobId, RunId};
-use crate::state_machine::apply::cancel;
-use crate::state_machine::apply::common::{idempotency, job_lookup};
-use crate::state_machine::lifecycle::end;
-use crate::state_machine::query::job_set::StoredJob;
-use crate::state_machine::retention;
-use crate::state_machine::schema::command::JobOperation;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::job_set::SetMemberRow;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::JOB_SETS;
-use crate::state_machine::schema::reply::{OperationReply, Reply};
-use crate::state_machine::schema::revision::REVISIONS_MAX;
-use crate::state_machine::schema::row::{JobRow, StoredReply};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{JobId, RunId};
+
+use crate::apply::cancel;
+use crate::apply::common::{idempotency, job_lookup};
+use crate::lifecycle::end;
+use crate::query::job_set::StoredJob;
+use crate::retention;
+use crate::schema::command::JobOperation;
+use crate::schema::effect::Effect;
+use crate::schema::job_set::SetMemberRow;
+use crate::schema::key::Key;
+use crate::schema::level::JOB_SETS;
+use crate::schema::reply::{OperationReply, Reply};
+use crate::schema::revision::REVISIONS_MAX;
+use crate::schema::row::{JobRow, StoredReply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {

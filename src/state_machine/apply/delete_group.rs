@@ -3,13 +3,14 @@
 //!
 //! The group's job set members stay until they are pruned, so that the next apply does not repeat jobs that have ended.
 
+use raftsman_domain::{Identity, Labels};
+
 use super::tracker_online;
-use crate::domain::{Identity, Labels};
-use crate::state_machine::schema::command::DeleteGroup;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::DeleteGroup;
+use crate::schema::key::Key;
+use crate::schema::reply::{Rejection, Reply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, delete: &DeleteGroup) -> Result<Reply, BaseError> {
     let group = &delete.node_group;

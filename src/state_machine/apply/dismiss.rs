@@ -1,14 +1,15 @@
 //! Takes a dead run out of the dead queue without running it. The run stays in the history and its job is not changed.
 
-use crate::domain::RunId;
-use crate::state_machine::Resolution;
-use crate::state_machine::apply::common::{idempotency, job_lookup};
-use crate::state_machine::lifecycle::dead_queue;
-use crate::state_machine::schema::command::{Dismiss, RunRef};
-use crate::state_machine::schema::reply::{OperationReply, Rejection, Reply};
-use crate::state_machine::schema::row::{FinalState, HistoryRow, LoggedOperation, Requester, StoredReply};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::RunId;
+
+use crate::Resolution;
+use crate::apply::common::{idempotency, job_lookup};
+use crate::lifecycle::dead_queue;
+use crate::schema::command::{Dismiss, RunRef};
+use crate::schema::reply::{OperationReply, Rejection, Reply};
+use crate::schema::row::{FinalState, HistoryRow, LoggedOperation, Requester, StoredReply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, dismiss: &Dismiss) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &dismiss.request, |change| {

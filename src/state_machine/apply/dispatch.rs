@@ -11,25 +11,26 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
-use crate::domain::{ExecutionId, Identity, RunId};
-use crate::state_machine::index::active::{Indexes, ReadyGroup, ReadyRank};
-use crate::state_machine::lifecycle::workflow::control;
-use crate::state_machine::lifecycle::{end, gates};
-use crate::state_machine::schema::command::{Dispatch, RunClass};
-use crate::state_machine::schema::limits::CAPACITY_MAX;
-use crate::state_machine::schema::reply::{Dispatched, Push, Rejection, Reply};
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, TrackerRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{ExecutionId, Identity, RunId};
+
+use crate::index::active::{Indexes, ReadyGroup, ReadyRank};
+use crate::lifecycle::workflow::control;
+use crate::lifecycle::{end, gates};
+use crate::schema::command::{Dispatch, RunClass};
+use crate::schema::limits::CAPACITY_MAX;
+use crate::schema::reply::{Dispatched, Push, Rejection, Reply};
+use crate::schema::row::{ActiveRun, ActiveState, TrackerRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The result of one round.
-pub(in crate::state_machine) struct Round {
-    pub(in crate::state_machine) reply: Reply,
+pub(crate) struct Round {
+    pub(crate) reply: Reply,
     /// The number of runs that further rounds may start.
-    pub(in crate::state_machine) runs_left: u32,
+    pub(crate) runs_left: u32,
 }
 
-pub(in crate::state_machine) fn apply_round(
+pub(crate) fn apply_round(
     change: &mut Change<'_>,
     dispatch: &Dispatch,
     only: Option<RunClass>,

@@ -2,13 +2,13 @@
 //! current executions continue. An offline TaskTracker can be drained too, so that it stays idle when it
 //! returns, but only an online one can be asked to exit.
 
-use crate::state_machine::lifecycle::routing;
-use crate::state_machine::schema::command::Drain;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::{Drained, Hold, TrackerRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::routing;
+use crate::schema::command::Drain;
+use crate::schema::effect::Effect;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::{Drained, Hold, TrackerRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// A second drain keeps the first operator's name and reason, but can add the request to exit.
 pub(super) fn apply(change: &mut Change<'_>, drain: &Drain) -> Result<Reply, BaseError> {

@@ -1,11 +1,11 @@
 //! Stages the items and steps of a current execution.
 
-use crate::state_machine::lifecycle::workflow::output;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::ActiveRun;
-use crate::state_machine::schema::workflow::Emit;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::workflow::output;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::ActiveRun;
+use crate::schema::workflow::Emit;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, emit: &Emit) -> Result<Reply, BaseError> {
     let unknown = Ok(Reply::Rejected(Rejection::UnknownExecution(emit.execution)));

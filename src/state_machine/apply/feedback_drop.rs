@@ -1,11 +1,11 @@
 //! Discards feedback at an operator's request. The feedback is deleted without being delivered, and counted
 //! as discarded.
 
-use crate::state_machine::lifecycle::feedback;
-use crate::state_machine::schema::command::FeedbackDrop;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::feedback;
+use crate::schema::command::FeedbackDrop;
+use crate::schema::reply::Reply;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, drop: &FeedbackDrop) -> Result<Reply, BaseError> {
     let group = &drop.client_group;

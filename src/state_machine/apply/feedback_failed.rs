@@ -2,18 +2,18 @@
 //! backoff. After the last attempt it becomes a dead letter and waits for an operator. Each item has its own
 //! retry time, so an item that always fails does not delay the others.
 
-use crate::domain::{Millis, NodeGroup};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::lifecycle::feedback;
-use crate::state_machine::schema::command::{FeedbackFailed, FeedbackFailure};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::limits::{
+use raftsman_domain::{Millis, NodeGroup};
+
+use crate::lifecycle::feedback;
+use crate::schema::command::{FeedbackFailed, FeedbackFailure};
+use crate::schema::effect::Effect;
+use crate::schema::limits::{
     FEEDBACK_BATCH_MAX, FEEDBACK_DELAY_FIRST, FEEDBACK_DELAY_MAX, HANDLER_ERROR_BYTES_MAX,
 };
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::{FeedbackRow, FeedbackState};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::reply::Reply;
+use crate::schema::row::{FeedbackRow, FeedbackState};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, failed: &FeedbackFailed) -> Result<Reply, BaseError> {
     for failure in failed.failures.iter().take(FEEDBACK_BATCH_MAX) {
@@ -59,9 +59,6 @@ fn record_failure(
 
 /// Returns the backoff after `tries` failed deliveries.
 fn backoff(tries: u32) -> Millis {
-    if planted::is(Bug::FailedFeedbackRestsForEver) {
-        return Millis::new(u64::from(u32::MAX));
-    }
     let doubled = FEEDBACK_DELAY_FIRST.get() << (tries - 1).min(20);
     Millis::new(doubled).min(FEEDBACK_DELAY_MAX)
 }

@@ -1,13 +1,13 @@
 //! Redelivers feedback now, at an operator's request. Dead letters become pending again with a reset attempt
 //! count. They remain dead letters if the pending list is full.
 
-use crate::state_machine::lifecycle::feedback;
-use crate::state_machine::schema::command::FeedbackRetry;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::{FeedbackRow, FeedbackState};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::feedback;
+use crate::schema::command::FeedbackRetry;
+use crate::schema::effect::Effect;
+use crate::schema::reply::Reply;
+use crate::schema::row::{FeedbackRow, FeedbackState};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, retry: &FeedbackRetry) -> Result<Reply, BaseError> {
     let (group, now) = (&retry.client_group, change.now());

@@ -3,10 +3,10 @@
 //! A denial changes nothing and is not stored for deduplication, so the same request can succeed later with
 //! another token.
 
-use crate::state_machine::schema::command::Guarded;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::Guarded;
+use crate::schema::reply::Reply;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, guarded: &Guarded) -> Result<Reply, BaseError> {
     match guarded.guard.check_state(change.rows_before(), &guarded.inner)? {

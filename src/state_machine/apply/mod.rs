@@ -51,13 +51,14 @@ mod trigger;
 mod undrain;
 mod update;
 
+use raftsman_domain::Labels;
+
 use super::schema::command::Command;
 use super::schema::level::{GATES, JOB_SETS, WORKFLOWS};
 use super::schema::reply::Reply;
 use super::schema::workflow::StepChoices;
 use super::tables::base_store::BaseError;
 use super::tables::transaction::Change;
-use crate::domain::Labels;
 
 /// Applies one command. Only a storage failure is an error; a rejection is an ordinary reply.
 pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError> {

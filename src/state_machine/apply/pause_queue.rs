@@ -5,11 +5,11 @@
 //! long the pause lasts. Start deadlines still apply, and a job that relies on its previous cycle skips an
 //! occurrence while an earlier run waits. An unknown group can be paused before its first job is submitted.
 
-use crate::state_machine::schema::command::PauseQueue;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::Hold;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::PauseQueue;
+use crate::schema::reply::Reply;
+use crate::schema::row::Hold;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// A second pause changes nothing, so the record keeps the operator who paused the group first.
 pub(super) fn apply(change: &mut Change<'_>, pause: &PauseQueue) -> Result<Reply, BaseError> {

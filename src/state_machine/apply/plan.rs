@@ -4,15 +4,15 @@
 
 use std::sync::Arc;
 
-use crate::domain::Timestamp;
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::lifecycle::{end, occurrences};
-use crate::state_machine::schema::command::{JobPlan, Plan, SkippedRange};
-use crate::state_machine::schema::limits::PLAN_AHEAD_MAX;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::{PeriodicRow, Recurrence, SkipReason};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::Timestamp;
+
+use crate::lifecycle::{end, occurrences};
+use crate::schema::command::{JobPlan, Plan, SkippedRange};
+use crate::schema::limits::PLAN_AHEAD_MAX;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::{PeriodicRow, Recurrence, SkipReason};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Returns a rejection if the plan of any job was rejected. The leader then rechecks all jobs that need a
 /// plan.
@@ -36,8 +36,7 @@ fn apply_job_plan(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseE
         && row.planned_until() == plan.after
         && row.resumed == plan.resumed
         && !row.suspended;
-    let outdated = !current && !planted::is(Bug::PlanOfAnOldRevision);
-    if outdated || !is_plannable(&row) || !is_in_order(plan) {
+    if !current || !is_plannable(&row) || !is_in_order(plan) {
         return Ok(false);
     }
     let is_misfire =

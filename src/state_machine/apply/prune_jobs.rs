@@ -1,19 +1,18 @@
 //! Removes jobs from a job set and ends their schedules. Unlike a cancellation, it lets every run finish that is due,
 //! executing or waiting for a retry. It ends only jobs that the set applied.
 
+use raftsman_domain::{JobId, NodeGroup, TaskId};
+
 use super::cancel;
 use super::common::idempotency;
-use crate::domain::{JobId, NodeGroup, TaskId};
-use crate::state_machine::lifecycle::{end, occurrences, revision_history};
-use crate::state_machine::query::job_set::applied_job;
-use crate::state_machine::schema::job_set::{PruneJobs, SetMemberRow};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::{
-    JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
-};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::{end, occurrences, revision_history};
+use crate::query::job_set::applied_job;
+use crate::schema::job_set::{PruneJobs, SetMemberRow};
+use crate::schema::key::Key;
+use crate::schema::reply::Reply;
+use crate::schema::row::{JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &PruneJobs) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {

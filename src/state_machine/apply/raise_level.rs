@@ -1,12 +1,12 @@
 //! Raises the feature level. All replicas switch at the same log entry.
 
-use crate::state_machine::schema::command::RaiseLevel;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::{FIRST, HISTORY_BYTES, NEWEST};
-use crate::state_machine::schema::limits::Limits;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::RaiseLevel;
+use crate::schema::key::Key;
+use crate::schema::level::{FIRST, HISTORY_BYTES, NEWEST};
+use crate::schema::limits::Limits;
+use crate::schema::reply::Reply;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// A level that this release does not support stops the node, because its state would otherwise diverge from
 /// the other replicas.

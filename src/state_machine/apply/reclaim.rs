@@ -1,10 +1,10 @@
 //! Reclaims executions that their TaskTrackers have lost or failed to stop.
 
-use crate::state_machine::lifecycle::requeue;
-use crate::state_machine::schema::command::Reclaim;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::requeue;
+use crate::schema::command::Reclaim;
+use crate::schema::reply::Reply;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, reclaim: &Reclaim) -> Result<Reply, BaseError> {
     for execution in &reclaim.executions {

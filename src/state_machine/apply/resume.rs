@@ -2,19 +2,20 @@
 //! during the suspension are skipped and recorded as one range with a count. For a repeat job they are
 //! counted here; for a cron job the leader's next plan reports them.
 
-use crate::domain::{JobId, JobSpec};
-use crate::state_machine::apply::common::{idempotency, job_lookup};
-use crate::state_machine::lifecycle::active::is_active;
-use crate::state_machine::lifecycle::workflow::control;
-use crate::state_machine::lifecycle::{end, occurrences, suspension};
-use crate::state_machine::schema::command::JobOperation;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::reply::{OperationReply, Reply};
-use crate::state_machine::schema::row::{
+use raftsman_domain::{JobId, JobSpec};
+
+use crate::apply::common::{idempotency, job_lookup};
+use crate::lifecycle::active::is_active;
+use crate::lifecycle::workflow::control;
+use crate::lifecycle::{end, occurrences, suspension};
+use crate::schema::command::JobOperation;
+use crate::schema::effect::Effect;
+use crate::schema::reply::{OperationReply, Reply};
+use crate::schema::row::{
     ActiveRun, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
 };
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {

@@ -1,11 +1,11 @@
 //! Resumes a paused node group. The runs that accumulated are dispatched in the usual order.
 
-use crate::state_machine::schema::command::ResumeQueue;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::ResumeQueue;
+use crate::schema::effect::Effect;
+use crate::schema::key::Key;
+use crate::schema::reply::Reply;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, resume: &ResumeQueue) -> Result<Reply, BaseError> {
     if change.paused(&resume.node_group)?.is_none() {

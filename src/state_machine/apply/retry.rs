@@ -4,19 +4,20 @@
 //! From feature level 7 on, the new run keeps the original's scheduled time, and only `RetryTarget::Run` repeats
 //! a run that was already retried or dismissed. The retry of a workflow continues its steps.
 
-use crate::domain::{JobId, RunId};
-use crate::state_machine::Resolution;
-use crate::state_machine::apply::common::{idempotency, job_lookup};
-use crate::state_machine::lifecycle::active::is_active;
-use crate::state_machine::lifecycle::{manual_retry, manual_run, workflow};
-use crate::state_machine::schema::command::{Retry, RetryTarget};
-use crate::state_machine::schema::extension::ActiveRunExtension;
-use crate::state_machine::schema::level::EXTENSIONS;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::{LoggedOperation, Requester, StoredReply};
-use crate::state_machine::schema::workflow::StepChoices;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{JobId, RunId};
+
+use crate::Resolution;
+use crate::apply::common::{idempotency, job_lookup};
+use crate::lifecycle::active::is_active;
+use crate::lifecycle::{manual_retry, manual_run, workflow};
+use crate::schema::command::{Retry, RetryTarget};
+use crate::schema::extension::ActiveRunExtension;
+use crate::schema::level::EXTENSIONS;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::{LoggedOperation, Requester, StoredReply};
+use crate::schema::workflow::StepChoices;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 type Request<'a> = (&'a Retry, &'a StepChoices);
 type RetryResult = Result<Result<RunId, Rejection>, BaseError>;

@@ -2,11 +2,11 @@
 //! could not accept does not count as an attempt. An execution that had started does count, so that a later
 //! cancel does not report that nothing was dispatched.
 
-use crate::state_machine::lifecycle::requeue;
-use crate::state_machine::schema::command::Return;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::requeue;
+use crate::schema::command::Return;
+use crate::schema::reply::Reply;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, returned: &Return) -> Result<Reply, BaseError> {
     for execution in &returned.executions {

@@ -2,15 +2,16 @@
 //! subject evicts the one that recovered longest ago, and is ignored if the alarms of all subjects are still
 //! raised.
 
-use crate::domain::{AlarmId, AlarmRule, AlarmSubject};
-use crate::state_machine::schema::alarm::{AlarmReading, AlarmRow};
-use crate::state_machine::schema::command::{AlarmState, SetAlarms};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::ALARM_SUBJECTS_MAX;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject};
+
+use crate::schema::alarm::{AlarmReading, AlarmRow};
+use crate::schema::command::{AlarmState, SetAlarms};
+use crate::schema::key::Key;
+use crate::schema::limits::ALARM_SUBJECTS_MAX;
+use crate::schema::reply::Reply;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, set: &SetAlarms) -> Result<Reply, BaseError> {
     for alarm in &set.changes {

@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
-use crate::domain::work_calendar::limits::CALENDARS_MAX;
-use crate::state_machine::schema::calendar::{CalendarRow, SetCalendar};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::work_calendar::limits::CALENDARS_MAX;
+
+use crate::schema::calendar::{CalendarRow, SetCalendar};
+use crate::schema::effect::Effect;
+use crate::schema::key::Key;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &SetCalendar) -> Result<Reply, BaseError> {
     let (name, calendars) = (&command.name, change.indexes().calendars());

@@ -3,13 +3,14 @@
 //! A run may fail between the leader's evaluation and this command. A recovery therefore carries the job that
 //! the leader saw in the alarm, and is ignored if the alarm has since moved on to another run.
 
-use crate::domain::{AlarmRule, AlarmSubject};
-use crate::state_machine::lifecycle::job_alarms::rows;
-use crate::state_machine::schema::command::AlarmState;
-use crate::state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{AlarmRule, AlarmSubject};
+
+use crate::lifecycle::job_alarms::rows;
+use crate::schema::command::AlarmState;
+use crate::schema::job_alarm::{AlarmJob, SetJobAlarms};
+use crate::schema::reply::Reply;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, set: &SetJobAlarms) -> Result<Reply, BaseError> {
     for (alarm, job) in set.changes.iter().filter(|(alarm, _)| alarm.rule.is_about_jobs()) {

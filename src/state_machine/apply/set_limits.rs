@@ -1,9 +1,9 @@
 //! Changes the cluster limits. All replicas switch at the same log entry.
 
-use crate::state_machine::schema::command::SetLimits;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::SetLimits;
+use crate::schema::reply::{Rejection, Reply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 #[expect(clippy::unnecessary_wraps, reason = "all command handlers have the same signature")]
 pub(super) fn apply(change: &mut Change<'_>, set: &SetLimits) -> Result<Reply, BaseError> {

@@ -1,13 +1,13 @@
 //! Overrides a TaskTracker's concurrency. Lowering it does not reclaim any execution; the new value takes
 //! effect as executions end.
 
-use crate::state_machine::schema::command::SetSlots;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::limits::CAPACITY_MAX;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::TrackerRow;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::SetSlots;
+use crate::schema::effect::Effect;
+use crate::schema::limits::CAPACITY_MAX;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::TrackerRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The API validates the value. A value that is out of range nevertheless is clamped.
 pub(super) fn apply(change: &mut Change<'_>, set: &SetSlots) -> Result<Reply, BaseError> {

@@ -1,10 +1,10 @@
 //! Creates, replaces or deletes a notification target.
 
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::target::{SetTarget, TARGETS_MAX, TargetRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::key::Key;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::target::{SetTarget, TARGETS_MAX, TargetRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The reply reports whether the target existed before.
 pub(super) fn apply(change: &mut Change<'_>, command: &SetTarget) -> Result<Reply, BaseError> {

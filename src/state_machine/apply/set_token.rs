@@ -1,12 +1,12 @@
 //! Creates or revokes an API token, or records its use. Revoking deletes the token, so it stops
 //! authenticating at this log entry.
 
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::token::{SetToken, TokenRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::key::Key;
+use crate::schema::reply::Reply;
+use crate::schema::row::Row;
+use crate::schema::token::{SetToken, TokenRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The reply reports whether anything changed.
 pub(super) fn apply(change: &mut Change<'_>, set: &SetToken) -> Result<Reply, BaseError> {

@@ -1,13 +1,13 @@
 //! Starts, changes or ends a silence. A silenced alarm is still raised and recovers as usual, but sends no
 //! notifications.
 
-use crate::state_machine::schema::alarm::SilenceRow;
-use crate::state_machine::schema::command::SilenceAlarm;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::alarm::SilenceRow;
+use crate::schema::command::SilenceAlarm;
+use crate::schema::key::Key;
+use crate::schema::reply::Reply;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, silence: &SilenceAlarm) -> Result<Reply, BaseError> {
     let key = Key::Silence(silence.rule, silence.subject.clone());

@@ -4,15 +4,16 @@
 //! regardless of which leader proposed it. Two samples of a group for the same minute, as after a leader
 //! change, are added up. A node's second sample for the same minute replaces its first.
 
-use crate::domain::Timestamp;
-use crate::state_machine::schema::command::{GroupSample, Stats, TrackerSample};
-use crate::state_machine::schema::extension::GroupExtension;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::stats::{GroupStats, MINUTE, SAMPLES_MAX, minute_of};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::Timestamp;
+
+use crate::schema::command::{GroupSample, Stats, TrackerSample};
+use crate::schema::extension::GroupExtension;
+use crate::schema::key::Key;
+use crate::schema::reply::Reply;
+use crate::schema::row::Row;
+use crate::schema::stats::{GroupStats, MINUTE, SAMPLES_MAX, minute_of};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, stats: &Stats) -> Result<Reply, BaseError> {
     let minute = last_complete_minute(change);

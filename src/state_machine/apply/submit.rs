@@ -2,25 +2,23 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{Debounce, JobId, JobSpec, OnConflict, RunId};
+
 use super::update;
-use crate::domain::{Debounce, JobId, JobSpec, OnConflict, RunId};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::apply::common::{audit_records, idempotency};
-use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::{
-    active, gates, occurrences, revision, revision_history, start, suspension,
-};
-use crate::state_machine::schema::command::Submit;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::{EXTENSIONS, GATES};
-use crate::state_machine::schema::reply::{Reply, SubmitReply};
-use crate::state_machine::schema::row::{
+use crate::apply::common::{audit_records, idempotency};
+use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::{active, gates, occurrences, revision, revision_history, start, suspension};
+use crate::schema::command::Submit;
+use crate::schema::effect::Effect;
+use crate::schema::key::Key;
+use crate::schema::level::{EXTENSIONS, GATES};
+use crate::schema::reply::{Reply, SubmitReply};
+use crate::schema::row::{
     ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
     StoredReply,
 };
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The reason that the job log and the revision history give for a replacement.
 const REPLACED: &str = "replaced by a submit";
@@ -41,11 +39,7 @@ fn submit_batch(change: &mut Change<'_>, submit: &Submit) -> Result<Vec<SubmitRe
         if rejected.next_if(|rejected| u64::from(**rejected) == index).is_some() {
             results.push(SubmitReply::Rejected);
         } else if let Some(spec) = jobs.next() {
-            let is_last = jobs.len() == 0 && submit.jobs.len() > 1;
-            results.push(match planted::is(Bug::HalfABatch) && is_last {
-                true => SubmitReply::Accepted(JobId(change.new_id())),
-                false => submit_and_log(change, submit, spec)?,
-            });
+            results.push(submit_and_log(change, submit, spec)?);
         } else {
             return Ok(results);
         }
@@ -212,7 +206,7 @@ pub(super) fn replace(
     let next_number = number + u64::from(starts_now);
     let updated = change.now();
     // A suspended job stays suspended. Only `Resume` reactivates it.
-    let suspended = old.suspended.filter(|_| !planted::is(Bug::ReplaceRevives));
+    let suspended = old.suspended;
     change.put_job(
         job,
         JobRow {
@@ -232,7 +226,7 @@ pub(super) fn replace(
         // If runs of older revisions are still executing, a one-shot revision starts after they have ended.
         let recurrence = Recurrence::Stopped { restart: true };
         change.put_periodic(job, start::new_periodic_row(change.now(), spec, recurrence, from))?;
-    } else if !planted::is(Bug::ReplaceStartsNothing) {
+    } else {
         start::start_schedule(change, job, spec, from)?;
     }
     if let Some(old_row) = old_row.filter(|row| !row.extension.delay.is_zero())

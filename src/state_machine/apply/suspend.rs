@@ -5,19 +5,17 @@
 //! occurrences that are already due are settled first, and no further ones become due. Its runs that are not
 //! executing end, because their scheduled times will have passed when the job is resumed.
 
-use crate::domain::JobId;
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::apply::common::{idempotency, job_lookup};
-use crate::state_machine::lifecycle::active::is_active;
-use crate::state_machine::lifecycle::workflow::control;
-use crate::state_machine::lifecycle::{occurrences, suspension};
-use crate::state_machine::schema::command::JobOperation;
-use crate::state_machine::schema::reply::{OperationReply, Reply};
-use crate::state_machine::schema::row::{
-    ActiveRun, JobRow, LoggedOperation, PeriodicRow, Requester, StoredReply,
-};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::JobId;
+
+use crate::apply::common::{idempotency, job_lookup};
+use crate::lifecycle::active::is_active;
+use crate::lifecycle::workflow::control;
+use crate::lifecycle::{occurrences, suspension};
+use crate::schema::command::JobOperation;
+use crate::schema::reply::{OperationReply, Reply};
+use crate::schema::row::{ActiveRun, JobRow, LoggedOperation, PeriodicRow, Requester, StoredReply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {
@@ -48,7 +46,7 @@ fn suspend(change: &mut Change<'_>, id: JobId, command: &JobOperation) -> Result
         let live = ActiveRun { despite_suspend: false, ..ActiveRun::clone(&live) };
         if live.is_in_flight() {
             control::store(change, run, live)?;
-        } else if !planted::is(Bug::SuspendLeavesReady) {
+        } else {
             suspension::suspend_run(change, run, live)?;
         }
     }

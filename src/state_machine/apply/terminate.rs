@@ -3,15 +3,16 @@
 //!
 //! For a workflow, all active children are cancelled and no further step starts.
 
-use crate::domain::ExecutionId;
-use crate::state_machine::apply::common::idempotency;
-use crate::state_machine::lifecycle::workflow::control;
-use crate::state_machine::schema::command::Terminate;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::{ActiveRun, LoggedOperation, Requester, StopReason, StoredReply};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::ExecutionId;
+
+use crate::apply::common::idempotency;
+use crate::lifecycle::workflow::control;
+use crate::schema::command::Terminate;
+use crate::schema::effect::Effect;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::{ActiveRun, LoggedOperation, Requester, StopReason, StoredReply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, terminate: &Terminate) -> Result<Reply, BaseError> {
     let run = terminate.run;

@@ -2,15 +2,15 @@
 //! TaskTracker is gone, then reopens throttled gates, and then processes the runs and occurrences that are due. The work per command is bounded. A
 //! `Tick` has no payload; it uses the timestamp of its log entry.
 
-use crate::domain::{Millis, RunId};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::index::active::Waiter;
-use crate::state_machine::lifecycle::{due, end, gates, occurrences, routing};
-use crate::state_machine::schema::limits::DUE_PER_ENTRY_MAX;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::ActiveRun;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::RunId;
+
+use crate::index::active::Waiter;
+use crate::lifecycle::{due, end, gates, occurrences, routing};
+use crate::schema::limits::DUE_PER_ENTRY_MAX;
+use crate::schema::reply::Reply;
+use crate::schema::row::ActiveRun;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
     let mut budget = DUE_PER_ENTRY_MAX;
@@ -26,8 +26,7 @@ pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
     }
     // Half of the budget is left for runs, even if a million key rows expire at once.
     budget -= gates::expire_timers(change, budget / 2)?;
-    let early = Millis::from_secs(u64::from(planted::is(Bug::RipensEarly)));
-    let due = change.indexes().due_within(change.now() + early, budget, change.feature_level());
+    let due = change.indexes().due_within(change.now(), budget, change.feature_level());
     let runs = due.iter().filter_map(|waiter| if let Waiter::Run(run) = waiter { Some(*run) } else { None });
     change.prefetch_runs(runs)?;
     for waiter in due {

@@ -1,12 +1,12 @@
 //! Marks a TaskTracker as offline and reclaims its executions.
 
 use super::tracker_online;
-use crate::state_machine::lifecycle::{requeue, routing};
-use crate::state_machine::schema::command::{OfflineReason, ReclaimReason, TrackerOffline};
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::{NodeEvent, TrackerRow, TrackerState};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::{requeue, routing};
+use crate::schema::command::{OfflineReason, ReclaimReason, TrackerOffline};
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::{NodeEvent, TrackerRow, TrackerState};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, offline: &TrackerOffline) -> Result<Reply, BaseError> {
     let Some((group, identity, row)) = change.online(offline.session)? else {

@@ -7,19 +7,19 @@
 
 use std::sync::Arc;
 
-use crate::domain::{Identity, Labels, NodeGroup, SessionId};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::lifecycle::node_history;
-use crate::state_machine::lifecycle::{requeue, routing};
-use crate::state_machine::schema::command::{OfflineReason, ReclaimReason, TrackerOnline};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::{
+use raftsman_domain::{Identity, Labels, NodeGroup, SessionId};
+
+use crate::lifecycle::node_history;
+use crate::lifecycle::{requeue, routing};
+use crate::schema::command::{OfflineReason, ReclaimReason, TrackerOnline};
+use crate::schema::effect::Effect;
+use crate::schema::key::Key;
+use crate::schema::reply::Reply;
+use crate::schema::row::{
     ActiveRun, ActiveState, Drained, NodeEvent, NodeEventRow, NodeType, Row, TrackerRow, TrackerState,
 };
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(
     change: &mut Change<'_>,
@@ -83,7 +83,7 @@ fn write_events(
     session: SessionId,
 ) {
     let (group, identity) = (&online.node_group, &online.identity);
-    if let Some(old) = existing.filter(|old| old.is_online() && !planted::is(Bug::ReplacedSessionHasNoEnd)) {
+    if let Some(old) = existing.filter(|old| old.is_online()) {
         write_event(change, group, identity, old.session, NodeEvent::Offline(OfflineReason::Replaced));
     }
     write_event(change, group, identity, session, NodeEvent::Online);
@@ -116,7 +116,7 @@ fn take_over(
     let executions: Vec<_> = change.indexes().executions_of(old).collect();
     for execution in executions {
         let Some((run, _)) = change.indexes().execution(execution) else { continue };
-        if planted::is(Bug::OwedResultsReclaimed) || !online.held_executions.contains(&execution) {
+        if !online.held_executions.contains(&execution) {
             requeue::reclaim(change, run, ReclaimReason::TrackerRestarted)?;
             continue;
         }

@@ -7,19 +7,20 @@
 
 use std::sync::Arc;
 
-use crate::domain::{JobId, JobSpec, RunId, RunOverrides};
-use crate::state_machine::apply::common::{idempotency, job_lookup};
-use crate::state_machine::lifecycle::{manual_retry, manual_run};
-use crate::state_machine::schema::command::JobOperation;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::extension::ActiveRunExtension;
-use crate::state_machine::schema::level::EXTENSIONS;
-use crate::state_machine::schema::reply::{OperationReply, Rejection, Reply};
-use crate::state_machine::schema::row::{
+use raftsman_domain::{JobId, JobSpec, RunId, RunOverrides};
+
+use crate::apply::common::{idempotency, job_lookup};
+use crate::lifecycle::{manual_retry, manual_run};
+use crate::schema::command::JobOperation;
+use crate::schema::effect::Effect;
+use crate::schema::extension::ActiveRunExtension;
+use crate::schema::level::EXTENSIONS;
+use crate::schema::reply::{OperationReply, Rejection, Reply};
+use crate::schema::row::{
     ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, StoredReply,
 };
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(
     change: &mut Change<'_>,

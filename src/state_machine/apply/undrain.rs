@@ -1,12 +1,12 @@
 //! Lets a drained TaskTracker receive runs again. A TaskTracker that was asked to exit still exits, because
 //! its shutdown may have begun.
 
-use crate::state_machine::schema::command::Undrain;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::TrackerRow;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::Undrain;
+use crate::schema::effect::Effect;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::TrackerRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, undrain: &Undrain) -> Result<Reply, BaseError> {
     let (group, identity) = (&undrain.node_group, &undrain.identity);

@@ -11,24 +11,23 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::domain::{
+use raftsman_domain::{
     JobId, JobPatch, JobSpec, JobType, Millis, PatchError, RepeatSchedule, RunId, Schedule, TaskId, Timestamp,
 };
-use crate::state_machine::apply::common::{idempotency, job_lookup};
-use crate::state_machine::lifecycle::active::{self, is_active};
-use crate::state_machine::lifecycle::{
-    end, gates, occurrences, revision, revision_history, start, suspension,
-};
-use crate::state_machine::schema::command::Update;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::JOB_SETS;
-use crate::state_machine::schema::reply::{Reply, UpdateReply};
-use crate::state_machine::schema::row::{
+
+use crate::apply::common::{idempotency, job_lookup};
+use crate::lifecycle::active::{self, is_active};
+use crate::lifecycle::{end, gates, occurrences, revision, revision_history, start, suspension};
+use crate::schema::command::Update;
+use crate::schema::effect::Effect;
+use crate::schema::key::Key;
+use crate::schema::level::JOB_SETS;
+use crate::schema::reply::{Reply, UpdateReply};
+use crate::schema::row::{
     ActiveRun, ActiveState, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
 };
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, update: &Update) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &update.request, |change| {

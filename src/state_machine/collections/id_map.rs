@@ -11,11 +11,13 @@ use std::ops::Bound;
 use std::slice;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::threshold::Threshold;
+
 pub(crate) type Range<K> = (Bound<K>, Bound<K>);
 
 /// The number of tombstones that are tolerated before the vector is compacted. It is small in tests so that
 /// they compact often.
-const TOMBSTONES_MAX: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 64 };
+const TOMBSTONES_MAX: Threshold = Threshold { normal: 64, small: 2 };
 
 pub(crate) struct IdMap<K, V> {
     /// Sorted by id. A removed entry leaves a tombstone until the next compaction.
@@ -119,7 +121,7 @@ impl<K: Copy + Ord, V> IdMap<K, V> {
     /// Removes the tombstones once they are the majority. The last entry stays even if it is a tombstone,
     /// because smaller ids may be in `late`.
     fn compact(&mut self) {
-        if self.tombstones > TOMBSTONES_MAX && self.tombstones > self.in_order.len() / 2 {
+        if self.tombstones > TOMBSTONES_MAX.get() && self.tombstones > self.in_order.len() / 2 {
             let last = self.in_order.pop();
             self.in_order.retain(|(_, value)| value.is_some());
             self.tombstones = usize::from(last.as_ref().is_some_and(|(_, value)| value.is_none()));
@@ -200,8 +202,9 @@ impl<K: Copy + Ord, V: Eq> Eq for IdMap<K, V> {}
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     proptest! {
         #[test]

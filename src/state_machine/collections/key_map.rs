@@ -13,11 +13,12 @@ use std::ops::{Bound, RangeBounds as _};
 
 use foldhash::fast::RandomState;
 use indexmap::{IndexMap, map as index_map};
+use raftsman_domain::{JobId, NodeGroup, RunId, TaskId, Timestamp};
 
 use super::id_map::{self, IdMap, Range, replace_in_tree};
 use super::tree_map::TreeMap;
-use crate::domain::{JobId, NodeGroup, RunId, TaskId, Timestamp};
-use crate::state_machine::schema::key::{Key, tag};
+use crate::schema::key::{Key, tag};
+use crate::threshold::Threshold;
 
 #[derive(Debug)]
 pub(crate) struct KeyMap<V> {
@@ -51,11 +52,11 @@ struct TaskKeys<V> {
 
 /// When `by_id` first reaches this size, its lower half moves to `early`, because some old keys may have been
 /// inserted before all new ones.
-const SPLIT_AT: usize = if cfg!(test) { 6 } else { 1_024 };
+const SPLIT_AT: Threshold = Threshold { normal: 1_024, small: 6 };
 
 /// The maximum size of `early`, beyond which it is merged into `by_id`. It is exceeded if task ids arrive in
 /// no order, or if many old keys are deleted one by one. It is small in tests so that they reach it often.
-const EARLY_MAX: usize = if cfg!(test) { 4 } else { 4_096 };
+const EARLY_MAX: Threshold = Threshold { normal: 4_096, small: 4 };
 
 impl<V> Default for TaskKeys<V> {
     fn default() -> TaskKeys<V> {
@@ -82,7 +83,7 @@ impl<V> TaskKeys<V> {
             Some((_, last)) if *last < task => *last = task.clone(),
             Some((first, _)) if task < *first => {
                 replace_in_tree(self.early.entry(task), new);
-                if self.early.len() > EARLY_MAX {
+                if self.early.len() > EARLY_MAX.get() {
                     self.merge_early();
                 }
                 return;
@@ -91,7 +92,7 @@ impl<V> TaskKeys<V> {
             None => self.bounds = Some((task.clone(), task.clone())),
         }
         replace_in_hash_map(self.by_id.entry(task), new);
-        if !self.is_split && self.by_id.len() >= SPLIT_AT {
+        if !self.is_split && self.by_id.len() >= SPLIT_AT.get() {
             self.split_off_early();
         }
     }
@@ -99,7 +100,7 @@ impl<V> TaskKeys<V> {
     fn split_off_early(&mut self) {
         self.is_split = true;
         self.by_id.sort_unstable_keys();
-        self.early.extend(self.by_id.drain(..SPLIT_AT / 2));
+        self.early.extend(self.by_id.drain(..SPLIT_AT.get() / 2));
         if let (Some((first, _)), Some((least, _))) = (&mut self.bounds, self.by_id.first()) {
             *first = least.clone();
         }
@@ -124,7 +125,7 @@ impl<V> TaskKeys<V> {
             first: None,
             sorted,
             rest: None,
-            batch_len: FIRST_SORT_BATCH,
+            batch_len: FIRST_SORT_BATCH.get(),
         }
     }
 
@@ -145,7 +146,7 @@ impl<V> TaskKeys<V> {
 }
 
 /// The number of task keys in the first sorted batch. It is small in tests so that they need several batches.
-const FIRST_SORT_BATCH: usize = if cfg!(test) { 3 } else { 1_024 };
+const FIRST_SORT_BATCH: Threshold = Threshold { normal: 1_024, small: 3 };
 
 /// Iterates over a range of task keys, sorting lazily in batches. There can be tens of thousands of keys, and
 /// most callers need only the first one or a small part.

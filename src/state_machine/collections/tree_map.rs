@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::id_map::{IdMap, Range};
 use super::key_map::{groups_within, id_range, is_valid_range};
-use crate::state_machine::schema::workflow::{TreeId, TreePart};
+use crate::schema::workflow::{TreeId, TreePart};
 
 #[derive(Debug)]
 pub(super) struct TreeMap<V> {
@@ -67,11 +67,11 @@ mod tests {
     use std::ops::Bound;
 
     use proptest::prelude::*;
+    use raftsman_domain::Position;
 
     use super::super::key_map::KeyMap;
     use super::*;
-    use crate::domain::Position;
-    use crate::state_machine::schema::key::Key;
+    use crate::schema::key::Key;
 
     fn key() -> impl Strategy<Value = Key> {
         (0..3_u64, 0..6_u8, 0..2_u64, 0..6_u32).prop_map(|(tree, part, node, number)| {

@@ -6,17 +6,17 @@
 mod job_sets;
 
 use bytes::Bytes;
-
-use super::{Source, apply, new_state_machine};
-use crate::domain::{
+use raftsman_domain::{
     Action, AlarmId, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, Backoff, BizLogLevel, BizLogLine,
     ClientId, CronSchedule, DstRule, ExecutionId, Identity, JobId, JobPatch, JobSpec, Kind, Millis,
     MisfirePolicy, NodeGroup, OnConflict, Outcome, RepeatSchedule, RequestId, RunId, Schedule, SchedulePatch,
     SessionId, TaskId, Timestamp,
 };
-use crate::state_machine::schema::alarm::{AlarmReading, AlarmTransition};
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::command::{
+
+use super::{Source, apply, new_state_machine};
+use crate::schema::alarm::{AlarmReading, AlarmTransition};
+use crate::schema::codec;
+use crate::schema::command::{
     AckFeedback, AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, BizLog, Cancel, ClientOpen,
     Complete, Completion, Deduplicated, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed,
     FeedbackFailure, FeedbackRetry, FeedbackSelector, Fingerprint, GroupSample, JobOperation, JobPlan,
@@ -24,10 +24,10 @@ use crate::state_machine::schema::command::{
     RetryTarget, Return, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Submit,
     Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
 };
-use crate::state_machine::schema::limits::{CAPACITY_MAX, FIELDS, Limits};
-use crate::state_machine::schema::reply::{OperationReply, SubmitReply};
-use crate::state_machine::schema::stats::{Histogram, TrackerStats};
-use crate::state_machine::{Command, LogEntry, Reply};
+use crate::schema::limits::{CAPACITY_MAX, FIELDS, Limits};
+use crate::schema::reply::{OperationReply, SubmitReply};
+use crate::schema::stats::{Histogram, TrackerStats};
+use crate::{Command, LogEntry, Reply};
 
 /// The maximum number of entries per input. The invariant check reads all rows after each entry, so longer
 /// sequences only cost time.
@@ -37,7 +37,7 @@ const COMMANDS_MAX: usize = 4;
 
 /// Applies the input as log entries, each preceded by a two-byte length. Returns the size of the resulting
 /// rows.
-pub(crate) fn log(data: &[u8]) -> usize {
+pub fn log(data: &[u8]) -> usize {
     let mut source = Source::new(data);
     let mut machine = new_state_machine();
     for index in 1..=ENTRIES_MAX {
@@ -56,7 +56,7 @@ pub(crate) fn log(data: &[u8]) -> usize {
 
 /// Applies commands that the input chooses. A second state machine applies the encoded and decoded entries
 /// and must reach the same state. Returns the size of the resulting rows.
-pub(crate) fn history(data: &[u8]) -> usize {
+pub fn history(data: &[u8]) -> usize {
     let mut source = Source::new(data);
     let (mut machine, mut replica) = (new_state_machine(), new_state_machine());
     let (mut known_ids, mut at, mut index) = (KnownIds::default(), 1_000_000, 0);

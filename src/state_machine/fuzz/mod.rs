@@ -16,31 +16,31 @@ use super::schema::key::Key;
 use super::{EmptyBaseStore, LogEntry, StateMachine};
 
 pub(crate) use self::bytes::Source;
-pub(crate) use self::history::{history, log};
+pub use self::history::{history, log};
 
 /// Fuzzes the decoding of a stored log entry.
-pub(crate) fn entry(data: &[u8]) {
+pub fn entry(data: &[u8]) {
     check_round_trip(data, codec::decode_entry, codec::encode_entry);
 }
 
 /// Fuzzes the decoding of a command that a follower forwards.
-pub(crate) fn command(data: &[u8]) {
+pub fn command(data: &[u8]) {
     check_round_trip(data, codec::decode_command, codec::encode_command);
 }
 
 /// Fuzzes the decoding of the reply to a forwarded command.
-pub(crate) fn reply(data: &[u8]) {
+pub fn reply(data: &[u8]) {
     check_round_trip(data, codec::decode_reply, codec::encode_reply);
 }
 
 /// Fuzzes the decoding of a stored row.
-pub(crate) fn row(data: &[u8]) {
+pub fn row(data: &[u8]) {
     check_round_trip(data, codec::decode_row, codec::encode_row);
 }
 
 /// Fuzzes the decoding of a stored key. Keys are ordered by their bytes, so each key must have exactly one
 /// encoding.
-pub(crate) fn key(data: &[u8]) {
+pub fn key(data: &[u8]) {
     if let Some(key) = Key::from_bytes(data) {
         assert_eq!(key.to_bytes(), data, "{key:?}");
     }
@@ -59,6 +59,7 @@ fn check_round_trip<T: PartialEq + Debug, E: Debug>(
 
 /// Returns an empty in-memory state machine.
 fn new_state_machine() -> StateMachine {
+    crate::use_small_thresholds();
     StateMachine::open(std::sync::Arc::new(EmptyBaseStore))
         .expect("an in-memory state machine has no I/O errors")
 }

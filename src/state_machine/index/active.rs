@@ -9,23 +9,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{
+    ExecutionId, Identity, JobId, Millis, NodeGroup, RunId, SessionId, Timestamp, TokenId,
+};
+
 use super::calendars::CalendarIndex;
 use super::dead_runs::DeadRuns;
 use super::gates::GateIndex;
 use super::pins::PinIndex;
-pub use super::ready::{ReadyGroup, ReadyRank};
 use super::trackers::{Member, TrackerIndex};
 use super::waiting::{FirstRun, WaitingEntry, WaitingIndex};
 use super::workflows::WorkflowIndex;
-use crate::domain::{ExecutionId, Identity, JobId, Millis, NodeGroup, RunId, SessionId, Timestamp, TokenId};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::collections::id_map::IdMap;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::row::{
-    ActiveRun, ActiveState, FeedbackRow, FeedbackState, PeriodicRow, Recurrence, Row,
-};
-use crate::state_machine::schema::token::TokenRow;
+use crate::collections::id_map::IdMap;
+use crate::schema::key::Key;
+use crate::schema::level;
+use crate::schema::row::{ActiveRun, ActiveState, FeedbackRow, FeedbackState, PeriodicRow, Recurrence, Row};
+use crate::schema::token::TokenRow;
+
+pub use super::ready::{ReadyGroup, ReadyRank};
 
 /// Something that becomes due: a run, or the next occurrence of a periodic job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -190,7 +191,7 @@ impl Indexes {
     }
 
     /// Returns the runs and occurrences that a `Tick` at `now` processes within `budget`, at the given feature level.
-    pub(crate) fn due_within(&self, now: Timestamp, budget: usize, feature_level: u32) -> Vec<Waiter> {
+    pub fn due_within(&self, now: Timestamp, budget: usize, feature_level: u32) -> Vec<Waiter> {
         if feature_level < level::FAIR_TIMERS {
             return self.due(now).take(budget).collect();
         }
@@ -599,14 +600,11 @@ impl Indexes {
                     }
                 }
             }
-            ActiveState::Ready { .. } if planted::is(Bug::ReadyEntryStays) => {}
             ActiveState::Ready { .. } => self.remove_ready(run, active),
             ActiveState::Suspended { .. } => self.count(&active.node_group, |of| of.suspended -= 1),
             ActiveState::Parent(_) => {}
             ActiveState::Executing { execution, session, .. } => {
-                if !planted::is(Bug::StaleExecutionIndex) {
-                    self.executing.remove(execution);
-                }
+                self.executing.remove(execution);
                 if let Some(executions) = self.by_session.get_mut(session) {
                     executions.remove(execution);
                     if executions.is_empty() {

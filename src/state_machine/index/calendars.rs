@@ -6,9 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::domain::{CalendarName, JobId};
-use crate::state_machine::schema::calendar::CalendarRow;
-use crate::state_machine::schema::row::{PeriodicRow, Recurrence};
+use raftsman_domain::{CalendarName, JobId};
+
+use crate::schema::calendar::CalendarRow;
+use crate::schema::row::{PeriodicRow, Recurrence};
 
 /// Stands for the revision of a suspended job, which is not replanned until it is resumed.
 const SUSPENDED: u64 = u64::MAX;

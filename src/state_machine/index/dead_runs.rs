@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::domain::{NodeGroup, RunId, Timestamp};
+use raftsman_domain::{NodeGroup, RunId, Timestamp};
 
 /// The runs of each node group, ordered by their end.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -7,7 +7,7 @@ pub(crate) mod gates;
 pub(crate) mod pins;
 mod ready;
 pub(crate) mod retained_runs;
-pub(crate) mod routes;
+pub mod routes;
 mod trackers;
 pub(crate) mod waiting;
 pub(crate) mod workflows;

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::{Identity, Kind, Labels, Millis, NodeGroup, RunId, Timestamp};
+
 use super::trackers::{Member, TrackerIndex};
-use crate::domain::{Identity, Kind, Labels, Millis, NodeGroup, RunId, Timestamp};
-use crate::state_machine::schema::row::{ActiveRun, ActiveState};
+use crate::schema::row::{ActiveRun, ActiveState};
 
 /// How long a pinned run waits for a TaskTracker that cannot execute it. That is enough for a restart.
 pub(crate) const PIN_GRACE: Millis = Millis::from_secs(60);

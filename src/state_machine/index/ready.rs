@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::{Kind, RunId, Timestamp};
+
 use super::routes::RoutedRuns;
-use crate::domain::{Kind, RunId, Timestamp};
-use crate::state_machine::schema::command::RunClass;
-use crate::state_machine::schema::row::ActiveRun;
+use crate::schema::command::RunClass;
+use crate::schema::row::ActiveRun;
 
 /// The dispatch order within a kind: priority, due time, run id.
 pub type ReadyRank = (i32, Timestamp, RunId);

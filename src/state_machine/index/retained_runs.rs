@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
+use raftsman_domain::{NodeGroup, Timestamp};
 
 use super::dead_runs::DeadRuns;
-use crate::domain::{NodeGroup, Timestamp};
-use crate::state_machine::schema::row::{GroupRow, Row};
+use crate::schema::row::{GroupRow, Row};
 
 #[derive(Debug, Default)]
 pub(crate) struct RetainedRuns {

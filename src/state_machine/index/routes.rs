@@ -5,12 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::{Identity, Kind, Labels, NodeGroup, Route, SessionId};
+
 use super::active::Indexes;
 use super::ready::ReadyRank;
 use super::trackers::{Bucket, Member, owner_among};
-use crate::domain::{Identity, Kind, Labels, NodeGroup, Route, SessionId};
-use crate::state_machine::schema::command::RunClass;
-use crate::state_machine::schema::row::ActiveRun;
+use crate::schema::command::RunClass;
+use crate::schema::row::ActiveRun;
 
 /// A number of ready runs that only these sessions may take.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,11 +88,7 @@ impl Indexes {
     }
 
     /// Returns the non-empty queues of routed runs from which the session may take runs: all, or those of one class.
-    pub(crate) fn routed_queues(
-        &self,
-        session: SessionId,
-        only: Option<RunClass>,
-    ) -> Vec<&BTreeSet<ReadyRank>> {
+    pub fn routed_queues(&self, session: SessionId, only: Option<RunClass>) -> Vec<&BTreeSet<ReadyRank>> {
         let mut found = Vec::new();
         if let Some((group, _)) = self.session(session) {
             self.visit_routes(group, &[session], |queue, _| found.extend(queue.sets(only)));

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::{Identity, Kind, Labels, NodeGroup, SessionId};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::domain::{Identity, Kind, Labels, NodeGroup, SessionId};
-use crate::state_machine::schema::row::TrackerRow;
+use crate::schema::row::TrackerRow;
 
 /// The number of buckets. It bounds the queues that a dispatch examines, however many keys there are.
 const BUCKETS: u64 = 1024;

@@ -8,9 +8,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::ops::Bound;
 
+use raftsman_domain::{JobId, NodeGroup, Position, RunId, Timestamp};
+
 use super::active::Waiter;
-use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
-use crate::state_machine::collections::dense_set::DenseSet;
+use crate::collections::dense_set::DenseSet;
 
 /// An entry of the index: the due time, the priority, and the run or occurrence.
 pub(crate) type WaitingEntry = (Timestamp, i32, Waiter);

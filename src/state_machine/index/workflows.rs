@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use raftsman_domain::{NodeGroup, Position, RunId, Timestamp};
+
 use super::ready::ReadyRank;
-use crate::domain::{NodeGroup, Position, RunId, Timestamp};
-use crate::state_machine::schema::row::{ActiveRun, ActiveState};
+use crate::schema::row::{ActiveRun, ActiveState};
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct WorkflowIndex {

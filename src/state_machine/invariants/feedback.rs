@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::NodeGroup;
+
 use super::{AllRows, Violation};
-use crate::domain::NodeGroup;
-use crate::state_machine::schema::row::FeedbackState;
+use crate::schema::row::FeedbackState;
 
 /// Each active run has the feedback group of its own job revision.
 pub(super) fn active_runs_have_their_feedback_group(rows: &AllRows, violations: &mut Vec<Violation>) {

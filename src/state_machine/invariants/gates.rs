@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use super::{AllRows, Violation};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::state::Tables;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
+use crate::tables::state::Tables;
 
 /// A run that has begun has its gate, and an ordered key has at most one such run. A run that has not begun has the gate
 /// and key of its job.

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::{Identity, JobId, NodeGroup};
+
 use super::{AllRows, Violation};
-use crate::domain::{Identity, JobId, NodeGroup};
-use crate::state_machine::schema::limits::JOB_LINES_MAX;
-use crate::state_machine::schema::row::{FinalState, NodeEvent, NodeEventRow, NodeType};
-use crate::state_machine::tables::state::Tables;
+use crate::schema::limits::JOB_LINES_MAX;
+use crate::schema::row::{FinalState, NodeEvent, NodeEventRow, NodeType};
+use crate::tables::state::Tables;
 
 /// The index of finished runs has one entry per history row, in the node group in which the run finished. An
 /// entry with the maximum run number stands for the end of the job itself.

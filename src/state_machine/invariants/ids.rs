@@ -1,9 +1,10 @@
 //! The invariant that every id is assigned once, by an entry that was applied.
 
+use raftsman_domain::Position;
+
 use super::{AllRows, Violation};
-use crate::domain::Position;
-use crate::state_machine::schema::row::Attempt;
-use crate::state_machine::tables::state::Tables;
+use crate::schema::row::Attempt;
+use crate::tables::state::Tables;
 
 pub(super) fn ids_are_unique_and_applied(tables: &Tables, rows: &AllRows, violations: &mut Vec<Violation>) {
     let attempts = |attempts: &[Attempt]| -> Vec<Position> {

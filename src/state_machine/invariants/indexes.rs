@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{NodeGroup, RunId, Timestamp};
+
 use super::{AllRows, Violation};
-use crate::domain::{NodeGroup, RunId, Timestamp};
-use crate::state_machine::index::active::Indexes;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{GroupRow, Row};
-use crate::state_machine::tables::state::Tables;
+use crate::index::active::Indexes;
+use crate::schema::key::Key;
+use crate::schema::row::{GroupRow, Row};
+use crate::tables::state::Tables;
 
 pub(super) fn indexes_mirror_rows(tables: &Tables, rows: &AllRows, violations: &mut Vec<Violation>) {
     let mut rebuilt = Indexes::default();

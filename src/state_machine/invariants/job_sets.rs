@@ -1,9 +1,9 @@
 //! The invariants of the tables of feature level 8: set members, revisions, run summaries and targets.
 
 use super::{AllRows, Violation};
-use crate::state_machine::schema::revision::REVISIONS_MAX;
-use crate::state_machine::schema::run_summary::{ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX};
-use crate::state_machine::schema::target::TARGETS_MAX;
+use crate::schema::revision::REVISIONS_MAX;
+use crate::schema::run_summary::{ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX};
+use crate::schema::target::TARGETS_MAX;
 
 /// A member's job has its key, was moved, or is gone. The row of a pruned job is one that retention will find.
 pub(super) fn members_refer_to_their_jobs(rows: &AllRows, violations: &mut Vec<Violation>) {

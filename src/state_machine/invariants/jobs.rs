@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::JobId;
+
 use super::{AllRows, Violation, workflows};
-use crate::domain::JobId;
-use crate::state_machine::schema::row::{ActiveState, Recurrence};
+use crate::schema::row::{ActiveState, Recurrence};
 
 /// Every job is active or is reachable by retention, through a finished run or its own end marker. No job is
 /// retained forever by accident.

@@ -19,16 +19,16 @@ mod runs;
 mod schedules;
 mod workflows;
 
-use rows::AllRows;
+use raftsman_domain::{
+    AlarmRule, AlarmSubject, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId, TaskId,
+    Timestamp,
+};
 
 use super::StateMachine;
 use super::schema::target::TARGETS_MAX;
 use super::tables::base_store::BaseError;
 use super::tables::state::Tables;
-use crate::domain::{
-    AlarmRule, AlarmSubject, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId, TaskId,
-    Timestamp,
-};
+use rows::AllRows;
 
 /// A violated invariant, with a human-readable message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use raftsman_domain::{AlarmRule, NodeGroup};
+
 use super::runs::dispatched_executions;
 use super::{AllRows, Violation};
-use crate::domain::{AlarmRule, NodeGroup};
-use crate::state_machine::lifecycle::end::count_final_state;
-use crate::state_machine::schema::limits::{ALARM_SUBJECTS_MAX, ALARM_TARGETS_MAX};
-use crate::state_machine::schema::row::{FinalState, GroupRow};
-use crate::state_machine::schema::stats::{MINUTE, minute_of};
-use crate::state_machine::schema::target::TARGETS_MAX;
-use crate::state_machine::tables::state::Tables;
+use crate::lifecycle::end::count_final_state;
+use crate::schema::limits::{ALARM_SUBJECTS_MAX, ALARM_TARGETS_MAX};
+use crate::schema::row::{FinalState, GroupRow};
+use crate::schema::stats::{MINUTE, minute_of};
+use crate::schema::target::TARGETS_MAX;
+use crate::tables::state::Tables;
 
 pub(super) fn alarms_are_bounded_and_consistent(rows: &AllRows, violations: &mut Vec<Violation>) {
     let mut subjects = BTreeMap::<AlarmRule, usize>::new();

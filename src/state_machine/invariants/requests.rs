@@ -1,7 +1,7 @@
 //! The invariants of the stored replies that deduplicate requests.
 
 use super::{AllRows, Violation};
-use crate::state_machine::schema::limits::CLIENT_WINDOW;
+use crate::schema::limits::CLIENT_WINDOW;
 
 pub(super) fn session_replies_are_within_their_window(rows: &AllRows, violations: &mut Vec<Violation>) {
     for (client, sequence) in &rows.session_replies {

@@ -4,26 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::{Violation, workflows};
-use crate::domain::{
+use raftsman_domain::{
     AlarmRule, AlarmSubject, CalendarName, ClientId, Identity, JobId, JobSpec, Labels, NodeGroup, Position,
     RequestId, RunId, TaskId, Timestamp, TokenId,
 };
-use crate::state_machine::schema::alarm::AlarmRow;
-use crate::state_machine::schema::calendar::CalendarRow;
-use crate::state_machine::schema::finished_index;
-use crate::state_machine::schema::job_set::SetMemberRow;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::revision::RevisionRow;
-use crate::state_machine::schema::row::{
+
+use super::{Violation, workflows};
+use crate::schema::alarm::AlarmRow;
+use crate::schema::calendar::CalendarRow;
+use crate::schema::finished_index;
+use crate::schema::job_set::SetMemberRow;
+use crate::schema::key::Key;
+use crate::schema::revision::RevisionRow;
+use crate::schema::row::{
     ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobRow, LogAgeRow,
     NodeEventRow, OldSpecRow, PeriodicRow, Row, TrackerRow,
 };
-use crate::state_machine::schema::run_summary::RunSummaryRow;
-use crate::state_machine::schema::token::TokenRow;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::job_log;
-use crate::state_machine::tables::state::Tables;
+use crate::schema::run_summary::RunSummaryRow;
+use crate::schema::token::TokenRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::job_log;
+use crate::tables::state::Tables;
 
 /// Every row, by table.
 #[derive(Default)]

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use raftsman_domain::{Action, SessionId};
+
 use super::{AllRows, Violation};
-use crate::domain::{Action, SessionId};
-use crate::state_machine::schema::limits::ATTEMPTS_RETAINED;
-use crate::state_machine::schema::row::{ActiveState, Attempt, AttemptEnd};
+use crate::schema::limits::ATTEMPTS_RETAINED;
+use crate::schema::row::{ActiveState, Attempt, AttemptEnd};
 
 /// A run is not both active and finished, its job exists, and its number was assigned. The type of an active
 /// run already ensures that it has exactly one state.

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use raftsman_domain::{JobId, RunId, Schedule, Timestamp};
+
 use super::{AllRows, Violation};
-use crate::domain::{JobId, RunId, Schedule, Timestamp};
-use crate::state_machine::schema::limits::PLAN_AHEAD_MAX;
-use crate::state_machine::schema::row::{FinalState, JobRow, PeriodicRow, Recurrence};
-use crate::state_machine::tables::state::Tables;
+use crate::schema::limits::PLAN_AHEAD_MAX;
+use crate::schema::row::{FinalState, JobRow, PeriodicRow, Recurrence};
+use crate::tables::state::Tables;
 
 pub(super) fn periodic_rows_count_their_runs(rows: &AllRows, violations: &mut Vec<Violation>) {
     for id in rows.jobs.keys() {

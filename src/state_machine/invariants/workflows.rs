@@ -3,15 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, Position, RunId, Step, When, Workflow};
+
 use super::{AllRows, Violation};
-use crate::domain::{JobId, Position, RunId, Step, When, Workflow};
-use crate::state_machine::lifecycle::workflow::output::ITEM_BYTES;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, Row};
-use crate::state_machine::schema::workflow::{
-    ChildRow, StepRow, StepState, TreeId, TreePart, WorkflowId, WorkflowRow,
-};
-use crate::state_machine::tables::state::Tables;
+use crate::lifecycle::workflow::output::ITEM_BYTES;
+use crate::schema::key::Key;
+use crate::schema::row::{ActiveRun, ActiveState, Row};
+use crate::schema::workflow::{ChildRow, StepRow, StepState, TreeId, TreePart, WorkflowId, WorkflowRow};
+use crate::tables::state::Tables;
 
 /// The rows of all trees.
 #[derive(Default)]

@@ -1,10 +1,11 @@
 //! Determines whether a job is active and therefore holds its task key. This is derived from the job's
 //! remaining rows rather than stored, so that ending a run does not have to write the key.
 
-use crate::domain::{JobId, JobType, NodeGroup, RunId, TaskId};
-use crate::state_machine::schema::row::JobHead;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{JobId, JobType, NodeGroup, RunId, TaskId};
+
+use crate::schema::row::JobHead;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Whether the job has an active run or a future occurrence.
 pub(crate) fn is_active(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {

@@ -4,12 +4,13 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{NodeGroup, RunId, Timestamp};
+
 use super::history_size;
-use crate::domain::{NodeGroup, RunId, Timestamp};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{HistoryRow, Row};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::key::Key;
+use crate::schema::row::{HistoryRow, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Adds a run that has just become dead to the dead-run table.
 pub(crate) fn protect(change: &mut Change<'_>, group: &NodeGroup, run: RunId) {

@@ -1,12 +1,13 @@
 //! Handles a waiting run that becomes due: the run becomes ready, or is skipped if it is too late to start.
 
-use crate::domain::RunId;
-use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::occurrences;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState, SkipReason};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::RunId;
+
+use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::occurrences;
+use crate::schema::effect::Effect;
+use crate::schema::row::{ActiveRun, ActiveState, FinalState, SkipReason};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(crate) fn make_ready_or_skip(
     change: &mut Change<'_>,

@@ -2,20 +2,19 @@
 //! feedback for its JobClients. A job ends with its last run.
 
 use bytes::Bytes;
+use raftsman_domain::{Action, JobId, RunId};
 
 use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
-use crate::domain::{Action, JobId, RunId};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::extension::{ActiveRunExtension, HistoryExtension};
-use crate::state_machine::schema::finished_index::FinishedBatch;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::{EXTENSIONS, JOB_SETS};
-use crate::state_machine::schema::row::{
+use crate::schema::effect::Effect;
+use crate::schema::extension::{ActiveRunExtension, HistoryExtension};
+use crate::schema::finished_index::FinishedBatch;
+use crate::schema::key::Key;
+use crate::schema::level::{EXTENSIONS, JOB_SETS};
+use crate::schema::row::{
     ActiveRun, FinalState, GroupRow, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason,
 };
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// How a run ended.
 #[derive(Clone, Debug)]
@@ -142,8 +141,7 @@ pub(crate) fn count_final_state(group: &mut GroupRow, final_state: FinalState) {
 fn periodic_run_ended(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let Some(row) = change.periodic(id)? else { return Ok(()) };
     let mut row = PeriodicRow::clone(&row);
-    row.active_runs =
-        row.active_runs.saturating_sub(u32::from(!planted::is(Bug::CompletionWithoutNextCycle)));
+    row.active_runs = row.active_runs.saturating_sub(1);
     if row.active_runs > 0 && change.feature_level() >= EXTENSIONS {
         manual_retry::start_next(change, id)?;
     }
@@ -156,9 +154,7 @@ pub(crate) fn store_or_end_recurrence(
     id: JobId,
     row: PeriodicRow,
 ) -> Result<(), BaseError> {
-    let endless = matches!(row.recurrence, Recurrence::Grid { remaining: None, .. });
-    let is_over = row.is_exhausted() || endless && planted::is(Bug::EndlessRepeatEnds);
-    if row.active_runs > 0 || !is_over {
+    if row.active_runs > 0 || !row.is_exhausted() {
         return change.put_periodic(id, row);
     }
     change.delete(Key::Periodic(id))?;

@@ -6,15 +6,15 @@
 //! the excess is dropped and counted. A group without consumers therefore uses bounded space and never delays
 //! a completion.
 
-use crate::domain::{NodeGroup, RunId};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::schema::command::FeedbackSelector;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::FEEDBACK_BATCH_MAX;
-use crate::state_machine::schema::row::{FeedbackRow, FeedbackState, FinalState, HistoryRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{NodeGroup, RunId};
+
+use crate::schema::command::FeedbackSelector;
+use crate::schema::effect::Effect;
+use crate::schema::key::Key;
+use crate::schema::limits::FEEDBACK_BATCH_MAX;
+use crate::schema::row::{FeedbackRow, FeedbackState, FinalState, HistoryRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Writes the feedback of a finished run for a group of JobClients.
 pub(crate) fn write(
@@ -23,9 +23,7 @@ pub(crate) fn write(
     run: RunId,
     ended: &HistoryRow,
 ) -> Result<(), BaseError> {
-    if !produces_feedback(ended)
-        || planted::is(Bug::FeedbackOfSuccessOnly) && ended.final_state != FinalState::Succeeded
-    {
+    if !produces_feedback(ended) {
         return Ok(());
     }
     let pending_max = change.limits().feedback_max;

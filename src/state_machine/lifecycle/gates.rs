@@ -3,17 +3,18 @@
 
 use std::sync::Arc;
 
-use crate::domain::{
+use raftsman_domain::{
     GateHold, GateKey, GateLimits, GateName, JobGate, JobId, JobSpec, NodeGroup, Position, RunId, Timestamp,
 };
-use crate::state_machine::index::gates::GateTimer;
-use crate::state_machine::query::references::{self, Declaration};
-use crate::state_machine::schema::gate::{GateKeyRow, GateRow, RunGate, TokenBucket};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::{ActiveRun, FinalState, HistoryRow, Row};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+
+use crate::index::gates::GateTimer;
+use crate::query::references::{self, Declaration};
+use crate::schema::gate::{GateKeyRow, GateRow, RunGate, TokenBucket};
+use crate::schema::key::Key;
+use crate::schema::reply::Rejection;
+use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Returns the gate of a new run of this job.
 pub(crate) fn of_spec(spec: &JobSpec) -> Option<Arc<RunGate>> {

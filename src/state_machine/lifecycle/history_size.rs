@@ -1,12 +1,13 @@
 //! The sizes that finished runs and ended jobs count towards `finished_bytes_max`. They are stored, so the formulas can change only
 //! with a feature level.
 
-use crate::domain::{JobSpec, RunId};
-use crate::state_machine::schema::level::HISTORY_BYTES;
-use crate::state_machine::schema::revision::REVISIONS_MAX;
-use crate::state_machine::schema::row::{HistoryRow, JobRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{JobSpec, RunId};
+
+use crate::schema::level::HISTORY_BYTES;
+use crate::schema::revision::REVISIONS_MAX;
+use crate::schema::row::{HistoryRow, JobRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The approximate size of the keys and fixed fields of a run's or a job's rows.
 const ROW_BYTES: usize = 128;

@@ -7,13 +7,14 @@
 mod failure_group;
 pub(crate) mod rows;
 
+use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, JobId, JobSpec, JobType, RunId};
+
 use super::run_summary::{self, RunResult};
-use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject, JobId, JobSpec, JobType, RunId};
-use crate::state_machine::schema::alarm::AlarmReading;
-use crate::state_machine::schema::job_alarm::AlarmJob;
-use crate::state_machine::schema::row::{HistoryRow, StopReason};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::alarm::AlarmReading;
+use crate::schema::job_alarm::AlarmJob;
+use crate::schema::row::{HistoryRow, StopReason};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Updates the summary and the alarms of a job whose run has ended. `spec` is the job's newest revision. The
 /// success of a one-shot job reads and writes nothing.

@@ -6,18 +6,19 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, RunId, Timestamp};
+
 use super::{dead_queue, gates, manual_run, start};
-use crate::domain::{JobId, RunId, Timestamp};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::extension::ActiveRunExtension;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::{
+use crate::schema::effect::Effect;
+use crate::schema::extension::ActiveRunExtension;
+use crate::schema::key::Key;
+use crate::schema::reply::Rejection;
+use crate::schema::row::{
     ActiveRun, ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, Row,
 };
-use crate::state_machine::schema::workflow::Resumption;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::workflow::Resumption;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Creates the run that repeats `original`: a retry if `planned` is given, and a trigger otherwise.
 pub(crate) fn create(

@@ -1,15 +1,16 @@
 //! Creates manual runs. A manual run is due now, uses the newest revision, and is additional to a periodic
 //! job's occurrences.
 
-use crate::domain::{JobId, RunId};
-use crate::state_machine::lifecycle::{active, gates, start};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::extension::ActiveRunExtension;
-use crate::state_machine::schema::limits::ACTIVE_RUNS_MAX;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::{ActiveState, JobRow, PeriodicRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{JobId, RunId};
+
+use crate::lifecycle::{active, gates, start};
+use crate::schema::effect::Effect;
+use crate::schema::extension::ActiveRunExtension;
+use crate::schema::limits::ACTIVE_RUNS_MAX;
+use crate::schema::reply::Rejection;
+use crate::schema::row::{ActiveState, JobRow, PeriodicRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Creates the run and thereby makes the job active. The run is ready, unless it is a retry that must wait
 /// for earlier runs. A one-shot job must have no active run.

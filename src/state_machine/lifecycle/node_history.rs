@@ -1,11 +1,12 @@
 //! The connection history of nodes: which node connected or disconnected, and when. Each event is written by
 //! the command that causes it. Events are retained up to an age and a count.
 
-use crate::domain::{Position, Timestamp};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{NodeEventRow, Row};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{Position, Timestamp};
+
+use crate::schema::key::Key;
+use crate::schema::row::{NodeEventRow, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 pub(crate) fn write(change: &mut Change<'_>, event: NodeEventRow) {
     let position = change.new_id();

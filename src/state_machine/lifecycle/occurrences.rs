@@ -10,18 +10,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use raftsman_domain::extension::Sparse;
+use raftsman_domain::{JobId, JobSpec, JobType, Millis, MisfirePolicy, RunId, Timestamp};
+
 use super::{end, start};
-use crate::domain::extension::Sparse;
-use crate::domain::{JobId, JobSpec, JobType, Millis, MisfirePolicy, RunId, Timestamp};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::schema::command::SkippedRange;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::limits::ACTIVE_RUNS_MAX;
-use crate::state_machine::schema::row::{
-    ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason,
-};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::SkippedRange;
+use crate::schema::effect::Effect;
+use crate::schema::limits::ACTIVE_RUNS_MAX;
+use crate::schema::row::{ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Settles a job's due occurrences in at most `budget` steps, each of which creates a run or skips a range.
 /// Returns the number of steps.
@@ -198,7 +196,7 @@ impl Settler {
     }
 
     fn decide(&self, scheduled: Timestamp, now: Timestamp) -> Decision {
-        if now.since(scheduled) > self.spec.misfire_after && !planted::is(Bug::MisfiresAllRun) {
+        if now.since(scheduled) > self.spec.misfire_after {
             let missed = self.count_missed(now - self.spec.misfire_after);
             let catch_up = misfires_to_run(self.spec.misfire);
             if missed.count > catch_up {
@@ -211,8 +209,7 @@ impl Settler {
         if let Some(deadline) = self.spec.start_deadline.filter(|deadline| now.since(scheduled) > *deadline) {
             return Decision::Skip(self.count_missed(now - deadline).count, SkipReason::DeadlinePassed);
         }
-        let relies = self.spec.rely_on_previous_cycle && !planted::is(Bug::PreviousCycleIgnored);
-        if relies && self.row.active_runs > 0 {
+        if self.spec.rely_on_previous_cycle && self.row.active_runs > 0 {
             return Decision::Skip(self.count_due(now), SkipReason::PreviousStillActive);
         }
         if self.row.active_runs >= ACTIVE_RUNS_MAX {
@@ -245,11 +242,6 @@ impl Settler {
     }
 
     fn create_run(&mut self, change: &mut Change<'_>, scheduled: Timestamp) {
-        if planted::is(Bug::RunsNamedByTheSecond)
-            && scheduled.as_millis() / 1000 == self.row.settled.as_millis() / 1000
-        {
-            self.row.next_number = self.row.next_number.saturating_sub(1);
-        }
         let run = RunId { job: self.id, number: self.row.next_number };
         advance(&mut self.row, 1);
         self.row.settled = scheduled;

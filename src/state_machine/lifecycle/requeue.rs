@@ -1,18 +1,16 @@
 //! Handles executions that end without a result because they are reclaimed or returned. The run becomes ready
 //! again, or ends if it may not have another attempt.
 
-use crate::domain::RunId;
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::{revision, suspension};
-use crate::state_machine::schema::command::ReclaimReason;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::limits::ATTEMPTS_RETAINED;
-use crate::state_machine::schema::row::{
-    ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, StopReason,
-};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::RunId;
+
+use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::{revision, suspension};
+use crate::schema::command::ReclaimReason;
+use crate::schema::effect::Effect;
+use crate::schema::limits::ATTEMPTS_RETAINED;
+use crate::schema::row::{ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, StopReason};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Reclaims the current execution of a run, if it has one.
 pub(crate) fn reclaim(change: &mut Change<'_>, run: RunId, reason: ReclaimReason) -> Result<(), BaseError> {
@@ -22,7 +20,7 @@ pub(crate) fn reclaim(change: &mut Change<'_>, run: RunId, reason: ReclaimReason
     change.effect(Effect::Terminate { session, execution, run });
     change.count(&live.node_group, |group| group.reclaimed += 1)?;
     end_attempt(change, &mut live, AttemptEnd::Reclaimed(reason), String::new());
-    live.reclaims += u32::from(!planted::is(Bug::ReclaimsNotCounted));
+    live.reclaims += 1;
     let (dead, reclaims_max) = (live.reclaims > change.limits().reclaims_max, change.limits().reclaims_max);
     match live.stop {
         Some(StopReason::Cancel) => {

@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, JobSpec, RunId};
+
 use super::gates;
-use crate::domain::{JobId, JobSpec, RunId};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{ActiveRun, JobRow, OldSpecRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::key::Key;
+use crate::schema::row::{ActiveRun, JobRow, OldSpecRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Retains the specification of `old` before a newer revision replaces it. The executing run needs it if its
 /// push is resent.

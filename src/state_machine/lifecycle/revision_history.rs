@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::domain::{JobId, JobSet, JobSpec};
-use crate::state_machine::query::job_set::without_secret_values;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::JOB_SETS;
-use crate::state_machine::schema::revision::{REVISIONS_MAX, RevisionRow};
-use crate::state_machine::schema::row::JobRow;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{JobId, JobSet, JobSpec};
+
+use crate::query::job_set::without_secret_values;
+use crate::schema::key::Key;
+use crate::schema::level::JOB_SETS;
+use crate::schema::revision::{REVISIONS_MAX, RevisionRow};
+use crate::schema::row::JobRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Records that `new` becomes the revision after `old`. `set` is the job set whose files made the change.
 pub(crate) fn record(

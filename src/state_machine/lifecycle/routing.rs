@@ -1,13 +1,14 @@
 //! Decides which TaskTrackers may execute a run.
 
-use crate::domain::{Identity, JobSpec, Labels, NodeGroup, RunId};
-use crate::state_machine::index::pins::PIN_GRACE;
-use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::workflow::control;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{Identity, JobSpec, Labels, NodeGroup, RunId};
+
+use crate::index::pins::PIN_GRACE;
+use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::workflow::control;
+use crate::schema::effect::Effect;
+use crate::schema::row::{ActiveRun, ActiveState, FinalState};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Returns the online, undrained TaskTrackers that match the job's labels, pin and kind, sorted by identity. The kind of
 /// a workflow does not matter, because only its steps are executed.

@@ -1,12 +1,11 @@
 //! Classifies the result of a finished run, and records it in the summary of its periodic job.
 
-use crate::domain::RunId;
-use crate::state_machine::schema::row::{FinalState, HistoryRow, StopReason};
-use crate::state_machine::schema::run_summary::{
-    ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX, RecentRun, RunSummaryRow,
-};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::RunId;
+
+use crate::schema::row::{FinalState, HistoryRow, StopReason};
+use crate::schema::run_summary::{ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX, RecentRun, RunSummaryRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// What a finished run says about the health of its job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,17 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use raftsman_domain::extension::Sparse;
+use raftsman_domain::{CronSchedule, JobId, JobSpec, JobType, Millis, RunId, Schedule, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::domain::extension::Sparse;
-use crate::domain::{CronSchedule, JobId, JobSpec, JobType, Millis, RunId, Schedule, Timestamp};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::lifecycle::{end, gates, suspension};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::extension::{ActiveRunExtension, PeriodicExtension};
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, JobRow, PeriodicRow, Recurrence};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::{end, gates, suspension};
+use crate::schema::effect::Effect;
+use crate::schema::extension::{ActiveRunExtension, PeriodicExtension};
+use crate::schema::row::{ActiveRun, ActiveState, JobRow, PeriodicRow, Recurrence};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The state from which a job's schedule starts.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +61,7 @@ pub(crate) fn start_schedule(
             return create_one_shot_run(change, RunId { job: id, number: from.number }, spec, due, from);
         }
         Schedule::Cron(CronSchedule { .. }) => {
-            if !planted::is(Bug::NewCronNotPlanned) && !from.suspended {
+            if !from.suspended {
                 change.effect(Effect::NeedsPlan(id));
             }
             Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false }

@@ -1,18 +1,18 @@
 //! Suspends the runs of a suspended job, and restores them when the job is resumed.
 
-use crate::domain::{JobId, RunId};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::{due, revision};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState, SkipReason};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{JobId, RunId};
+
+use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::{due, revision};
+use crate::schema::effect::Effect;
+use crate::schema::row::{ActiveRun, ActiveState, FinalState, SkipReason};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Whether the job's suspension prevents this run from being dispatched.
 pub(crate) fn is_suspended(change: &Change<'_>, job: JobId, live: &ActiveRun) -> Result<bool, BaseError> {
     let suspended = change.job(job)?.is_some_and(|job| job.suspended.is_some());
-    Ok(suspended && !live.despite_suspend && !planted::is(Bug::RetryOfSuspended))
+    Ok(suspended && !live.despite_suspend)
 }
 
 /// Suspends a waiting or ready run. The run of a periodic job ends instead.

@@ -7,16 +7,16 @@
 use std::collections::BTreeSet;
 use std::ops::{Bound, Range};
 
+use raftsman_domain::{Children, JobId, JobSpec, TaskId, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::listing::Order;
 use super::lookup::{RunState, RunView};
-use crate::domain::{Children, JobId, JobSpec, TaskId, Timestamp};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::workflow::TreePart;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
+use crate::schema::workflow::TreePart;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// The part of the job's task id that fits into 64 characters together with the suffix.
 const TASK_PREFIX_CHARS: usize = 38;

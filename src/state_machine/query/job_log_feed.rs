@@ -9,13 +9,14 @@
 
 use std::collections::VecDeque;
 
+use raftsman_domain::{ExecutionId, Position, RunId};
+
 use super::lookup::{LogEvent, LogView};
-use crate::domain::{ExecutionId, Position, RunId};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{ActiveRun, Attempt, HistoryRow, Row, StopReason};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
-use crate::state_machine::tables::write_set::Write;
+use crate::schema::key::Key;
+use crate::schema::row::{ActiveRun, Attempt, HistoryRow, Row, StopReason};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+use crate::tables::write_set::Write;
 
 /// The number of lines buffered for slow readers: one or two seconds of a busy cluster.
 const LINES_MAX: usize = 65_536;

@@ -5,21 +5,18 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{
+    JobId, JobSet, JobSpec, NodeGroup, OnConflict, RepeatSchedule, RunId, Schedule, SecretParams, TaskId,
+    Timestamp,
+};
+
 use super::references;
-use crate::domain::{
-    JobId, JobSet, JobSpec, NodeGroup, NotifyPolicy, OnConflict, RepeatSchedule, RunId, Schedule,
-    SecretParams, TaskId, Timestamp,
-};
-use crate::state_machine::schema::job_set::{
-    AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow,
-};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{
-    ActiveRun, JobRow, OldSpecRow, PeriodicRow, Recurrence, Row, StopReason,
-};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::digest::Digest;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::schema::job_set::{AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow};
+use crate::schema::key::Key;
+use crate::schema::row::{ActiveRun, JobRow, OldSpecRow, PeriodicRow, Recurrence, Row, StopReason};
+use crate::tables::base_store::BaseError;
+use crate::tables::digest::Digest;
+use crate::tables::row_reader::Rows;
 
 /// What applying one definition would do.
 #[derive(Clone, Debug)]
@@ -313,9 +310,7 @@ pub(crate) fn definition_hash(spec: &JobSpec) -> u64 {
     let mut spec = without_secret_values(&spec.without_actor());
     (spec.on_conflict, spec.trace) = (OnConflict::default(), None);
     spec.submitted_by.clear();
-    spec.extension.description.clear();
-    spec.extension.tags.clear();
-    (spec.extension.owner, spec.extension.notify) = (None, NotifyPolicy::default());
+    spec.extension.clear_metadata();
     let mut digest = Digest::new(0, 0);
     digest.add(&Key::Meta, Some(&Row::OldSpec(OldSpecRow { users: 0, spec: Arc::new(spec) })));
     digest.finish()

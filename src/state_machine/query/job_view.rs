@@ -4,12 +4,13 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, RunId};
+
 use super::lookup::{RunState, RunView};
-use crate::domain::{JobId, RunId};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState, JobRow, PeriodicRow, Row};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::schema::key::Key;
+use crate::schema::row::{ActiveRun, ActiveState, FinalState, JobRow, PeriodicRow, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum JobState {

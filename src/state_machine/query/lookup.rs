@@ -4,18 +4,19 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::listing::Order;
-use crate::domain::{
+use raftsman_domain::{
     BizLogLevel, ExecutionId, Identity, JobId, Labels, NodeGroup, Position, RunId, TaskId, Timestamp,
 };
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{
+
+use super::listing::Order;
+use crate::schema::key::Key;
+use crate::schema::row::{
     ActiveRun, ActiveState, Attempt, AttemptEnd, FeedbackGroupRow, FeedbackRow, FeedbackState, FinalState,
     HistoryRow, Hold, JobLogKind, JobRow, LoggedOperation, PeriodicRow, Requester, Row, StopReason,
     TrackerRow,
 };
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// The maximum number of rows that one page of a filtered listing scans, so that it returns quickly even if
 /// matches are rare.
@@ -204,7 +205,7 @@ impl Rows<'_> {
         &self,
         run: RunId,
         active: &ActiveRun,
-    ) -> Result<Option<Arc<crate::domain::JobSpec>>, BaseError> {
+    ) -> Result<Option<Arc<raftsman_domain::JobSpec>>, BaseError> {
         let newest = self.job_row(run.job)?;
         let spec = match newest.filter(|job| job.revision == active.revision) {
             Some(job) => Arc::clone(&job.spec),

@@ -3,22 +3,23 @@
 //! A prediction only saves a log entry. If it is too high, a dispatch starts fewer runs than it asked for. If it is too
 //! low, the next entry dispatches the rest.
 
-use crate::domain::{Children, ExecutionId, JobSpec, Kind, NodeGroup, Step, When};
-use crate::state_machine::schema::workflow::{StepRow, StepState, WorkflowRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::state::Tables;
+use raftsman_domain::{Children, ExecutionId, JobSpec, Kind, NodeGroup, Step, When};
+
+use crate::schema::workflow::{StepRow, StepState, WorkflowRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::state::Tables;
 
 /// A number of children of one step that become ready at once, and that any TaskTracker for their kind may execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct NextChildren {
-    pub(crate) node_group: NodeGroup,
-    pub(crate) kind: Kind,
-    pub(crate) count: usize,
+pub struct NextChildren {
+    pub node_group: NodeGroup,
+    pub kind: Kind,
+    pub count: usize,
 }
 
 impl NextChildren {
     /// Predicts the children with which a workflow begins.
-    pub(crate) fn at_start_of(workflow: &JobSpec) -> Vec<NextChildren> {
+    pub fn at_start_of(workflow: &JobSpec) -> Vec<NextChildren> {
         let Some(definition) = workflow.definition() else { return Vec::new() };
         let first = definition.steps.iter().filter(|step| step.predecessors().next().is_none());
         first.filter_map(|step| NextChildren::of(step, workflow, children_of(step, 0))).collect()
@@ -36,10 +37,7 @@ impl NextChildren {
 impl Tables {
     /// Predicts the children that the success of an execution releases: the next child of the same step, or the first
     /// children of the steps that waited for it.
-    pub(crate) fn children_released_by(
-        &self,
-        execution: ExecutionId,
-    ) -> Result<Vec<NextChildren>, BaseError> {
+    pub fn children_released_by(&self, execution: ExecutionId) -> Result<Vec<NextChildren>, BaseError> {
         let Some((run, _)) = self.indexes().execution(execution) else { return Ok(Vec::new()) };
         let Some(child) = self.active_run(run)? else { return Ok(Vec::new()) };
         let Some(link) = &child.extension.child else { return Ok(Vec::new()) };

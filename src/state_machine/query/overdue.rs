@@ -2,12 +2,12 @@
 //! operator can review them before restoring.
 
 use bytes::Bytes;
+use raftsman_domain::{NodeGroup, RunId, Timestamp};
 
-use crate::domain::{NodeGroup, RunId, Timestamp};
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::key::{Key, tag};
-use crate::state_machine::schema::row::{ActiveState, Row};
-use crate::state_machine::tables::base_store::BaseError;
+use crate::schema::codec;
+use crate::schema::key::{Key, tag};
+use crate::schema::row::{ActiveState, Row};
+use crate::tables::base_store::BaseError;
 
 /// A run or schedule that was in flight when the snapshot was taken, or has become due since.
 #[derive(Clone, Debug, PartialEq, Eq)]

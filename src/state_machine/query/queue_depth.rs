@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
-use crate::state_machine::index::active::{ReadyGroup, ReadyRank};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{ActiveState, Row};
-use crate::state_machine::schema::stats::QueueDepth;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
-use crate::state_machine::tables::state::Tables;
+use raftsman_domain::{JobId, NodeGroup, Position, RunId, Timestamp};
+
+use crate::index::active::{ReadyGroup, ReadyRank};
+use crate::schema::key::Key;
+use crate::schema::row::{ActiveState, Row};
+use crate::schema::stats::QueueDepth;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+use crate::tables::state::Tables;
 
 /// The number of runs examined per kind and priority. A run that is ready again for a retry is dispatched
 /// before younger runs, so the run that has been ready longest is not always the first.

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::domain::gate::limits::GATES_MAX;
-use crate::domain::{GateHold, GateLimits, GateName, JobGate, JobSpec, NodeGroup, Workflow};
-use crate::state_machine::schema::gate::GateRow;
-use crate::state_machine::schema::job_set::JobDefinition;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
+use raftsman_domain::gate::limits::GATES_MAX;
+use raftsman_domain::{GateHold, GateLimits, GateName, JobGate, JobSpec, NodeGroup, Workflow};
+
+use crate::schema::gate::GateRow;
+use crate::schema::job_set::JobDefinition;
+use crate::schema::key::Key;
+use crate::schema::reply::Rejection;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
 
 /// Reads a row, inside or outside a transaction.
 pub(crate) type Getter<'a> = dyn Fn(&Key) -> Result<Option<Row>, BaseError> + 'a;
@@ -23,16 +24,17 @@ struct GateUse<'a> {
 }
 
 /// Declared limits that would create a gate or change it.
-pub(crate) struct Declaration<'a> {
+#[derive(Debug)]
+pub struct Declaration<'a> {
     pub(crate) group: &'a NodeGroup,
-    pub(crate) name: &'a GateName,
+    pub name: &'a GateName,
     pub(crate) limits: GateLimits,
-    pub(crate) current: Option<Arc<GateRow>>,
+    pub current: Option<Arc<GateRow>>,
 }
 
 /// What a valid job needs from the gates.
 #[derive(Debug, Default)]
-pub(crate) struct References {
+pub struct References {
     /// Whether the job declares a gate that does not exist yet.
     creates_gate: bool,
     /// A gate of the job or of a step whose permits are held per run.
@@ -40,7 +42,7 @@ pub(crate) struct References {
 }
 
 /// Checks the job's references. The gates that `others` declare count as existing.
-pub(crate) fn check<'a>(
+pub fn check<'a>(
     spec: &'a JobSpec,
     others: &'a [JobDefinition],
     get: &Getter<'_>,
@@ -88,13 +90,12 @@ pub(crate) fn check<'a>(
 }
 
 /// Whether the job or one of its steps declares the limits of a gate.
-#[cfg(feature = "server")]
-pub(crate) fn declares_gates(spec: &JobSpec) -> bool {
+pub fn declares_gates(spec: &JobSpec) -> bool {
     spec.extension.allocated().is_some() && gate_uses(spec).iter().any(|it| it.gate.limits.is_some())
 }
 
 /// Returns the job's declarations of gates that are missing, or that have other limits which no operator has set.
-pub(crate) fn pending_declarations<'a>(
+pub fn pending_declarations<'a>(
     spec: &'a JobSpec,
     get: &Getter<'_>,
 ) -> Result<Vec<Declaration<'a>>, BaseError> {

@@ -1,12 +1,13 @@
 //! Whether a finished run was already retried or dismissed. `apply` and the RPC layer use the same rules.
 
+use raftsman_domain::{JobId, Position, RunId};
+
 use super::lookup::RunState;
-use crate::domain::{JobId, Position, RunId};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::DEAD_RUN_LOOKBACK;
-use crate::state_machine::schema::row::{FinalState, HistoryRow, JobLogKind, LoggedOperation, Row};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::schema::key::Key;
+use crate::schema::limits::DEAD_RUN_LOOKBACK;
+use crate::schema::row::{FinalState, HistoryRow, JobLogKind, LoggedOperation, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// The newest job log lines of a run that are searched for a retry. Only late results are logged after it.
 const LINES_MAX: usize = 64;

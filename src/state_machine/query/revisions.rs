@@ -3,24 +3,25 @@
 
 use std::sync::Arc;
 
-use crate::domain::{JobId, JobSpec};
-use crate::state_machine::schema::revision::RevisionRow;
-use crate::state_machine::schema::row::JobRow;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use raftsman_domain::{JobId, JobSpec};
+
+use crate::schema::revision::RevisionRow;
+use crate::schema::row::JobRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// One revision of a job.
 #[derive(Clone, Debug)]
-pub(crate) struct RevisionView {
-    pub(crate) number: u32,
-    pub(crate) spec: Arc<JobSpec>,
+pub struct RevisionView {
+    pub number: u32,
+    pub spec: Arc<JobSpec>,
     /// The change that created the revision. `None` for the oldest retained revision.
-    pub(crate) change: Option<Arc<RevisionRow>>,
+    pub change: Option<Arc<RevisionRow>>,
 }
 
 impl Rows<'_> {
     /// Returns the retained revisions whose number is at least `oldest`, newest first.
-    pub(crate) fn revisions_since(
+    pub fn revisions_since(
         &self,
         id: JobId,
         job: &JobRow,

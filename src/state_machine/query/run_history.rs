@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use raftsman_domain::{JobId, Position, RunId, Timestamp};
+
 use super::listing::Order;
 use super::lookup::{RunState, RunView};
-use crate::domain::{JobId, Position, RunId, Timestamp};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{FinalState, JobLogKind, LoggedOperation, Requester, Row};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::schema::key::Key;
+use crate::schema::row::{FinalState, JobLogKind, LoggedOperation, Requester, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// The number of most recent runs to search. Consecutive skips for the same reason are one run.
 const RUNS_MAX: usize = 16;

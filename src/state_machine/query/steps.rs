@@ -4,16 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{RunId, StepName, Workflow};
+
 use super::job_view::JobView;
 use super::lookup::{Page, RunState, RunView};
-use crate::domain::{RunId, StepName, Workflow};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{ActiveRun, Row};
-use crate::state_machine::schema::workflow::{
-    ChildLink, ChildRow, StepRow, TreePart, WorkflowId, WorkflowRow,
-};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::schema::key::Key;
+use crate::schema::row::{ActiveRun, Row};
+use crate::schema::workflow::{ChildLink, ChildRow, StepRow, TreePart, WorkflowId, WorkflowRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// The maximum number of children that one page scans, so that it returns quickly even if matches are rare.
 const SCANNED_MAX: usize = 20_000;

@@ -1,10 +1,11 @@
 //! Finds the reason that is sent to a TaskTracker when an execution must stop.
 
-use crate::domain::{ExecutionId, RunId};
-use crate::state_machine::schema::row::{ActiveRun, LoggedOperation, StopReason};
-use crate::state_machine::schema::workflow::Halt;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::state::Tables;
+use raftsman_domain::{ExecutionId, RunId};
+
+use crate::schema::row::{ActiveRun, LoggedOperation, StopReason};
+use crate::schema::workflow::Halt;
+use crate::tables::base_store::BaseError;
+use crate::tables::state::Tables;
 
 impl Tables {
     /// Returns the reason that the requester of the stop gave, or a default text.

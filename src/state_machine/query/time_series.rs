@@ -7,14 +7,13 @@
 
 use std::ops::Bound;
 
-use crate::domain::{FieldError, Identity, Millis, NodeGroup, Timestamp};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{GroupRow, Row};
-use crate::state_machine::schema::stats::{
-    GroupStats, Histogram, JobTrackerStats, MINUTE, TrackerStats, minute_of,
-};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use raftsman_domain::{FieldError, Identity, Millis, NodeGroup, Timestamp};
+
+use crate::schema::key::Key;
+use crate::schema::row::{GroupRow, Row};
+use crate::schema::stats::{GroupStats, Histogram, JobTrackerStats, MINUTE, TrackerStats, minute_of};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// The maximum number of points of one series in one response.
 pub const POINTS_MAX: u64 = 10_000;

@@ -3,12 +3,13 @@
 //! Range deletes and planned purges remove only one-shot jobs at their first revision. Those have no such rows, so
 //! only a job that is removed individually needs this step.
 
-use crate::domain::JobId;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::JOB_SETS;
-use crate::state_machine::schema::row::JobRow;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::JobId;
+
+use crate::schema::key::Key;
+use crate::schema::level::JOB_SETS;
+use crate::schema::row::JobRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Removes the details of a job that is being purged or deleted. A member that still belongs to a set stays, so that
 /// applying the set does not create the job again.

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use crate::domain::{NodeGroup, RunId, Timestamp};
-use crate::state_machine::schema::finished_index::FinishedBatch;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::state::Tables;
+use raftsman_domain::{NodeGroup, RunId, Timestamp};
+
+use crate::schema::finished_index::FinishedBatch;
+use crate::schema::key::Key;
+use crate::tables::base_store::BaseError;
+use crate::tables::state::Tables;
 
 /// One command purges at most about this much because of the size limit, since it may read all of it.
 pub(super) const PURGE_BYTES_MAX: u64 = 64 << 20;

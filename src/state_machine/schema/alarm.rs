@@ -7,12 +7,12 @@
 
 use std::fmt;
 
+use raftsman_domain::extension::Extension;
+use raftsman_domain::{AlarmId, AlarmSeverity, AlarmTarget, Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::extension::AlarmExtension;
 use super::limits::{ALARM_NOTIFY_WITHIN, ALARM_TARGETS_MAX};
-use crate::domain::extension::Extension;
-use crate::domain::{AlarmId, AlarmSeverity, AlarmTarget, Millis, Timestamp};
 
 /// A raised or recovered alarm.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -89,7 +89,7 @@ pub struct PendingNotification {
 pub struct SilenceRow {
     pub since: Timestamp,
     pub until: Timestamp,
-    pub by: crate::domain::Identity,
+    pub by: raftsman_domain::Identity,
 }
 
 impl AlarmRow {
@@ -201,9 +201,10 @@ impl AlarmRow {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::JobId;
+
     use super::*;
-    use crate::domain::JobId;
-    use crate::state_machine::schema::job_alarm::AlarmJob;
+    use crate::schema::job_alarm::AlarmJob;
 
     const REPEAT: Millis = Millis::from_secs(60);
 

@@ -5,14 +5,14 @@
 //! Records are numbered consecutively, so the oldest one is found without a scan. A submit is recorded only
 //! if it replaces a job: there are too many others, and a job records its submitter.
 
+use raftsman_domain::{
+    Actor, AlarmRule, AlarmSubject, AlarmTarget, CalendarName, GateName, Identity, JobId, JobSet, NodeGroup,
+    Role, RunId, Scope, TaskId, Timestamp, TokenId,
+};
 use serde::{Deserialize, Serialize};
 
 use super::gate::GateChange;
 use super::workflow::StepChoices;
-use crate::domain::{
-    Actor, AlarmRule, AlarmSubject, AlarmTarget, CalendarName, GateName, Identity, JobId, JobSet, NodeGroup,
-    Role, RunId, Scope, TaskId, Timestamp, TokenId,
-};
 
 /// An audit record of an operation that changed something.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

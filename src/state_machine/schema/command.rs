@@ -5,6 +5,12 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::extension::Sparse;
+use raftsman_domain::{
+    Actor, AlarmId, AlarmRule, AlarmSubject, AlarmTarget, BizLogLine, ClientId, ExecutionId, Identity, JobId,
+    JobPatch, JobSpec, Kind, Labels, Millis, NodeGroup, Outcome, RequestId, RunId, RunOverrides, SessionId,
+    TaskId, Timestamp,
+};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -21,12 +27,6 @@ use super::stats::{Histogram, JobTrackerStats, QueueDepth, TrackerStats};
 use super::target::SetTarget;
 use super::token::SetToken;
 use super::workflow::{Emit, RetrySteps};
-use crate::domain::extension::Sparse;
-use crate::domain::{
-    Actor, AlarmId, AlarmRule, AlarmSubject, AlarmTarget, BizLogLine, ClientId, ExecutionId, Identity, JobId,
-    JobPatch, JobSpec, Kind, Labels, Millis, NodeGroup, Outcome, RequestId, RunId, RunOverrides, SessionId,
-    TaskId, Timestamp,
-};
 
 /// One log entry: the cluster time that the leader confirmed, and a batch of commands that share one fsync.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,14 +1,46 @@
 //! The properties of every command, in one table. A command without a line does not compile.
+//!
+//! Three columns decide which matches need an arm for a command. Those matches cover all other commands with the pattern
+//! `commands_with!(column, value)`, so they stay exhaustive without listing them.
+//!
+//! | Column | Value | Meaning | Needs an arm in |
+//! |---|---|---|---|
+//! | `field_levels` | `Yes` | Some contents need a later feature level than the command itself | [`Command::level`] |
+//! | `audit` | `Yes` | The command gets an audit record | `audit_records.rs` |
+//! | `scope` | `Target` | The command acts on one job, which must be in the token's scope | `Command::target_job` |
+//! | `scope` | `Custom` | The command has its own scope check | `Command::target_job` and `scope_guard.rs` |
 
-use super::command::{RequestKey, RetryTarget, SetAlarms, Update};
+use raftsman_domain::AlarmRule;
+use raftsman_domain::extension::Extension as _;
+
+use super::command::{JobRef, RequestKey, RetryTarget, RunRef, SetAlarms, Update};
 use super::level::{AUDIT, DEDUP, EXTENSIONS, FIRST, GATES, JOB_SETS, PURGE, TOKENS, WORKFLOWS};
 use super::token::SetToken;
-use crate::domain::AlarmRule;
-use crate::domain::extension::Extension as _;
-use crate::state_machine::Command;
+use super::workflow::RetrySteps;
+use crate::Command;
 
 macro_rules! command_table {
-    ($($name:ident $tag:literal $level:ident $queue:ident $deduplication:ident $audit:ident;)*) => {
+    ($(
+        $name:ident $tag:literal $level:ident $field_levels:ident $queue:ident $deduplication:ident $audit:ident
+        $scope:ident;
+    )*) => {
+        /// A pattern that matches the commands that have this value in this column of the table.
+        macro_rules! commands_with {
+            (field_levels, No) => {
+                $crate::schema::command_table::select_commands!(No [] $($name $field_levels)*)
+            };
+            (audit, No) => {
+                $crate::schema::command_table::select_commands!(No [] $($name $audit)*)
+            };
+            (scope, No) => {
+                $crate::schema::command_table::select_commands!(No [] $($name $scope)*)
+            };
+            (scope, Target) => {
+                $crate::schema::command_table::select_commands!(Target [] $($name $scope)*)
+            };
+        }
+        pub(crate) use commands_with;
+
         /// A [`Command`] without its fields. The discriminant is the stored tag, which never changes.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[repr(u8)]
@@ -46,66 +78,82 @@ macro_rules! command_table {
     };
 }
 
+/// Takes a wanted value, the commands selected so far, and pairs of a command and its value. Expands to a pattern of the
+/// commands that have the wanted value.
+macro_rules! select_commands {
+    ($wanted:ident [$($selected:ident)*]) => { $($crate::Command::$selected { .. })|* };
+    (No [$($selected:ident)*] $name:ident No $($rest:ident)*) => {
+        $crate::schema::command_table::select_commands!(No [$($selected)* $name] $($rest)*)
+    };
+    (Target [$($selected:ident)*] $name:ident Target $($rest:ident)*) => {
+        $crate::schema::command_table::select_commands!(Target [$($selected)* $name] $($rest)*)
+    };
+    ($wanted:ident $selected:tt $name:ident $other:ident $($rest:ident)*) => {
+        $crate::schema::command_table::select_commands!($wanted $selected $($rest)*)
+    };
+}
+pub(crate) use select_commands;
+
 command_table! {
-    // command      tag  level       queue       deduplication  audit
-    ClientOpen      1    FIRST       Request     Unneeded       No;
+    // command         tag  level       field_levels  queue       deduplication  audit  scope
+    ClientOpen         1    FIRST       No            Request     Unneeded       No     No;
     // There are too many submits to audit each one; a job records its submitter.
-    Submit          2    FIRST       Request     OwnKey         No;
-    Cancel          3    FIRST       Request     OwnKey         Yes;
-    Terminate       4    FIRST       Request     OwnKey         Yes;
-    Retry           5    FIRST       Request     OwnKey         Yes;
-    TrackerOnline   6    FIRST       Completion  Unneeded       No;
-    TrackerOffline  7    FIRST       Completion  Unneeded       No;
-    Dispatch        8    FIRST       Completion  Unneeded       No;
-    Return          9    FIRST       Completion  Unneeded       No;
-    Complete        10   FIRST       Completion  Unneeded       No;
-    Reclaim         11   FIRST       Completion  Unneeded       No;
-    Plan            12   FIRST       Completion  Unneeded       No;
-    Tick            13   FIRST       Completion  Unneeded       No;
-    BizLog          14   FIRST       Log         Unneeded       No;
-    Expire          15   FIRST       Completion  Unneeded       No;
-    SetLimits       16   FIRST       Request     Wrapped        Yes;
-    Suspend         20   FIRST       Request     OwnKey         Yes;
-    Resume          21   FIRST       Request     OwnKey         Yes;
-    Trigger         22   FIRST       Request     OwnKey         Yes;
-    Delete          23   FIRST       Request     OwnKey         Yes;
-    AckFeedback     26   FIRST       Completion  Unneeded       No;
-    FeedbackFailed  27   FIRST       Completion  Unneeded       No;
-    FeedbackRetry   28   FIRST       Request     Wrapped        Yes;
-    FeedbackDrop    29   FIRST       Request     Wrapped        Yes;
-    DeleteGroup     30   FIRST       Request     Wrapped        Yes;
-    Stats           32   FIRST       Log         Unneeded       No;
-    Update          34   FIRST       Request     OwnKey         Yes;
-    PauseQueue      35   FIRST       Request     Wrapped        Yes;
-    ResumeQueue     36   FIRST       Request     Wrapped        Yes;
-    Drain           37   FIRST       Request     Wrapped        Yes;
-    Undrain         38   FIRST       Request     Wrapped        Yes;
-    SetSlots        39   FIRST       Request     Wrapped        Yes;
-    SetAlarms       40   FIRST       Completion  Unneeded       No;
-    AlarmsNotified  41   FIRST       Completion  Unneeded       No;
-    SilenceAlarm    42   FIRST       Request     Wrapped        Yes;
+    Submit             2    FIRST       Yes           Request     OwnKey         No     Custom;
+    Cancel             3    FIRST       No            Request     OwnKey         Yes    Target;
+    Terminate          4    FIRST       No            Request     OwnKey         Yes    Target;
+    Retry              5    FIRST       Yes           Request     OwnKey         Yes    Target;
+    TrackerOnline      6    FIRST       No            Completion  Unneeded       No     No;
+    TrackerOffline     7    FIRST       No            Completion  Unneeded       No     No;
+    Dispatch           8    FIRST       No            Completion  Unneeded       No     No;
+    Return             9    FIRST       No            Completion  Unneeded       No     No;
+    Complete           10   FIRST       No            Completion  Unneeded       No     No;
+    Reclaim            11   FIRST       No            Completion  Unneeded       No     No;
+    Plan               12   FIRST       Yes           Completion  Unneeded       No     No;
+    Tick               13   FIRST       No            Completion  Unneeded       No     No;
+    BizLog             14   FIRST       No            Log         Unneeded       No     No;
+    Expire             15   FIRST       No            Completion  Unneeded       No     No;
+    SetLimits          16   FIRST       Yes           Request     Wrapped        Yes    No;
+    Suspend            20   FIRST       No            Request     OwnKey         Yes    Target;
+    Resume             21   FIRST       No            Request     OwnKey         Yes    Target;
+    Trigger            22   FIRST       No            Request     OwnKey         Yes    Target;
+    Delete             23   FIRST       No            Request     OwnKey         Yes    Target;
+    AckFeedback        26   FIRST       No            Completion  Unneeded       No     No;
+    FeedbackFailed     27   FIRST       No            Completion  Unneeded       No     No;
+    FeedbackRetry      28   FIRST       No            Request     Wrapped        Yes    No;
+    FeedbackDrop       29   FIRST       No            Request     Wrapped        Yes    No;
+    DeleteGroup        30   FIRST       No            Request     Wrapped        Yes    No;
+    Stats              32   FIRST       No            Log         Unneeded       No     No;
+    Update             34   FIRST       Yes           Request     OwnKey         Yes    Custom;
+    PauseQueue         35   FIRST       No            Request     Wrapped        Yes    No;
+    ResumeQueue        36   FIRST       No            Request     Wrapped        Yes    No;
+    Drain              37   FIRST       No            Request     Wrapped        Yes    No;
+    Undrain            38   FIRST       No            Request     Wrapped        Yes    No;
+    SetSlots           39   FIRST       No            Request     Wrapped        Yes    No;
+    SetAlarms          40   FIRST       Yes           Completion  Unneeded       No     No;
+    AlarmsNotified     41   FIRST       Yes           Completion  Unneeded       No     No;
+    SilenceAlarm       42   FIRST       Yes           Request     Wrapped        Yes    No;
     // Nodes look for this command before they apply an entry, so it is never wrapped. A node that cannot read it must stop.
-    RaiseLevel      43   FIRST       Request     Unneeded       No;
+    RaiseLevel         43   FIRST       No            Request     Unneeded       No     No;
     // `Deduplicated` is audited if the command that it wraps is.
-    Deduplicated    44   DEDUP       Request     OwnKey         No;
-    SetToken        45   TOKENS      Request     Wrapped        Yes;
-    Audited         46   AUDIT       Request     Unneeded       No;
-    Note            47   AUDIT       Request     Unneeded       Yes;
-    Purge           48   PURGE       Completion  Unneeded       No;
-    Dismiss         49   EXTENSIONS  Request     OwnKey         Yes;
+    Deduplicated       44   DEDUP       Yes           Request     OwnKey         No     No;
+    SetToken           45   TOKENS      No            Request     Wrapped        Yes    No;
+    Audited            46   AUDIT       Yes           Request     Unneeded       No     No;
+    Note               47   AUDIT       No            Request     Unneeded       Yes    No;
+    Purge              48   PURGE       No            Completion  Unneeded       No     No;
+    Dismiss            49   EXTENSIONS  No            Request     OwnKey         Yes    Target;
     // `Guarded` is audited if the command that it wraps is.
-    Guarded         55   EXTENSIONS  Request     OwnKey         No;
-    DispatchOnly    60   EXTENSIONS  Completion  Unneeded       No;
-    ApplyJobs       61   JOB_SETS    Request     OwnKey         Yes;
-    PruneJobs       62   JOB_SETS    Request     OwnKey         Yes;
-    TriggerWith     63   JOB_SETS    Request     OwnKey         Yes;
-    SetTarget       64   JOB_SETS    Request     Wrapped        Yes;
-    SetJobAlarms    65   JOB_SETS    Completion  Unneeded       No;
-    Emit            66   WORKFLOWS   Request     Unneeded       No;
-    RetrySteps      67   WORKFLOWS   Request     OwnKey         Yes;
-    TrackerOnlineWith 68 WORKFLOWS   Completion  Unneeded       No;
-    ChangeGate      69   GATES       Request     Wrapped        Yes;
-    SetCalendar     70   GATES       Request     Wrapped        Yes;
+    Guarded            55   EXTENSIONS  Yes           Request     OwnKey         No     No;
+    DispatchOnly       60   EXTENSIONS  No            Completion  Unneeded       No     No;
+    ApplyJobs          61   JOB_SETS    Yes           Request     OwnKey         Yes    Custom;
+    PruneJobs          62   JOB_SETS    No            Request     OwnKey         Yes    Custom;
+    TriggerWith        63   JOB_SETS    No            Request     OwnKey         Yes    Custom;
+    SetTarget          64   JOB_SETS    Yes           Request     Wrapped        Yes    No;
+    SetJobAlarms       65   JOB_SETS    Yes           Completion  Unneeded       No     No;
+    Emit               66   WORKFLOWS   Yes           Request     Unneeded       No     No;
+    RetrySteps         67   WORKFLOWS   No            Request     OwnKey         Yes    Target;
+    TrackerOnlineWith  68   WORKFLOWS   No            Completion  Unneeded       No     No;
+    ChangeGate         69   GATES       No            Request     Wrapped        Yes    No;
+    SetCalendar        70   GATES       No            Request     Wrapped        Yes    No;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -183,46 +231,7 @@ impl Command {
             Command::Emit(emit) => emit.steps.as_ref().map_or(FIRST, |steps| steps.level()),
             Command::Deduplicated(deduplicated) => deduplicated.inner.level(),
             Command::Audited(audited) => audited.inner.level(),
-            Command::Update(Update { patch: None, .. })
-            | Command::Tick
-            | Command::Expire
-            | Command::ClientOpen(_)
-            | Command::Cancel(_)
-            | Command::Terminate(_)
-            | Command::Suspend(_)
-            | Command::Resume(_)
-            | Command::Trigger(_)
-            | Command::Delete(_)
-            | Command::TrackerOnline(_)
-            | Command::TrackerOffline(_)
-            | Command::Dispatch(_)
-            | Command::DispatchOnly(_)
-            | Command::Return(_)
-            | Command::Complete(_)
-            | Command::Reclaim(_)
-            | Command::BizLog(_)
-            | Command::AckFeedback(_)
-            | Command::FeedbackFailed(_)
-            | Command::FeedbackRetry(_)
-            | Command::FeedbackDrop(_)
-            | Command::DeleteGroup(_)
-            | Command::PauseQueue(_)
-            | Command::ResumeQueue(_)
-            | Command::Drain(_)
-            | Command::Undrain(_)
-            | Command::SetSlots(_)
-            | Command::Stats(_)
-            | Command::RaiseLevel(_)
-            | Command::SetToken(_)
-            | Command::Note(_)
-            | Command::Purge(_)
-            | Command::Dismiss(_)
-            | Command::PruneJobs(_)
-            | Command::ChangeGate(_)
-            | Command::SetCalendar(_)
-            | Command::RetrySteps(_)
-            | Command::TrackerOnlineWith(_)
-            | Command::TriggerWith(_) => FIRST,
+            Command::Update(Update { patch: None, .. }) | commands_with!(field_levels, No) => FIRST,
         };
         self.kind().properties().level.max(of_fields)
     }
@@ -258,6 +267,31 @@ impl Command {
             }
         };
         Some(key.clone())
+    }
+
+    /// The job on which the command acts, if it acts on exactly one existing job. Wrappers have none.
+    pub(crate) fn target_job(&self) -> Option<JobRef> {
+        Some(match self {
+            Command::Cancel(cancel) => cancel.job.clone(),
+            Command::Terminate(terminate) => JobRef::Id(terminate.run.job),
+            Command::Dismiss(dismiss) => match &dismiss.run {
+                RunRef::Id(run) => JobRef::Id(run.job),
+                RunRef::LastDead(job) => job.clone(),
+            },
+            Command::Retry(retry) | Command::RetrySteps(RetrySteps { retry, .. }) => match &retry.target {
+                RetryTarget::Run(run) | RetryTarget::Unresolved(run) => JobRef::Id(run.job),
+                RetryTarget::LastDead(job) => job.clone(),
+            },
+            Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
+                on.job.clone()
+            }
+            Command::TriggerWith(it) => it.operation.job.clone(),
+            Command::Update(update) => update.job.clone(),
+            Command::Submit(_)
+            | Command::ApplyJobs(_)
+            | Command::PruneJobs(_)
+            | commands_with!(scope, No) => return None,
+        })
     }
 
     /// The admission queue in which the command waits at the leader.

@@ -1,7 +1,7 @@
 //! Hints for the leader about work that an entry has created. An effect only repeats information that is in
 //! the tables, so a new leader, or one that lost effects, can recover all of them by reading the tables.
 
-use crate::domain::{ExecutionId, JobId, NodeGroup, RunId, SessionId};
+use raftsman_domain::{ExecutionId, JobId, NodeGroup, RunId, SessionId};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {

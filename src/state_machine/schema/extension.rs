@@ -1,13 +1,14 @@
 //! The fields that rows and limits gained from feature level 7 on. To add one, add a line to its block, and set it only
-//! when the cluster has reached the line's level. The blocks of jobs and patches are in [`crate::domain::extension`].
+//! when the cluster has reached the line's level. The blocks of jobs and patches are in [`raftsman_domain::extension`].
 
 use std::sync::Arc;
+
+use raftsman_domain::extension::extension;
+use raftsman_domain::{CalendarName, Millis, Position, Route, RunOverrides, ShiftProgress, Timestamp};
 
 use super::gate::RunGate;
 use super::job_alarm::AlarmJob;
 use super::workflow::{ChildLink, Resumption, StagedOutput, WorkflowId};
-use crate::domain::extension::extension;
-use crate::domain::{CalendarName, Millis, Position, Route, RunOverrides, ShiftProgress, Timestamp};
 
 extension! {
     /// Further fields of an [`ActiveRun`](super::row::ActiveRun).

@@ -4,11 +4,12 @@
 
 use std::fmt;
 
+use raftsman_domain::extension::Extension as _;
+use raftsman_domain::{RunId, Timestamp};
+
 use super::extension::FinishedExtension;
 use super::key::Key;
 use super::row::Row;
-use crate::domain::extension::Extension as _;
-use crate::domain::{RunId, Timestamp};
 
 /// The stored row.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -28,7 +29,7 @@ impl fmt::Debug for FinishedRow {
 
 impl Row {
     /// Returns a row of the index whose runs have a total size of `bytes`.
-    pub(crate) fn finished(runs: Vec<RunId>, bytes: u64) -> Row {
+    pub fn finished(runs: Vec<RunId>, bytes: u64) -> Row {
         Row::Finished(FinishedRow { runs, extension: FinishedExtension { bytes } })
     }
 }

@@ -1,8 +1,7 @@
 //! The scope that a `Guarded` command carries. `apply::common::scope_guard` checks commands against it.
 
+use raftsman_domain::{Kind, Scope};
 use serde::{Deserialize, Serialize};
-
-use crate::domain::{Kind, Scope};
 
 /// The jobs that a caller may touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

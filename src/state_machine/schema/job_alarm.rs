@@ -1,9 +1,9 @@
 //! The details of alarms that are about a job.
 
+use raftsman_domain::{JobId, Kind, NodeGroup, Owner, RunId, Tag, TaskId};
 use serde::{Deserialize, Serialize};
 
 use super::command::AlarmChange;
-use crate::domain::{JobId, Kind, NodeGroup, Owner, RunId, Tag, TaskId};
 
 /// The job and run that caused an alarm. It holds everything that routes need, because the job may be purged first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, JobSet, JobSpec, NodeGroup, TaskId};
 use serde::{Deserialize, Serialize};
 
 use super::command::RequestKey;
-use crate::domain::{JobId, JobSet, JobSpec, NodeGroup, TaskId};
 
 /// The maximum number of jobs in one [`ApplyJobs`] or [`PruneJobs`].
 pub const JOBS_PER_COMMAND_MAX: usize = 1000;

@@ -4,12 +4,13 @@
 //! An encoded key is one tag byte followed by big-endian numbers and zero-terminated names (names contain no
 //! control characters). A tag never changes its meaning and is never reused.
 
-use super::gate::GateKeyId;
-use super::workflow::{TreeId, TreePart};
-use crate::domain::{
+use raftsman_domain::{
     AlarmRule, AlarmSubject, AlarmTarget, CalendarName, ClientId, GateKey, GateName, Identity, JobId,
     NodeGroup, Position, RequestId, RunId, TaskId, Timestamp, TokenId,
 };
+
+use super::gate::GateKeyId;
+use super::workflow::{TreeId, TreePart};
 
 /// The key of a row. Each variant is one table, and the variants are in the order of their tags.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

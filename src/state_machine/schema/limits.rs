@@ -4,18 +4,19 @@
 
 use std::hash::{Hash, Hasher};
 
+use raftsman_domain::extension::Extension;
+use raftsman_domain::{FieldError, Millis};
 use serde::{Deserialize, Serialize};
 
 use super::extension::LimitsExtension;
 use super::level;
-use crate::domain::extension::Extension;
-use crate::domain::{FieldError, Millis};
+use crate::threshold::Threshold;
 
 /// The maximum number of runs that become ready in one log entry. 100,000 runs that are due in the same
 /// second take 25 entries.
 pub const DUE_PER_ENTRY_MAX: usize = 4096;
 /// The maximum concurrency is also the maximum number of runs that one `Dispatch` may start.
-pub use crate::domain::limits::CAPACITY_MAX;
+pub use raftsman_domain::limits::CAPACITY_MAX;
 /// The maximum number of jobs in one `Submit`.
 pub const SUBMIT_JOBS_MAX: usize = 10_000;
 /// The maximum number of jobs in one `Plan`.
@@ -46,13 +47,13 @@ pub const EXPIRE_MAX: usize = 1024;
 pub const EXPIRE_RANGE_RUNS_MAX: usize = 2 * EXPIRE_MAX;
 /// The number of job log lines after which an `Expire` stops purging those of finished runs. It is small in tests so that they reach
 /// it.
-pub(crate) const EXPIRE_LINES_MAX: usize = if cfg!(test) { 64 } else { 16 * EXPIRE_MAX };
+pub(crate) const EXPIRE_LINES_MAX: Threshold = Threshold { normal: 16 * EXPIRE_MAX, small: 64 };
 /// The maximum number of runs that one `Purge` may purge. It exceeds the number of runs that finish while a
 /// `Purge` is prepared and committed.
 pub const PURGE_MAX: usize = 16 * EXPIRE_MAX;
 /// The minimum number of adjacent rows for a range deletion; fewer rows are deleted individually. It is small
 /// in tests so that they use ranges often.
-pub(crate) const RANGE_DELETE_ROWS_MIN: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 32 };
+pub(crate) const RANGE_DELETE_ROWS_MIN: Threshold = Threshold { normal: 32, small: 2 };
 
 /// The maximum number of feedback items in one command.
 pub const FEEDBACK_BATCH_MAX: usize = 1024;

@@ -14,7 +14,7 @@ mod flow_control;
 pub mod guard;
 pub mod job_alarm;
 pub mod job_set;
-pub(crate) mod key;
+pub mod key;
 pub mod level;
 pub mod limits;
 pub mod reply;

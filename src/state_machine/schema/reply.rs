@@ -4,16 +4,16 @@
 use std::fmt;
 use std::sync::Arc;
 
+use raftsman_domain::{
+    CalendarName, ClientId, ExecutionId, FieldError, GateName, Identity, JobId, JobSpec, NodeGroup, RunId,
+    SessionId, Timestamp,
+};
 use serde::{Deserialize, Serialize};
 
 use super::job_set::AppliedJob;
 use super::limits::{ACTIVE_RUNS_MAX, DEAD_RUN_LOOKBACK};
 use super::row::FinalState;
 use super::target::TARGETS_MAX;
-use crate::domain::{
-    CalendarName, ClientId, ExecutionId, FieldError, GateName, Identity, JobId, JobSpec, NodeGroup, RunId,
-    SessionId, Timestamp,
-};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
@@ -177,7 +177,7 @@ pub struct Push {
 
 /// The error text that follows the id of a job that is missing or outside a token's scope. The API and the state
 /// machine both use it, so that a caller cannot distinguish the two cases. It is never stored.
-pub(crate) const NO_JOB_IN_SCOPE: &str =
+pub const NO_JOB_IN_SCOPE: &str =
     "does not exist or is outside this token's scope; check the id and the token";
 
 /// The reason why a command changed nothing.

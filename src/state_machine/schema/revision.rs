@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::domain::{JobSet, JobSpec, Timestamp};
+use raftsman_domain::{JobSet, JobSpec, Timestamp};
 
 /// How many changes of a job are retained.
 pub const REVISIONS_MAX: u32 = 20;

@@ -5,6 +5,11 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftsman_domain::extension::Sparse;
+use raftsman_domain::{
+    Action, BizLogLevel, ClientId, ExecutionId, Identity, Item, JobId, JobSpec, JobType, Kind, Labels,
+    Millis, NodeGroup, Position, RunId, Schedule, SessionId, TaskId, Timestamp, Workflow,
+};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::alarm::{AlarmRow, SilenceRow};
@@ -25,11 +30,6 @@ use super::stats::{GroupStats, JobTrackerStats, TrackerStats};
 use super::target::TargetRow;
 use super::token::TokenRow;
 use super::workflow::{ChildRow, ParentState, WorkflowId, WorkflowRow};
-use crate::domain::extension::Sparse;
-use crate::domain::{
-    Action, BizLogLevel, ClientId, ExecutionId, Identity, Item, JobId, JobSpec, JobType, Kind, Labels,
-    Millis, NodeGroup, Position, RunId, Schedule, SessionId, TaskId, Timestamp, Workflow,
-};
 
 /// A value in one of the tables. Its variant matches the variant of its key.
 ///
@@ -790,7 +790,7 @@ impl GroupRow {
     }
 
     /// Counts an execution by the action that its runner reported.
-    pub(crate) fn count_execution(&mut self, action: Action) {
+    pub fn count_execution(&mut self, action: Action) {
         match action {
             Action::ExecuteSuccess => self.exe_success += 1,
             Action::ExecuteFailed => self.exe_failed += 1,

@@ -1,10 +1,10 @@
 //! The recent results of a periodic job. They are stored apart from the run history, which a busy node group can expire
 //! within minutes.
 
+use raftsman_domain::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::row::FinalState;
-use crate::domain::{Millis, Timestamp};
 
 /// How many finished runs a summary lists.
 pub const RECENT_RUNS_MAX: usize = 20;

@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 
+use raftsman_domain::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::row::GroupRow;
-use crate::domain::{Millis, Timestamp};
 
 /// The sampling interval.
 pub const MINUTE: Millis = Millis::from_secs(60);

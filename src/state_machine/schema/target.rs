@@ -2,9 +2,8 @@
 
 use std::fmt;
 
+use raftsman_domain::{AlarmRule, AlarmTarget, NodeGroup, Owner, Tag};
 use serde::{Deserialize, Serialize};
-
-use crate::domain::{AlarmRule, AlarmTarget, NodeGroup, Owner, Tag};
 
 /// The maximum number of stored targets. Each has its own delivery task.
 pub const TARGETS_MAX: usize = 100;

@@ -1,8 +1,7 @@
 //! Stored API tokens: their permissions, and a one-way hash that verifies the secret.
 
+use raftsman_domain::{Identity, Role, Scope, Timestamp, TokenId};
 use serde::{Deserialize, Serialize};
-
-use crate::domain::{Identity, Role, Scope, Timestamp, TokenId};
 
 /// SHA-256 of a secret of 256 random bits.
 pub type SecretHash = [u8; 32];

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftsman_domain::{ExecutionId, Item, JobId, Position, RunId, StepName, Timestamp, Workflow};
 use serde::{Deserialize, Serialize};
 
 use super::command::Retry;
 use super::row::{ActiveRun, ActiveState, FinalState};
-use crate::domain::{ExecutionId, Item, JobId, Position, RunId, StepName, Timestamp, Workflow};
 
 /// Identifies the rows of one root run and its retries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -254,14 +254,6 @@ impl StepRow {
             ended: None,
             error: String::new(),
         }
-    }
-}
-
-impl Workflow {
-    /// The number of steps, including nested ones.
-    pub(crate) fn stored_steps(&self) -> usize {
-        let nested = self.steps.iter().filter_map(|step| step.workflow.as_deref());
-        self.steps.len() + nested.map(Workflow::stored_steps).sum::<usize>()
     }
 }
 

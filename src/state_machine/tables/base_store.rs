@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::state_machine::schema::level::NEWEST;
+use crate::schema::level::NEWEST;
 
 /// An encoded key and its encoded row, as stored on disk.
 pub type RawRow = (Vec<u8>, Vec<u8>);

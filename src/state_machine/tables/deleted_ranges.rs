@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::state_machine::schema::key::Key;
+use crate::schema::key::Key;
 
 /// A set of half-open key ranges. Both ends of a range are in the same table, and ranges neither overlap nor
 /// touch.
@@ -71,9 +71,9 @@ pub(crate) fn table_bit(table: u8) -> u128 {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use raftsman_domain::JobId;
 
     use super::*;
-    use crate::domain::JobId;
 
     fn job(id: u64) -> Key {
         Key::Job(JobId::from_u64(id))

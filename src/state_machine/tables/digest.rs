@@ -9,8 +9,8 @@ use std::hash::{Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
 
 /// An odd multiplier with about as many ones as zeros, so that every input bit affects the middle of the
 /// product.
@@ -87,8 +87,9 @@ impl Hasher for Mixer {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{JobId, Position, RunId};
+
     use super::*;
-    use crate::domain::{JobId, Position, RunId};
 
     fn digest(previous: u64, index: u64, written: &[(Key, Option<Row>)]) -> u64 {
         let mut digest = Digest::new(previous, index);

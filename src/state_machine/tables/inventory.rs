@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use raftsman_domain::NodeGroup;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::base_store::BaseError;
-use crate::domain::NodeGroup;
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::key::tag;
-use crate::state_machine::schema::row::{ActiveState, Row};
+use crate::schema::codec;
+use crate::schema::key::tag;
+use crate::schema::row::{ActiveState, Row};
 
 /// The summary of all tables and queues.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

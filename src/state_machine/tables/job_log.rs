@@ -3,12 +3,13 @@
 
 use std::ops::Bound;
 
+use raftsman_domain::{JobId, Position, RunId, Timestamp};
+
 use super::base_store::BaseError;
 use super::state::Tables;
 use super::transaction::Change;
-use crate::domain::{JobId, Position, RunId, Timestamp};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{JobLogKind, JobLogRow, LogAgeRow, Row};
+use crate::schema::key::Key;
+use crate::schema::row::{JobLogKind, JobLogRow, LogAgeRow, Row};
 
 /// The approximate size of a line without its text: its key, its row's frame and its share of a retention
 /// record.

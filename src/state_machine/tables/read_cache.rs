@@ -8,9 +8,9 @@ use indexmap::IndexMap;
 
 use super::base_store::BaseError;
 use super::state::Tables;
-use crate::state_machine::index::active::Indexes;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
+use crate::index::active::Indexes;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
 
 /// The results of disk reads, by key.
 type DiskReads = IndexMap<Key, Option<Row>, RandomState>;

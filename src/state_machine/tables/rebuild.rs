@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 use std::sync::mpsc::{self, SyncSender};
 
 use bytes::Bytes;
+use raftsman_domain::{NodeGroup, RunId};
 
 use super::base_store::{BaseError, BaseStore};
 use super::state::{decode, read_key};
-use crate::domain::{NodeGroup, RunId};
-use crate::state_machine::index::active::Indexes;
-use crate::state_machine::index::waiting::FirstRun;
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{ActiveState, Row};
+use crate::index::active::Indexes;
+use crate::index::waiting::FirstRun;
+use crate::schema::codec;
+use crate::schema::key::Key;
+use crate::schema::row::{ActiveState, Row};
 
 /// The number of rows in a batch that a reader thread sends, and the number of batches that may be queued.
 const READ_ROWS: usize = 1024;

@@ -9,6 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftsman_domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 
 use super::base_store::{BaseError, BaseStore};
 use super::deleted_ranges::DeletedRanges;
@@ -17,10 +18,9 @@ use super::secondary_index::IndexSegment;
 use super::state::decode;
 use super::task_key_bounds::TaskKeyBounds;
 use super::write_buffer::WriteBuffer;
-use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
-use crate::state_machine::schema::command::JobIdRange;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{MetaRow, Row};
+use crate::schema::command::JobIdRange;
+use crate::schema::key::Key;
+use crate::schema::row::{MetaRow, Row};
 
 /// All rows, either current or as of one point in time.
 #[derive(Debug)]

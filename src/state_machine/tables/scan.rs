@@ -11,8 +11,8 @@ use super::base_store::{BaseError, BaseStore, RawRow, successor_key};
 use super::deleted_ranges::DeletedRanges;
 use super::state::{decode, read_key};
 use super::write_buffer::WriteBuffer;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
 
 /// The number of rows that a scan reads from disk at a time.
 const SCAN_CHUNK: usize = 256;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use raftsman_domain::{ExecutionId, Identity, JobId, NodeGroup, Position, Timestamp};
 
 use super::base_store::{BaseError, BaseStore};
 use super::rebuild;
@@ -15,13 +16,12 @@ use super::row_reader::Rows;
 use super::secondary_index::SecondaryIndex;
 use super::write_buffer::WriteBuffer;
 use super::write_set::Write;
-use crate::domain::{ExecutionId, Identity, JobId, NodeGroup, Position, Timestamp};
-use crate::state_machine::index::active::Indexes;
-use crate::state_machine::index::retained_runs::RetainedRuns;
-use crate::state_machine::schema::codec::{self, CodecError};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::NEWEST;
-use crate::state_machine::schema::row::Row;
+use crate::index::active::Indexes;
+use crate::index::retained_runs::RetainedRuns;
+use crate::schema::codec::{self, CodecError};
+use crate::schema::key::Key;
+use crate::schema::level::NEWEST;
+use crate::schema::row::Row;
 
 /// The maximum number of rows of the active write buffer that are copied for a snapshot. A larger buffer must
 /// be sealed first.
@@ -164,7 +164,7 @@ impl Tables {
     }
 
     /// Deletes all rows in the range `from..to`.
-    pub(crate) fn delete_range(&mut self, index: u64, from: Key, to: Key) {
+    pub fn delete_range(&mut self, index: u64, from: Key, to: Key) {
         self.rows.active.delete_range(index, from, to);
     }
 

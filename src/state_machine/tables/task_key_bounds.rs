@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
+use raftsman_domain::{NodeGroup, TaskId};
 
 use super::base_store::{BaseError, BaseStore};
 use super::write_buffer::WriteBuffer;
-use crate::domain::{NodeGroup, TaskId};
-use crate::state_machine::schema::key::Key;
+use crate::schema::key::Key;
 
 /// The maximum number of cached node groups. The cache is cleared when it is full.
 const GROUPS_MAX: usize = 100_000;

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{Item, Position, RunId, Workflow};
+
 use super::base_store::BaseError;
 use super::row_reader::Rows;
-use crate::domain::{Item, Position, RunId, Workflow};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::workflow::{ChildRow, TreeId, TreePart, WorkflowId, WorkflowRow};
+use crate::schema::key::Key;
+use crate::schema::row::Row;
+use crate::schema::workflow::{ChildRow, TreeId, TreePart, WorkflowId, WorkflowRow};
 
 impl Rows<'_> {
     /// Returns the progress of a workflow.

@@ -3,17 +3,18 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{AlarmTarget, CalendarName, GateName, JobId, NodeGroup, TaskId};
+
 use super::base_store::BaseError;
 use super::row_reader::Rows;
-use crate::domain::{AlarmTarget, CalendarName, GateName, JobId, NodeGroup, TaskId};
-use crate::state_machine::schema::calendar::CalendarRow;
-use crate::state_machine::schema::gate::GateRow;
-use crate::state_machine::schema::job_set::SetMemberRow;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::revision::RevisionRow;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::run_summary::RunSummaryRow;
-use crate::state_machine::schema::target::TargetRow;
+use crate::schema::calendar::CalendarRow;
+use crate::schema::gate::GateRow;
+use crate::schema::job_set::SetMemberRow;
+use crate::schema::key::Key;
+use crate::schema::revision::RevisionRow;
+use crate::schema::row::Row;
+use crate::schema::run_summary::RunSummaryRow;
+use crate::schema::target::TargetRow;
 
 impl Rows<'_> {
     /// Returns what a job set last applied under this task key.

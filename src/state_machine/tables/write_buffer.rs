@@ -8,15 +8,14 @@ use std::ops::Bound;
 use std::sync::OnceLock;
 
 use bytes::{Bytes, BytesMut};
+use raftsman_domain::{JobSpec, NodeGroup, Step, TaskId, Workflow};
 
 use super::deleted_ranges::DeletedRanges;
 use super::secondary_index::{IndexSegment, SegmentBuilder};
-use crate::domain::{JobSpec, NodeGroup, Step, TaskId, Workflow};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::collections::key_map::KeyMap;
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
+use crate::collections::key_map::KeyMap;
+use crate::schema::codec;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
 
 /// A set of changes. Each change stores or deletes a row.
 #[derive(Debug, Default)]
@@ -69,19 +68,16 @@ const ROW_BYTES: usize = 160;
 
 impl WriteBuffer {
     /// Builds a buffer from changes, for tests of the code that flushes buffers.
-    #[cfg(all(test, feature = "server"))]
-    pub(crate) fn from_changes(
-        last_index: u64,
-        changes: impl Iterator<Item = (Key, Option<Row>)>,
-    ) -> WriteBuffer {
+    #[cfg(feature = "test-support")]
+    pub fn from_changes(last_index: u64, changes: impl Iterator<Item = (Key, Option<Row>)>) -> WriteBuffer {
         let mut buffer = WriteBuffer::default();
         changes.for_each(|(key, row)| buffer.put(last_index, key, row, false));
         buffer
     }
 
     /// Adds range deletions that precede the buffer's changes.
-    #[cfg(all(test, feature = "server"))]
-    pub(crate) fn with_deleted_ranges(mut self, ranges: impl IntoIterator<Item = (Key, Key)>) -> WriteBuffer {
+    #[cfg(feature = "test-support")]
+    pub fn with_deleted_ranges(mut self, ranges: impl IntoIterator<Item = (Key, Key)>) -> WriteBuffer {
         ranges.into_iter().for_each(|(from, to)| self.deleted_ranges.add(from, to));
         self
     }
@@ -175,7 +171,7 @@ impl WriteBuffer {
 
     fn written(&self) -> impl Iterator<Item = (Key, Option<&Row>)> {
         let changes = self.rows.iter().filter(|(_, slot)| slot.is_change());
-        changes.map(|(key, slot)| (key, slot.row())).filter(|(key, row)| is_written(key, *row))
+        changes.map(|(key, slot)| (key, slot.row()))
     }
 
     /// The secondary index keys of the changed jobs, which job listings use.
@@ -232,7 +228,7 @@ impl WriteBuffer {
     }
 
     /// Deletes all rows in the range `from..to`.
-    pub(crate) fn delete_range(&mut self, index: u64, from: Key, to: Key) {
+    pub fn delete_range(&mut self, index: u64, from: Key, to: Key) {
         let own: Vec<Key> = self.rows.range(Bound::Included(&from), &to).map(|(key, _)| key).collect();
         // The range deletion covers these keys, so they need no tombstones of their own.
         own.into_iter().for_each(|key| self.put(index, key, None, true));
@@ -264,16 +260,6 @@ fn estimated_bytes(slot: &BufferedRow) -> usize {
     ROW_BYTES + slot.row().map_or(0, payload_bytes)
 }
 
-/// Always true, unless a planted bug is enabled.
-fn is_written(key: &Key, row: Option<&Row>) -> bool {
-    let is_reply = matches!(key, Key::Request(_) | Key::SessionReply(..));
-    let is_executing = matches!(row, Some(Row::Active(active)) if active.execution().is_some());
-    let is_feedback = matches!(key, Key::Feedback(..));
-    !(is_reply && planted::is(Bug::AnswersNotFlushed)
-        || is_executing && planted::is(Bug::FlushOmitsExecuting)
-        || is_feedback && planted::is(Bug::FeedbackNotFlushed))
-}
-
 fn spec_bytes(spec: &JobSpec) -> usize {
     spec.payload.len() + spec.extension.workflow.as_deref().map_or(0, definition_bytes)
 }
@@ -296,28 +282,24 @@ fn payload_bytes(row: &Row) -> usize {
         Row::Revision(revision) => spec_bytes(&revision.previous) + revision.reason.len(),
         Row::RunSummary(summary) => size_of_val(summary.recent.as_slice()) + summary.last_error.len(),
         Row::JobLog(line) => match &line.kind {
-            crate::state_machine::schema::row::JobLogKind::Biz { text, .. } => text.len(),
-            crate::state_machine::schema::row::JobLogKind::Operation { requester, .. } => {
-                requester.reason.len()
-            }
-            crate::state_machine::schema::row::JobLogKind::BizDropped { .. }
-            | crate::state_machine::schema::row::JobLogKind::StaleCompletion { .. } => 0,
+            crate::schema::row::JobLogKind::Biz { text, .. } => text.len(),
+            crate::schema::row::JobLogKind::Operation { requester, .. } => requester.reason.len(),
+            crate::schema::row::JobLogKind::BizDropped { .. }
+            | crate::schema::row::JobLogKind::StaleCompletion { .. } => 0,
         },
         Row::SessionReply(row) => match &row.reply {
-            crate::state_machine::schema::row::StoredReply::Submitted(results) => results.len() * 16,
-            crate::state_machine::schema::row::StoredReply::Applied(results) => {
-                size_of_val(results.as_slice())
-            }
-            crate::state_machine::schema::row::StoredReply::Pruned(results) => results.len(),
-            crate::state_machine::schema::row::StoredReply::Cancelled(_)
-            | crate::state_machine::schema::row::StoredReply::Terminating(_)
-            | crate::state_machine::schema::row::StoredReply::Retried(_)
-            | crate::state_machine::schema::row::StoredReply::Operation(_)
-            | crate::state_machine::schema::row::StoredReply::Updated(_)
-            | crate::state_machine::schema::row::StoredReply::Rejected(_)
-            | crate::state_machine::schema::row::StoredReply::Done
-            | crate::state_machine::schema::row::StoredReply::Changed(_)
-            | crate::state_machine::schema::row::StoredReply::FeedbackMoved(_) => 0,
+            crate::schema::row::StoredReply::Submitted(results) => results.len() * 16,
+            crate::schema::row::StoredReply::Applied(results) => size_of_val(results.as_slice()),
+            crate::schema::row::StoredReply::Pruned(results) => results.len(),
+            crate::schema::row::StoredReply::Cancelled(_)
+            | crate::schema::row::StoredReply::Terminating(_)
+            | crate::schema::row::StoredReply::Retried(_)
+            | crate::schema::row::StoredReply::Operation(_)
+            | crate::schema::row::StoredReply::Updated(_)
+            | crate::schema::row::StoredReply::Rejected(_)
+            | crate::schema::row::StoredReply::Done
+            | crate::schema::row::StoredReply::Changed(_)
+            | crate::schema::row::StoredReply::FeedbackMoved(_) => 0,
         },
         Row::Finished(row) => row.runs.len() * 16,
         Row::Audit(row) => row.reason.len() + row.signed_by.len(),

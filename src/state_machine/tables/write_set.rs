@@ -8,11 +8,11 @@ use foldhash::fast::RandomState;
 use indexmap::IndexMap;
 use indexmap::map::Entry;
 use parking_lot::Mutex;
+use raftsman_domain::NodeGroup;
 
 use super::deleted_ranges::{DeletedRanges, table_bit};
-use crate::domain::NodeGroup;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
 
 #[derive(Debug, Default)]
 pub(crate) struct WriteSet {

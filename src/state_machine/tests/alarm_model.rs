@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use crate::domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Timestamp};
-use crate::state_machine::schema::alarm::AlarmTransition;
-use crate::state_machine::schema::command::{AlarmChange, AlarmDelivery, AlarmState, SilenceAlarm};
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::{Key, StateMachine};
+use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Timestamp};
+
+use crate::schema::alarm::AlarmTransition;
+use crate::schema::command::{AlarmChange, AlarmDelivery, AlarmState, SilenceAlarm};
+use crate::schema::row::Row;
+use crate::{Key, StateMachine};
 
 const WEEK: Millis = Millis::from_secs(7 * 24 * 3600);
 

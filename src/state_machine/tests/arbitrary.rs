@@ -18,19 +18,19 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
+use raftsman_domain::{
+    Action, BizLogLevel, ClientId, ExecutionId, Identity, JobId, Kind, Millis, NodeGroup, Outcome, Position,
+    RequestId, RunId, SessionId, TaskId, Timestamp,
+};
 
 use self::alarms::{alarm_row, reading, subject, target};
 use self::audit::{actor, audit_row};
 use self::commands::{on_job, online, request, update};
 use self::rows::{history_row, meta};
 use self::specs::{patch, retry, spec};
-use crate::domain::{
-    Action, BizLogLevel, ClientId, ExecutionId, Identity, JobId, Kind, Millis, NodeGroup, Outcome, Position,
-    RequestId, RunId, SessionId, TaskId, Timestamp,
-};
-use crate::state_machine::schema::command::{Fingerprint, OfflineReason, ReclaimReason};
-use crate::state_machine::schema::limits::Limits;
-use crate::state_machine::schema::row::{FinalState, SkipReason};
+use crate::schema::command::{Fingerprint, OfflineReason, ReclaimReason};
+use crate::schema::limits::Limits;
+use crate::schema::row::{FinalState, SkipReason};
 
 pub(super) use self::commands::{command, entry};
 pub(super) use self::replies::reply;

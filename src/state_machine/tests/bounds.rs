@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{AlarmRule, AlarmSubject};
+
 use super::memory_base::MemoryBase;
 use super::script::{self, Names};
-use crate::domain::{AlarmRule, AlarmSubject};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::limits::{ALARM_SUBJECTS_MAX, DUE_PER_ENTRY_MAX, EXPIRE_MAX};
-use crate::state_machine::{Effect, Key, StateMachine};
+use crate::schema::level;
+use crate::schema::limits::{ALARM_SUBJECTS_MAX, DUE_PER_ENTRY_MAX, EXPIRE_MAX};
+use crate::{Effect, Key, StateMachine};
 
 struct Harness {
     machine: StateMachine,
@@ -155,7 +156,7 @@ fn group_over_its_limit_is_purged_although_an_older_group_is_not() {
     harness.play(&format!("at 14 limits runs={}", EXPIRE_MAX + 100));
     repeat_until_idle(&mut harness, "at 15 expire", 4 * EXPIRE_MAX + 8);
     let group = |name: &str| match harness.machine.tables().get(&Key::Group(name.parse().unwrap())) {
-        Ok(Some(crate::state_machine::schema::row::Row::Group(row))) => row.retained,
+        Ok(Some(crate::schema::row::Row::Group(row))) => row.retained,
         other => panic!("{other:?}"),
     };
     assert_eq!((group("idle"), group("busy")), (EXPIRE_MAX as u64 + 9, EXPIRE_MAX as u64 + 100));

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use raftsman_domain::{NodeGroup, Timestamp};
+
 use super::model::{Model, Run, State};
-use crate::domain::{NodeGroup, Timestamp};
-use crate::state_machine::schema::row::{FinalState, Row};
-use crate::state_machine::{Key, StateMachine};
+use crate::schema::row::{FinalState, Row};
+use crate::{Key, StateMachine};
 
 type Counters = BTreeMap<&'static str, u64>;
 

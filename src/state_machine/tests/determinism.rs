@@ -8,7 +8,7 @@ use expect_test::expect;
 use super::memory_base::MemoryBase;
 use super::scenario_runner;
 use super::scenarios::SCRIPTS;
-use crate::state_machine::{Applied, Command, EmptyBaseStore, LogEntry, StateMachine};
+use crate::{Applied, Command, EmptyBaseStore, LogEntry, StateMachine};
 
 type Log = Vec<(u64, LogEntry)>;
 

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use raftsman_domain::{Identity, JobId, NodeGroup, TaskId, Timestamp};
+
 use super::listing::{ListingFixture, Rng, seeds};
-use crate::domain::{Identity, JobId, NodeGroup, TaskId, Timestamp};
-use crate::state_machine::schema::row::{FinalState, SkipReason};
-use crate::state_machine::{JobFilter, JobListRequest, JobState, Order, Rows, StateMachine, TimeRange};
+use crate::schema::row::{FinalState, SkipReason};
+use crate::{JobFilter, JobListRequest, JobState, Order, Rows, StateMachine, TimeRange};
 
 /// Reads all pages of a listing from one snapshot.
 fn list_all(rows: &Rows<'_>, machine: &StateMachine, filter: &JobFilter, order: Order) -> Vec<JobId> {

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId, Timestamp};
+
 use super::memory_base::MemoryBase;
-use crate::domain::{JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId, Timestamp};
-use crate::state_machine::schema::command::{Cancel, Guarded, JobRef, RequestKey, Submit, Update};
-use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::reply::{CancelReply, Rejection, SubmitReply};
-use crate::state_machine::schema::{codec, level};
-use crate::state_machine::{Command, LogEntry, Reply, StateMachine};
+use crate::schema::command::{Cancel, Guarded, JobRef, RequestKey, Submit, Update};
+use crate::schema::guard::Guard;
+use crate::schema::reply::{CancelReply, Rejection, SubmitReply};
+use crate::schema::{codec, level};
+use crate::{Command, LogEntry, Reply, StateMachine};
 
 fn submit(kind: &str, on_conflict: OnConflict) -> Command {
     let job =

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use super::memory_base::MemoryBase;
 use super::script::{self, Names};
-use crate::state_machine::schema::limits::CLIENT_WINDOW;
-use crate::state_machine::{EmptyBaseStore, Key, StateMachine};
+use crate::schema::limits::CLIENT_WINDOW;
+use crate::{EmptyBaseStore, Key, StateMachine};
 
 /// The maximum number of keys that belong to one job. Keys that a group or a client session shares are
 /// counted separately.

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{AlarmRule, AlarmSubject, JobSpec, Timestamp};
+
 use super::script::{self, Names};
-use crate::domain::{AlarmRule, AlarmSubject, JobSpec, Timestamp};
-use crate::state_machine::schema::alarm::AlarmRow;
-use crate::state_machine::schema::command::{AlarmChange, AlarmState};
-use crate::state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
-use crate::state_machine::schema::row::{FinalState, Row};
-use crate::state_machine::schema::run_summary::RunSummaryRow;
-use crate::state_machine::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use crate::state_machine::{Command, EmptyBaseStore, Key, LogEntry, StateMachine};
+use crate::schema::alarm::AlarmRow;
+use crate::schema::command::{AlarmChange, AlarmState};
+use crate::schema::job_alarm::{AlarmJob, SetJobAlarms};
+use crate::schema::row::{FinalState, Row};
+use crate::schema::run_summary::RunSummaryRow;
+use crate::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
+use crate::{Command, EmptyBaseStore, Key, LogEntry, StateMachine};
 
 /// A state machine with one TaskTracker in the node group `trade`. The first job gets the id 2.0.
 struct Harness {

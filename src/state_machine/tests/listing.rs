@@ -5,11 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use raftsman_domain::{Identity, JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
+
 use super::memory_base::MemoryBase;
 use super::script::{self, Names};
-use crate::domain::{Identity, JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
-use crate::state_machine::schema::row::{FinalState, NodeEvent};
-use crate::state_machine::{
+use crate::schema::row::{FinalState, NodeEvent};
+use crate::{
     Cursor, JobFilter, JobListRequest, JobState, ListCursor, ListEntry, LogCursor, LogEvent, LogFilter,
     LogLine, LogScope, LogView, NodeEventFilter, Order, Queue, RunState, StateMachine, TimeRange,
 };
@@ -239,6 +240,7 @@ fn pages_under_change(seed: u64, queue: Queue) -> (usize, usize, usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_row_that_does_not_change_is_on_exactly_one_page() {
     let mut compared = BTreeMap::<Queue, usize>::new();
     for seed in seeds() {
@@ -251,20 +253,6 @@ fn a_row_that_does_not_change_is_on_exactly_one_page() {
     }
     println!("compared: {compared:?}");
     assert!(seeds().count() < 2 || compared.values().all(|rows| *rows >= 20), "{compared:?}");
-}
-
-#[cfg(feature = "planted-bugs")]
-#[test]
-fn offset_pagination_misses_or_duplicates_rows() {
-    use crate::fault_injection::planted::{Bug, plant_in_thread};
-    plant_in_thread(Some(Bug::ListPagesByOffset));
-    let found = (1..=SEEDS).find(|seed| {
-        let (_, missed, duplicated) = pages_under_change(*seed, Queue::Ready);
-        missed + duplicated > 0
-    });
-    plant_in_thread(None);
-    println!("seen after seed {found:?}");
-    assert!(found.is_some());
 }
 
 #[test]

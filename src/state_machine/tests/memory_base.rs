@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
-use crate::state_machine::{BaseError, BaseStore, Key, RawRow, WriteBuffer};
+use crate::{BaseError, BaseStore, Key, RawRow, WriteBuffer};
 
 #[derive(Debug, Default)]
 pub(super) struct MemoryBase {

@@ -20,16 +20,17 @@ mod update;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::alarm_model::Alarms;
-use crate::domain::{
+use raftsman_domain::{
     Action, AlarmId, AlarmTarget, ClientId, ExecutionId, Identity, JobId, JobSpec, Millis, NodeGroup,
     Position, RequestId, RunId, RunOverrides, SessionId, TaskId, Timestamp, TokenId,
 };
-use crate::state_machine::schema::command::{Command, Fingerprint, LogEntry, RequestKey, RetryTarget};
-use crate::state_machine::schema::limits::Limits;
-use crate::state_machine::schema::reply::{Rejection, Reply, SubmitReply};
-use crate::state_machine::schema::row::{FinalState, SkipReason, StopReason};
-use crate::state_machine::schema::token::SetToken;
+
+use super::alarm_model::Alarms;
+use crate::schema::command::{Command, Fingerprint, LogEntry, RequestKey, RetryTarget};
+use crate::schema::limits::Limits;
+use crate::schema::reply::{Rejection, Reply, SubmitReply};
+use crate::schema::row::{FinalState, SkipReason, StopReason};
+use crate::schema::token::SetToken;
 
 #[derive(Debug, Default)]
 pub(super) struct Model {
@@ -180,7 +181,7 @@ pub(super) struct Tracker {
     pub(super) online: bool,
     since: Timestamp,
     pub(super) capacity: u32,
-    kinds: Vec<crate::domain::Kind>,
+    kinds: Vec<raftsman_domain::Kind>,
     /// `Some` if the TaskTracker is drained. The value is whether it must exit.
     pub(super) drained: Option<bool>,
     pub(super) slots: Option<u32>,

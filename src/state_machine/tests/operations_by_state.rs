@@ -1,16 +1,15 @@
 //! Applies each operation to a job in each state and tabulates the results. The full table is in `testdata`,
-//! and `UPDATE_EXPECT=1 cargo test --no-default-features --features machine operations_by_state` rewrites it.
+//! and `UPDATE_EXPECT=1 cargo test --lib operations_by_state` rewrites it.
 //! `docs/guides/jobs.md` has a summary for users, which is checked here too.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use raftsman_domain::JobId;
+
 use super::script::{self, Names};
-use crate::domain::JobId;
-use crate::state_machine::schema::reply::{
-    CancelReply, OperationReply, Rejection, Reply, SubmitReply, UpdateReply,
-};
-use crate::state_machine::{EmptyBaseStore, JobState, StateMachine};
+use crate::schema::reply::{CancelReply, OperationReply, Rejection, Reply, SubmitReply, UpdateReply};
+use crate::{EmptyBaseStore, JobState, StateMachine};
 
 /// The name of a state, and the script lines that put job `trade/t` into it. The job's id is 3.0 if the job
 /// exists.

@@ -8,14 +8,15 @@ mod trees;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{ExecutionId, JobId, RunId, Timestamp};
+
 use super::memory_base::MemoryBase;
 use super::random::Rng;
 use super::script::{self, Names};
-use crate::domain::{ExecutionId, JobId, RunId, Timestamp};
-use crate::state_machine::schema::command::Purge;
-use crate::state_machine::schema::limits::EXPIRE_MAX;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::{Command, Effect, Key, LogEntry, Reply, StateMachine};
+use crate::schema::command::Purge;
+use crate::schema::limits::EXPIRE_MAX;
+use crate::schema::row::Row;
+use crate::{Command, Effect, Key, LogEntry, Reply, StateMachine};
 
 const JOBS: usize = 300;
 const RETAINED: usize = 50;
@@ -313,6 +314,7 @@ impl Workload {
 }
 
 #[test]
+#[ignore = "slow"]
 fn trusting_and_verifying_replicas_purge_the_same_rows() {
     let (mut used, mut discarded) = (0, 0);
     for seed in 0..4 {

@@ -18,17 +18,18 @@ mod views;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use raftsman_domain::{ExecutionId, NodeGroup, RunId, Timestamp};
+
 use self::views::{differing_lines, rows, view_of_machine, view_of_model};
 use super::counters;
 use super::formats::released;
 use super::memory_base::MemoryBase;
 use super::model::Model;
-use crate::domain::{ExecutionId, NodeGroup, RunId, Timestamp};
-use crate::state_machine::retention::purge_search::{ExpiredRuns, PurgeCandidates};
-use crate::state_machine::schema::command::{Command, LogEntry, Purge, RaiseLevel};
-use crate::state_machine::schema::level::{EXTENSIONS, FIRST, JOB_SETS, PURGE};
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::{Effect, EmptyBaseStore, StateMachine, WriteBuffer};
+use crate::retention::purge_search::{ExpiredRuns, PurgeCandidates};
+use crate::schema::command::{Command, LogEntry, Purge, RaiseLevel};
+use crate::schema::level::{EXTENSIONS, FIRST, JOB_SETS, PURGE};
+use crate::schema::reply::Reply;
+use crate::{Effect, EmptyBaseStore, StateMachine, WriteBuffer};
 
 const SEEDS: u64 = 32;
 /// The seeds from this one on reach all rare cases, whereas the lowest seeds do not.
@@ -106,8 +107,15 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
 ];
 
 #[test]
+#[ignore = "slow"]
 fn machine_model_and_disk_agree_on_random_commands() {
     run_seeds(|seed| if seed.is_multiple_of(2) { PURGE } else { FIRST }, REQUIRED_CASES);
+}
+
+/// A sample of the slow tests for the quick suite.
+#[test]
+fn machine_model_and_disk_agree_on_one_seed() {
+    run_seed(SEED_FIRST, crate::schema::level::JOB_SETS);
 }
 
 /// Runs each seed at its feature level, and checks that the required rare cases were reached.
@@ -121,10 +129,7 @@ fn run_seeds(level_of: fn(u64) -> u32, required: &[(&str, u64)]) {
     let mut coverage = BTreeMap::<&str, u64>::new();
     for seed in seeds {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
-        let mut simulation = Simulation::new(seed, level_of(seed));
-        (0..STEPS).for_each(|_| simulation.step());
-        simulation.compare();
-        simulation.compare_with_first_level();
+        let simulation = run_seed(seed, level_of(seed));
         if let Some(to) = std::env::var_os("RAFTSMAN_RECORD") {
             std::fs::write(to, released::record(&simulation.log)).unwrap();
         }
@@ -143,6 +148,14 @@ fn run_seeds(level_of: fn(u64) -> u32, required: &[(&str, u64)]) {
         !all || missed.is_empty(),
         "rare cases were not reached often enough: {missed:?}; reached: {coverage:?}"
     );
+}
+
+fn run_seed(seed: u64, level: u32) -> Simulation {
+    let mut simulation = Simulation::new(seed, level);
+    (0..STEPS).for_each(|_| simulation.step());
+    simulation.compare();
+    simulation.compare_with_first_level();
+    simulation
 }
 
 /// splitmix64 (Steele, Lea and Flood, 2014).

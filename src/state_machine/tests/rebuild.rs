@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{Millis, Step, Workflow};
+
 use super::memory_base::MemoryBase;
 use super::script::{self, Names};
-use crate::domain::{Millis, Step, Workflow};
-use crate::state_machine::{Command, StateMachine};
+use crate::{Command, StateMachine};
 
 #[test]
 fn reopening_rebuilds_the_waiting_and_ready_indexes() {

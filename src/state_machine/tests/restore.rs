@@ -4,15 +4,13 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use raftsman_domain::{Millis, Position, Timestamp};
 
 use super::memory_base::MemoryBase;
 use super::scenario_runner;
 use super::scenarios::SCRIPTS;
-use crate::domain::{Millis, Position, Timestamp};
-use crate::state_machine::schema::codec;
-use crate::state_machine::{
-    IdFloor, Inventory, InventoryBuilder, Key, LogEntry, MissedPolicy, Restore, StateMachine,
-};
+use crate::schema::codec;
+use crate::{IdFloor, Inventory, InventoryBuilder, Key, LogEntry, MissedPolicy, Restore, StateMachine};
 
 /// The time between the last entry and the restore, in which many runs become due.
 const DOWNTIME: Millis = Millis::from_secs(7);

@@ -4,20 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use crate::domain::workflow::{SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
-use crate::domain::{
+use raftsman_domain::workflow::{SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
+use raftsman_domain::{
     Action, Children, FanOut, Identity, JobSpec, Kind, Labels, Millis, NodeGroup, Outcome, Route, RunId,
     SessionId, TaskId, Timestamp,
 };
-use crate::state_machine::schema::command::{
+
+use crate::schema::command::{
     Complete, Completion, DeleteGroup, Dispatch, Drain, OfflineReason, RaiseLevel, RequestKey, Submit,
     TrackerOffline, TrackerOnline, TrackerOnlineWith,
 };
-use crate::state_machine::schema::level::WORKFLOWS;
-use crate::state_machine::schema::reply::{Push, SubmitReply};
-use crate::state_machine::schema::row::{FinalState, HistoryRow, Row};
-use crate::state_machine::{Command, EmptyBaseStore, Indexes, Key, LogEntry, Reply, StateMachine};
+use crate::schema::level::WORKFLOWS;
+use crate::schema::reply::{Push, SubmitReply};
+use crate::schema::row::{FinalState, HistoryRow, Row};
+use crate::{Command, EmptyBaseStore, Indexes, Key, LogEntry, Reply, StateMachine};
 
 const MINUTE: Millis = Millis::from_secs(60);
 

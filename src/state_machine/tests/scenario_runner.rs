@@ -11,9 +11,9 @@ use expect_test::ExpectFile;
 use super::memory_base::MemoryBase;
 use super::script::{self, Names};
 use super::transcript;
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::command::LogEntry;
-use crate::state_machine::{Applied, EmptyBaseStore, StateMachine};
+use crate::schema::codec;
+use crate::schema::command::LogEntry;
+use crate::{Applied, EmptyBaseStore, StateMachine};
 
 /// Separates a script line from its transcript.
 const ARROW: &str = " -> ";

@@ -10,16 +10,16 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use crate::domain::{
+use raftsman_domain::{
     Action, Actor, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, Backoff, BizLogLevel, BizLogLine,
     ClientId, CronSchedule, DstRule, ExecutionId, Identity, JobId, JobPatch, JobSpec, Kind, Millis,
     MisfirePolicy, NodeGroup, OnConflict, Outcome, Principal, RepeatSchedule, RequestId, Role, RunId,
     Schedule, SchedulePatch, Scope, SecretParams, SessionId, TaskId, Timestamp, TokenId, TraceContext,
 };
-use crate::state_machine::schema::alarm::{AlarmReading, AlarmTransition};
-use crate::state_machine::schema::audit::{Note, NoteKind};
-use crate::state_machine::schema::command::{
+
+use crate::schema::alarm::{AlarmReading, AlarmTransition};
+use crate::schema::audit::{Note, NoteKind};
+use crate::schema::command::{
     AckFeedback, AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, Audited, BizLog, Cancel, ClientOpen,
     Complete, Completion, Deduplicated, DeleteGroup, Dismiss, Dispatch, Drain, ExecutionLines, FeedbackDrop,
     FeedbackFailed, FeedbackFailure, FeedbackRetry, FeedbackSelector, Fingerprint, GroupSample, JobOperation,
@@ -28,11 +28,11 @@ use crate::state_machine::schema::command::{
     SilenceAlarm, SkippedRange, Stats, Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample,
     Undrain, Update,
 };
-use crate::state_machine::schema::limits::Limits;
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::stats::{Histogram, JobTrackerStats, ProcessStats, TrackerStats};
-use crate::state_machine::schema::token::{NewToken, SetToken};
-use crate::state_machine::{Applied, Command, LogEntry};
+use crate::schema::limits::Limits;
+use crate::schema::reply::Reply;
+use crate::schema::stats::{Histogram, JobTrackerStats, ProcessStats, TrackerStats};
+use crate::schema::token::{NewToken, SetToken};
+use crate::{Applied, Command, LogEntry};
 
 /// The names that the scenario has defined so far.
 #[derive(Debug, Default)]

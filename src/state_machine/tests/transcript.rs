@@ -2,20 +2,21 @@
 
 use std::ops::Bound;
 
-use crate::domain::extension::Extension as _;
-use crate::domain::{Identity, JobId, Millis, NodeGroup, Position, RunId, Timestamp};
-use crate::state_machine::index::active::Waiter;
-use crate::state_machine::query::time_series::{SeriesQuery, SeriesReader, SeriesSubject};
-use crate::state_machine::schema::audit::AuditRow;
-use crate::state_machine::schema::reply::{
+use raftsman_domain::extension::Extension as _;
+use raftsman_domain::{Identity, JobId, Millis, NodeGroup, Position, RunId, Timestamp};
+
+use crate::index::active::Waiter;
+use crate::query::time_series::{SeriesQuery, SeriesReader, SeriesSubject};
+use crate::schema::audit::AuditRow;
+use crate::schema::reply::{
     CancelReply, CompleteReply, OperationReply, Push, Rejection, Reply, SubmitReply, UpdateReply,
 };
-use crate::state_machine::schema::row::{
+use crate::schema::row::{
     ActiveRun, ActiveState, Attempt, AttemptEnd, Drained, FeedbackRow, FeedbackState, FinalState, GroupRow,
     HistoryRow, JobLogKind, LoggedOperation, NodeEvent, PeriodicRow, Recurrence, Requester, Row,
     TrackerState,
 };
-use crate::state_machine::{Applied, Effect, JobListRequest, Key, Queue, QueueDepth, StateMachine, Tables};
+use crate::{Applied, Effect, JobListRequest, Key, Queue, QueueDepth, StateMachine, Tables};
 
 /// The maximum number of replies and effects that a transcript shows per entry.
 const SHOWN_MAX: usize = 24;

@@ -23,15 +23,8 @@ use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 use parking_lot::RwLock;
+use raftsman_fault_injection::failpoint::failpoint;
 use tokio::sync::{oneshot, watch};
-
-pub use disk::LogError;
-pub use flushed_index::FlushedIndex;
-
-pub(super) use disk::check;
-#[cfg(feature = "server")]
-pub(super) use disk::readable_after;
-pub(super) use sync_record::SyncedPosition;
 
 use self::disk::{LogDisk, WriteOp};
 use self::sync_record::SyncRecord;
@@ -41,8 +34,13 @@ use super::engine::{DiskUsage, LogEngine};
 use super::fatal::OnFatal;
 use super::state::DurableIndex;
 use super::types::{Entry, LogId, Types, Vote};
-use crate::fault_injection::failpoint::failpoint;
-use crate::fault_injection::planted::{self, Bug};
+
+pub use disk::LogError;
+pub(super) use disk::check;
+#[cfg(feature = "server")]
+pub(super) use disk::readable_after;
+pub use flushed_index::FlushedIndex;
+pub(super) use sync_record::SyncedPosition;
 
 /// The size limit of one read for replication or `apply`, in encoded bytes. A single larger entry is still
 /// returned.
@@ -433,18 +431,13 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        failpoint!("vote::before_save");
-        if planted::is(Bug::VoteNotSynced) {
-            self.inner.writer.write_deferred(WriteOp::vote(vote));
-            self.inner.memory.write().vote = Some(*vote);
-            return Ok(());
-        }
+        failpoint("vote::before_save");
         let (done, synced) = oneshot::channel();
         self.inner
             .writer
             .write(vec![WriteOp::vote(vote)], Completion::Voted { term: vote.leader_id.term, done });
         synced.await.map_err(|_| io::Error::other("the log writer thread has stopped"))??;
-        failpoint!("vote::after_save");
+        failpoint("vote::after_save");
         self.inner.memory.write().vote = Some(*vote);
         Ok(())
     }
@@ -470,9 +463,9 @@ impl RaftLogStorage<Types> for LogStore {
         let bytes = records.iter().map(|(_, record)| record.len()).sum();
         let last = entries.last().map(|entry| entry.log_id);
         let permits = self.inner.writer.reserve(bytes).await;
-        failpoint!("log::before_append");
+        failpoint("log::before_append");
         self.inner.report_if_fatal(self.inner.append(entries, &records))?;
-        failpoint!("log::after_append");
+        failpoint("log::after_append");
         self.inner.appended_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         let epoch = self.inner.flushed.epoch();
         let ops = records.into_iter().map(|(index, record)| WriteOp::entry(index, record)).collect();
@@ -483,7 +476,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     /// Does not wait for the disk, because the queue writes later appends after the truncation.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
-        failpoint!("log::before_truncate");
+        failpoint("log::before_truncate");
         self.inner
             .writer
             .write(vec![self.inner.truncate(last_log_id)], Completion::TruncatedAfter(last_log_id));
@@ -491,11 +484,11 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        failpoint!("log::before_purge");
+        failpoint("log::before_purge");
         let ops = self.inner.report_if_fatal(self.inner.purge(log_id))?;
         let disk = Arc::clone(&self.inner.disk);
         let cleanup = move || {
-            failpoint!("log::after_purge");
+            failpoint("log::after_purge");
             disk.drop_purged_files(log_id.index);
         };
         self.inner.writer.write(ops, Completion::Purged { upto: log_id, cleanup: Box::new(cleanup) });

@@ -125,7 +125,7 @@ impl SyncRecord {
                 if shared.is_dirty.swap(false, Ordering::AcqRel)
                     && let Err(error) = shared.file.sync_data()
                 {
-                    tracing::warn!(%error, "failed to sync the log's sync record");
+                    raftsman_log::warn!(%error, "failed to sync the log's sync record");
                 }
             }
         })?;

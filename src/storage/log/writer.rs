@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 
 use parking_lot::{Condvar, Mutex};
+use raftsman_fault_injection::failpoint::failpoint;
 use tokio::sync::{Notify, Semaphore, oneshot};
 
 use super::super::engine::SyncTask;
@@ -24,8 +25,6 @@ use super::super::types::{LogId, Types};
 use super::disk::{LogDisk, WriteOp};
 use super::flushed_index::FlushedIndex;
 use super::sync_record::{Event, SyncRecord};
-use crate::fault_injection::failpoint::failpoint;
-use crate::fault_injection::planted::{self, Bug};
 
 /// The maximum number of bytes waiting to be written and synced. Beyond it `append` waits, which applies
 /// backpressure to the leader's admission control.
@@ -189,7 +188,7 @@ impl Drop for Writer {
         self.shared.wake.notify_one();
         self.shared.wake_task.notify_one();
         if let Some(thread) = self.thread.take() {
-            thread.join().unwrap_or_else(|_| tracing::error!("the log writer thread panicked"));
+            thread.join().unwrap_or_else(|_| raftsman_log::error!("the log writer thread panicked"));
         }
     }
 }
@@ -228,14 +227,14 @@ impl Worker {
             self.update_record(|record| record.lower(&events));
             self.write(&batch.ops);
             if self.should_sync() {
-                failpoint!("log::before_sync");
+                failpoint("log::before_sync");
                 let result = sync(&self.disk);
                 self.record_sync(result);
-                failpoint!("log::after_sync");
+                failpoint("log::after_sync");
                 self.update_record(|record| record.raise(&events));
             }
             batch.completions.into_iter().for_each(|completion| self.complete(completion));
-            failpoint!("log::after_ack");
+            failpoint("log::after_ack");
         }
     }
 
@@ -288,7 +287,7 @@ impl Worker {
     }
 
     fn should_sync(&self) -> bool {
-        self.failed.is_none() && !planted::is(Bug::LogNotSynced)
+        self.failed.is_none()
     }
 
     fn record_sync(&mut self, result: Result<(), String>) {

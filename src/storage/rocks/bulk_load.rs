@@ -4,11 +4,11 @@
 use std::fs;
 use std::path::Path;
 
+use raftsman_state_machine::{BaseError, RawRow};
 use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter};
 
 use super::storage_error;
-use crate::state_machine::{BaseError, RawRow};
-use crate::storage::files::remove_dir;
+use crate::files::remove_dir;
 
 /// The subdirectory in which the files are built. RocksDB ignores subdirectories.
 const DIR: &str = "loading";

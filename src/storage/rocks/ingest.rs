@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use raftsman_state_machine::{BaseError, WriteBuffer};
 use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter};
 
 use super::purged_ranges::KeyRange;
 use super::storage_error;
-use crate::state_machine::{BaseError, WriteBuffer};
-use crate::storage::files::remove_dir;
+use crate::files::remove_dir;
 
 /// The subdirectory in which SST files are built before ingestion. RocksDB ignores subdirectories.
 const DIR: &str = "incoming";
@@ -209,14 +209,14 @@ impl<'a> SstFiles<'a> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use raftsman_domain::{JobId, Position};
+    use raftsman_state_machine::schema::row::Row;
+    use raftsman_state_machine::{BaseStore as _, Key};
     use rocksdb::WaitForCompactOptions;
 
     use super::super::RocksBase;
     use super::*;
-    use crate::domain::{JobId, Position};
-    use crate::state_machine::schema::row::Row;
-    use crate::state_machine::{BaseStore as _, Key};
-    use crate::storage::engine::StateEngine as _;
+    use crate::engine::StateEngine as _;
 
     const LOWEST_LEVEL: i32 = 6;
     const OWN_FILES_ROWS_MIN: usize = 4_096;
@@ -254,7 +254,7 @@ mod tests {
         base.db.set_options(&[("disable_auto_compactions", "true")]).unwrap();
         for round in 0..4_u64 {
             // An index row with this many runs has 64 KiB.
-            let row = || Some(Row::finished(vec![crate::domain::RunId::default(); 4_096], 0));
+            let row = || Some(Row::finished(vec![raftsman_domain::RunId::default(); 4_096], 0));
             let jobs = (round * 16..(round + 1) * 16).map(|number| (job(number), row()));
             let other_table = (Key::RaftMeta(0), Some(Row::RaftMeta(Bytes::new())));
             base.write_durably(&WriteBuffer::from_changes(round + 1, jobs.chain([other_table]))).unwrap();

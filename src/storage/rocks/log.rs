@@ -11,14 +11,14 @@ use std::thread::{self, JoinHandle};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use raftsman_platform::FileShares;
 use rocksdb::{
     DB, DBCompressionType, DBRecoveryMode, Env, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch,
     WriteOptions,
 };
 
 use super::{MANIFEST_BYTES_MAX, SST_PARTITION_BY_TABLE, max_open_files, usage, wal_headers};
-use crate::platform::FileShares;
-use crate::storage::engine::{Change, DiskUsage, EngineError, LogEngine, Records};
+use crate::engine::{Change, DiskUsage, EngineError, LogEngine, Records};
 
 /// The size of memtables and files. Writing a 64 MiB file, or deleting one on a file system with discard
 /// enabled, stalls every fsync for tenths of a second. With small files, fsyncs can run in between.
@@ -58,7 +58,7 @@ impl RocksLog {
         if let Some(remover) = self.remover.lock().take() {
             remover
                 .join()
-                .unwrap_or_else(|_| tracing::error!("the thread that removes purged files panicked"));
+                .unwrap_or_else(|_| raftsman_log::error!("the thread that removes purged files panicked"));
         }
     }
 }
@@ -109,7 +109,7 @@ impl LogEngine for RocksLog {
     /// log writer thread.
     fn free_range(&self, from: &[u8], to: &[u8]) {
         let log_failure = |error: &dyn fmt::Display| {
-            tracing::warn!(%error, "failed to delete purged log files; they remain until the next compaction");
+            raftsman_log::warn!(%error, "failed to delete purged log files; they remain until the next compaction");
         };
         let (db, from, to) = (Arc::clone(&self.db), from.to_vec(), to.to_vec());
         let remove = move || db.delete_file_in_range(from, to).unwrap_or_else(|error| log_failure(&error));
@@ -195,7 +195,7 @@ mod tests {
 
     /// Returns the sorted names of the blob files.
     fn blobs(dir: &Path) -> Vec<String> {
-        let names = crate::storage::files::names(dir).unwrap().into_iter();
+        let names = crate::files::names(dir).unwrap().into_iter();
         names.filter(|name| name.ends_with(".blob")).collect()
     }
 
@@ -211,7 +211,7 @@ mod tests {
         // A copy of the open database has what a crash would leave.
         let crashed = tempfile::tempdir().unwrap();
         let mut wal_bytes = 0;
-        for name in crate::storage::files::names(dir.path()).unwrap() {
+        for name in crate::files::names(dir.path()).unwrap() {
             // An obsolete file may be deleted concurrently.
             let bytes = std::fs::copy(dir.path().join(&name), crashed.path().join(&name)).unwrap_or(0);
             wal_bytes += if name.ends_with(".log") { bytes } else { 0 };

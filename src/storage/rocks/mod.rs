@@ -18,6 +18,8 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use raftsman_platform::FileShares;
+use raftsman_state_machine::{BaseError, BaseStore, RawRow, RowVisitor, WriteBuffer};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BlockBasedOptions, Cache, DB, DBCompressionType, DBIterator, DBRawIterator, DBRecoveryMode, FlushOptions,
@@ -27,15 +29,13 @@ use rocksdb::{
 use super::damage::reports_corruption;
 use super::engine::{DiskUsage, EngineError, Engines, IoMode, LogEngine, StateEngine};
 use super::files::OwnedDir;
-use crate::platform::FileShares;
-use crate::state_machine::{BaseError, BaseStore, RawRow, RowVisitor, WriteBuffer};
-
 use ingest::SstIngester;
 use log::RocksLog;
-pub(super) use log::reconstruct_log;
 use multi_get::get_many;
 use purged_ranges::PurgedRanges;
 use read_view::ReadView;
+
+pub(super) use log::reconstruct_log;
 
 /// The memtable size. It is twice the amount written between two explicit flushes, so that RocksDB does not
 /// flush on its own.

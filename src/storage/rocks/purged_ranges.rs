@@ -9,10 +9,10 @@
 
 use std::collections::BTreeMap;
 
+use raftsman_state_machine::BaseError;
 use rocksdb::{DB, ReadOptions, WriteBatch, WriteOptions};
 
 use super::storage_error;
-use crate::state_machine::BaseError;
 
 /// Runs finish slightly out of order, so a row may block a range from growing for one write buffer. After
 /// this many buffers the row is assumed to be long-lived, and a new range starts after it.

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::sync::Arc;
 
+use raftsman_state_machine::{BaseError, BaseStore, RawRow};
 use rocksdb::{IteratorMode, ReadOptions, Snapshot};
 
 use super::multi_get::get_many;
 use super::{FirstCorruption, range, raw_rows, storage_error};
-use crate::state_machine::{BaseError, BaseStore, RawRow};
 
 pub(super) struct ReadView<'a> {
     pub(super) rows: Snapshot<'a>,

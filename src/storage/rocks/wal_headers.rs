@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::storage::files;
+use crate::files;
 
 /// No header crosses the boundary of a block.
 const BLOCK_BYTES: u64 = 32 << 10;

@@ -13,14 +13,13 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-pub use transfer::{CHUNK_BYTES_MAX, SnapshotChunk, SnapshotReader, SnapshotReceiver, TransferError};
-
-pub(super) use manifest::{FileEntry, MANIFEST, Manifest};
-
 use super::engine::Engines;
 use super::fatal::OnFatal;
 use super::files::{self, OwnedDir};
 use super::types::SnapshotMeta;
+
+pub(super) use manifest::{FileEntry, MANIFEST, Manifest};
+pub use transfer::{CHUNK_BYTES_MAX, SnapshotChunk, SnapshotReader, SnapshotReceiver, TransferError};
 
 /// A handle to a complete snapshot. The files are retained as long as any clone of the handle exists.
 #[derive(Clone, Debug)]
@@ -114,7 +113,7 @@ impl SnapshotData {
         let is_damage = matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound);
         if let Some(verifier) = self.inner.verifier.get().filter(|_| is_damage) {
             if let Err(error) = files::ignore_not_found(fs::remove_file(self.path().join(MANIFEST))) {
-                tracing::error!(%error, "failed to invalidate a damaged snapshot");
+                raftsman_log::error!(%error, "failed to invalidate a damaged snapshot");
             }
             (verifier.on_fatal)(&format!("snapshot {} is damaged: {error}", self.path().display()));
         }

@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftsman_state_machine::BaseError;
 
 use super::super::engine::Engines;
 use super::super::files::{self, OwnedDir};
 use super::super::state::raft_metadata;
 use super::manifest::{NAME_BYTES_MAX, by_name};
 use super::{MANIFEST, Manifest, SnapshotData};
-use crate::state_machine::BaseError;
 
 /// The maximum size of a data chunk.
 pub const CHUNK_BYTES_MAX: usize = 256 << 10;
@@ -302,8 +302,7 @@ mod tests {
         // Syncing each file for real would take minutes, so the receiver starts near the end.
         let dir = tempfile::tempdir().unwrap();
         let mut receiver =
-            SnapshotReceiver::new(dir.path().join("incoming"), Arc::new(crate::storage::RocksEngines))
-                .unwrap();
+            SnapshotReceiver::new(dir.path().join("incoming"), Arc::new(crate::RocksEngines)).unwrap();
         receiver.totals.files = FILES.into();
         receiver
             .push(SnapshotChunk::File { name: "last.sst".into(), bytes: 0 })

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::RunId;
+use raftsman_state_machine::{Effect, LogEntry, Reply};
 use tokio::sync::broadcast;
 
 use super::super::types::{Applied, Entry, LogId, Payload};
-use crate::domain::RunId;
-use crate::state_machine::{Effect, LogEntry, Reply};
 
 /// The number of entries buffered for the slowest subscriber. A subscriber can read missed entries from the
 /// log, but without their outcomes.

@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use raftsman_state_machine::{BaseError, Inventory, InventoryBuilder, RawRow, StateMachine};
+
 use super::super::blocking::{blocking, blocking_in_place};
 use super::super::engine::Engines;
 use super::super::log::LogStore;
 use super::super::types::{Entry, LogId, Membership};
 use super::directory::{OpenedStateDir, StateDir};
 use super::{StateError, StateStore, raft_metadata, skip};
-use crate::state_machine::{BaseError, Inventory, InventoryBuilder, RawRow, StateMachine};
 
 impl StateStore {
     /// Applies the unapplied log entries before index `end`, as startup does.

@@ -8,6 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftsman_state_machine::BaseStore;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
@@ -16,7 +17,6 @@ use super::super::files::OwnedDir;
 use super::super::types::LogId;
 use super::directory::SubdirKind;
 use super::{StateError, StateStore, raft_metadata};
-use crate::state_machine::BaseStore;
 
 /// How long to wait for the previous checkpoint to be released. One whose reader has just disconnected is
 /// released quickly.

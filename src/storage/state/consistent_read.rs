@@ -7,12 +7,12 @@
 use std::sync::Arc;
 use std::thread;
 
+use raftsman_state_machine::{Rows, StateMachine};
 use tokio::sync::Semaphore;
 
 use super::super::blocking::run_low_priority;
 use super::StateStore;
 use super::flusher::Shared;
-use crate::state_machine::{Rows, StateMachine};
 
 /// The upper limit on concurrent large reads.
 const READERS_MAX: usize = 16;

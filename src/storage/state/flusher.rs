@@ -19,6 +19,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex, RwLock};
+use raftsman_fault_injection::failpoint::failpoint;
+use raftsman_state_machine::{BaseError, StateMachine, WriteBuffer};
 use tokio::sync::{Notify, oneshot};
 
 use super::super::blocking::{lower_thread_priority, run_at_background_priority};
@@ -27,8 +29,6 @@ use super::super::fatal::OnFatal;
 use super::super::log::FlushedIndex;
 use super::durable_index::DurableIndex;
 use super::flush_priority::{FlushPriority, PriorityChooser};
-use crate::fault_injection::failpoint::failpoint;
-use crate::state_machine::{BaseError, StateMachine, WriteBuffer};
 
 /// How often the flusher checks for shutdown while it waits for the log.
 const SHUTDOWN_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -290,7 +290,7 @@ impl Target {
         policy: &FlushPolicy,
         durable: &DurableIndex,
     ) -> Result<(), BaseError> {
-        failpoint!("state::before_layer_write");
+        failpoint("state::before_layer_write");
         // Only an ingested buffer deletes the files that it has emptied. Ingestion flushes the memtable
         // first, which is cheap right after a flush.
         let frees_files = self.was_flushed && buffer.deleted_ranges().next().is_some();
@@ -300,7 +300,7 @@ impl Target {
         } else {
             self.base.write(buffer)?;
         }
-        failpoint!("state::after_layer_write");
+        failpoint("state::after_layer_write");
         self.written = Some(buffer.last_index());
         if is_durable {
             (self.flushing, self.unflushed_bytes, self.was_flushed) = (None, 0, false);
@@ -326,9 +326,9 @@ impl Target {
     }
 
     fn flush(&mut self, durable: &DurableIndex) -> Result<(), BaseError> {
-        failpoint!("state::before_flush");
+        failpoint("state::before_flush");
         self.base.flush()?;
-        failpoint!("state::after_flush");
+        failpoint("state::after_flush");
         (self.flushing, self.unflushed_bytes) = (None, 0);
         if let Some(written) = self.written {
             durable.raise(written);
@@ -373,7 +373,7 @@ impl Drop for Flusher {
         self.shared.wake();
         self.shared.stop();
         if let Some(thread) = self.thread.take() {
-            thread.join().unwrap_or_else(|_| tracing::error!("the state flusher thread panicked"));
+            thread.join().unwrap_or_else(|_| raftsman_log::error!("the state flusher thread panicked"));
         }
     }
 }
@@ -523,10 +523,11 @@ impl Worker {
 
 #[cfg(all(test, feature = "server"))]
 mod tests {
+    use raftsman_domain::JobId;
+    use raftsman_state_machine::Key;
+
     use super::*;
-    use crate::domain::JobId;
-    use crate::state_machine::Key;
-    use crate::storage::{RocksEngines, StateOptions, StateStore};
+    use crate::{RocksEngines, StateOptions, StateStore};
 
     #[test]
     fn small_purging_buffer_is_ingested_once_after_each_flush() {
@@ -548,10 +549,10 @@ mod tests {
         let policy = FlushPolicy::default();
         target.write(&purging(1), &FlushPolicy { flush_bytes: 0, ..policy }, &durable).unwrap();
         assert_eq!(durable.get(), None, "the flush must run in the background");
-        while target.flushing.is_some() {
+        raftsman_test_kit::wait::until("the flush", || {
             target.check_flush_complete(&durable).unwrap();
-            std::thread::yield_now();
-        }
+            target.flushing.is_none()
+        });
         for (buffer, durable_up_to) in [(buffer(2), 1), (purging(3), 3), (purging(4), 3)] {
             target.write(&buffer, &policy, &durable).unwrap();
             assert_eq!(durable.get(), Some(durable_up_to));
@@ -568,9 +569,10 @@ mod tests {
         let _writing = state.inner.shared.target.lock();
         let (sender, receiver) = std::sync::mpsc::channel();
         let reader = state.clone();
-        std::thread::spawn(move || sender.send(reader.usage()));
+        let reading = std::thread::spawn(move || sender.send(reader.usage()));
         receiver
             .recv_timeout(Duration::from_secs(30))
             .expect("usage() must not block the dispatching thread");
+        reading.join().unwrap().unwrap();
     }
 }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 
+use raftsman_state_machine::{BaseStore, SecondaryIndex, StateMachine};
+
 use super::super::blocking::lower_thread_priority;
 use super::super::engine::IoMode;
-use crate::state_machine::{BaseStore, SecondaryIndex, StateMachine};
 
 /// A handle to the background scan. Dropping it stops the scan and releases the database.
 #[derive(Debug)]
@@ -46,7 +47,7 @@ fn build_index(index: &SecondaryIndex, base: &dyn BaseStore, stop: &AtomicBool) 
         && should_continue()
     {
         // Listings work without the index, and a read that needs the damaged data reports its own error.
-        tracing::warn!(%error, "failed to build the secondary index of jobs; filtered job listings will be slow");
+        raftsman_log::warn!(%error, "failed to build the secondary index of jobs; filtered job listings will be slow");
     }
 }
 
@@ -54,7 +55,9 @@ impl Drop for IndexBuilder {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
-            thread.join().unwrap_or_else(|_| tracing::error!("the secondary index builder thread panicked"));
+            thread
+                .join()
+                .unwrap_or_else(|_| raftsman_log::error!("the secondary index builder thread panicked"));
         }
     }
 }

@@ -35,19 +35,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
+use raftsman_fault_injection::failpoint::failpoint;
+use raftsman_state_machine::{BaseError, Command, StateMachine};
 use tokio::sync::{Semaphore, broadcast};
 use tokio::time::Instant;
-
-pub use applied_feed::{AppliedEntry, AppliedOutcome};
-pub use apply_timings::ApplyTimings;
-#[cfg(feature = "server")]
-pub(super) use bootstrap::load_state;
-pub use checkpoint::StateCheckpoint;
-#[cfg(feature = "server")]
-pub(super) use directory::discard_tables;
-pub use durable_index::DurableIndex;
-pub use flusher::FlushPolicy;
-pub use openraft_adapter::{SnapshotBuilder, StateMachineAdapter};
 
 use self::applied_feed::AppliedFeed;
 use self::apply_timings::RecentTimings;
@@ -62,8 +53,17 @@ use super::fatal::OnFatal;
 use super::log::FlushedIndex;
 use super::snapshot::{SnapshotData, SnapshotReceiver};
 use super::types::{Applied, Entry, Payload};
-use crate::fault_injection::failpoint::failpoint;
-use crate::state_machine::{BaseError, Command, StateMachine};
+
+pub use applied_feed::{AppliedEntry, AppliedOutcome};
+pub use apply_timings::ApplyTimings;
+#[cfg(feature = "server")]
+pub(super) use bootstrap::load_state;
+pub use checkpoint::StateCheckpoint;
+#[cfg(feature = "server")]
+pub(super) use directory::discard_tables;
+pub use durable_index::DurableIndex;
+pub use flusher::FlushPolicy;
+pub use openraft_adapter::{SnapshotBuilder, StateMachineAdapter};
 
 /// Entries above this size are applied as blocking work. An entry of this size takes one or two milliseconds.
 const SLOW_ENTRY_BYTES: usize = 64 << 10;
@@ -261,13 +261,13 @@ impl StateStore {
         if let Some(level) = raised_level(entry) {
             (self.inner.on_level)(level)?;
         }
-        failpoint!("state::before_apply");
+        failpoint("state::before_apply");
         let applied = if is_slow_to_apply(entry, &shared.machine) {
             blocking_in_place(|| self.apply_now(entry))
         } else {
             self.apply_now(entry)
         }?;
-        failpoint!("state::after_apply");
+        failpoint("state::after_apply");
         let synced = shared.log.synced_at(applied.index);
         self.inner.timings.record(
             applied.index,

@@ -5,12 +5,12 @@ use std::io;
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
+use raftsman_fault_injection::failpoint::failpoint;
 
 use super::super::blocking::{blocking, run_low_priority};
 use super::super::snapshot::SnapshotData;
 use super::super::types::{LogId, SnapshotMeta, StoredMembership, Types};
 use super::{StateError, StateStore};
-use crate::fault_injection::failpoint::failpoint;
 
 type Snapshot = openraft::alias::SnapshotOf<Types, SnapshotData>;
 
@@ -47,11 +47,11 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let applied = self.state.apply(&entry).await?;
-            failpoint!("state::before_reply");
+            failpoint("state::before_reply");
             if let Some(responder) = responder {
                 responder.send(applied);
             }
-            failpoint!("state::mid_batch");
+            failpoint("state::mid_batch");
         }
         Ok(())
     }

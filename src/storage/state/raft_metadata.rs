@@ -3,12 +3,12 @@
 //! They share a write buffer with the rows of the same entry, so a crash cannot separate them.
 
 use bytes::Bytes;
+use raftsman_state_machine::schema::codec;
+use raftsman_state_machine::schema::row::Row;
+use raftsman_state_machine::{BaseError, BaseStore, Key, StateMachine};
 
 use super::super::encoding;
 use super::super::types::{LogId, Membership, StoredMembership};
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::{BaseError, BaseStore, Key, StateMachine};
 
 /// The stored keys of the two rows. They must never change.
 const APPLIED: u8 = 1;

@@ -4,6 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use raftsman_fault_injection::failpoint::failpoint;
+use raftsman_state_machine::StateMachine;
+
 use super::super::engine::StateEngine;
 use super::super::files::{self, OwnedDir};
 use super::super::snapshot::{LinkTarget, Manifest, SnapshotData};
@@ -11,15 +14,13 @@ use super::super::types::{Applied, SnapshotMeta};
 use super::directory::SubdirKind;
 use super::index_builder::IndexBuilder;
 use super::{Inner, StateError, StateStore, raft_metadata};
-use crate::fault_injection::failpoint::failpoint;
-use crate::state_machine::StateMachine;
 
 impl StateStore {
     /// Builds a snapshot of the database. Flush first to include the contents of the write buffers.
     pub(super) fn build_snapshot(&self) -> Result<SnapshotData, StateError> {
         let inner = &self.inner;
         let _lock = inner.snapshot_work.lock();
-        failpoint!("snapshot::before_build");
+        failpoint("snapshot::before_build");
         let building = OwnedDir::temporary(inner.directory.allocate_path(SubdirKind::Building));
         let base = inner.shared.base();
         base.checkpoint(building.path())?;
@@ -28,11 +29,11 @@ impl StateStore {
         let (last_log_id, last_membership) =
             raft_metadata::read(&*inner.engines.read_state(building.path())?)?;
         let meta = SnapshotMeta { last_log_id, last_membership };
-        failpoint!("snapshot::before_save");
+        failpoint("snapshot::before_save");
         let manifest = inner.write_manifest(building.path(), meta)?;
-        failpoint!("snapshot::before_rename");
+        failpoint("snapshot::before_rename");
         let path = inner.directory.publish_snapshot(building.path())?;
-        failpoint!("snapshot::after_rename");
+        failpoint("snapshot::after_rename");
         let snapshot = SnapshotData::new(OwnedDir::temporary(path), manifest);
         inner.set_current_snapshot(&snapshot);
         Ok(snapshot)
@@ -45,16 +46,16 @@ impl StateStore {
         if data.meta() != meta {
             return Err(StateError::PositionMismatch);
         }
-        failpoint!("snapshot::before_install");
+        failpoint("snapshot::before_install");
         let adopted = inner.adopt(data)?;
         let generation = OwnedDir::temporary(inner.directory.allocate_path(SubdirKind::Generation));
         let base = inner.open_generation(data, generation.path())?;
         let machine = StateMachine::open(Arc::clone(&base).as_base())?;
         (inner.on_level)(machine.feature_level())?;
         // From here on a restart finds the new generation.
-        failpoint!("snapshot::before_current");
+        failpoint("snapshot::before_current");
         inner.directory.set_current(generation.path())?;
-        failpoint!("snapshot::after_current");
+        failpoint("snapshot::after_current");
         generation.keep();
         let index = meta.last_log_id.map(|last| last.index);
         let index_builder = IndexBuilder::start(&machine, inner.engines.io_mode())?;

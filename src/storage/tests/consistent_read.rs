@@ -3,10 +3,11 @@
 use std::ops::Bound;
 use std::sync::{Arc, mpsc};
 
+use raftsman_state_machine::{Key, Rows};
+
 use super::super::log::FlushedIndex;
 use super::super::state::{DurableIndex, StateStore};
 use super::{EAGER, apply, entry, options, rocks};
-use crate::state_machine::{Key, Rows};
 
 fn all(rows: &Rows<'_>) -> Vec<String> {
     let rows = rows.scan(Bound::Included(&Key::RaftMeta(0)), &Key::end());

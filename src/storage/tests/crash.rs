@@ -6,7 +6,7 @@
 //! the log's newest WAL file to its last synced size. That exposes a state that ran ahead of its log, and an
 //! acknowledgement that was sent before the sync.
 //!
-//! `CYCLES=200 cargo test ... sigkill` runs more cycles. `SEED` repeats a run, as far as timing allows.
+//! `CYCLES=200 make test-slow ONLY=sigkill` runs more cycles. `SEED` repeats a run, as far as timing allows.
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::FileExt;
@@ -19,13 +19,13 @@ use std::time::Duration;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::{RaftLogReader, RaftSnapshotBuilder};
 use parking_lot::{Condvar, Mutex};
+use raftsman_state_machine::{BaseStore, StateMachine};
 
 use super::super::mem::MemBase;
 use super::super::state::raft_metadata;
 use super::super::types::{Entry, Payload, Vote, log_id};
 use super::super::{LogStore, Store, rocks::RocksBase};
 use super::{EAGER, append, apply, entry, index, options, rocks, runtime, seed};
-use crate::state_machine::{BaseStore, StateMachine};
 
 const CYCLES: u64 = 30;
 const EXTRA_CYCLES_MAX: u64 = 200;
@@ -39,6 +39,7 @@ const SYNC_DELAY: Duration = Duration::from_millis(15);
 const LINES_MAX: u64 = 250;
 
 #[test]
+#[ignore = "slow"]
 fn after_sigkill_nothing_acknowledged_is_lost_and_state_is_whole_and_behind_its_log() {
     let seed = seed("store_sigkill");
     let cycles = std::env::var("CYCLES").ok().and_then(|cycles| cycles.parse().ok()).unwrap_or(CYCLES);
@@ -146,7 +147,7 @@ fn run_and_kill(dir: &Path, seed: u64, lines: u64, reported: &mut Reported) {
 
 fn spawn(dir: &Path, seed: u64) -> Child {
     Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "storage::tests::crash::child", "--ignored", "--nocapture", "--test-threads=1"])
+        .args(["--exact", "tests::crash::child", "--ignored", "--nocapture", "--test-threads=1"])
         .env(DIR, dir)
         .env(CHILD_SEED, seed.to_string())
         .stdout(Stdio::piped())
@@ -248,7 +249,7 @@ impl Expected {
         let Some(applied) = index(raft_metadata::read(&base).unwrap().0) else { return };
         self.reference.advance(applied);
         // Skip the Raft metadata rows, which sort first. The reference does not have them.
-        let (from, to) = (crate::state_machine::Key::Meta.to_bytes(), [255; 4]);
+        let (from, to) = (raftsman_state_machine::Key::Meta.to_bytes(), [255; 4]);
         let (actual, expected) =
             (base.scan(&from, &to, usize::MAX), self.reference.base.scan(&from, &to, usize::MAX));
         assert!(actual == expected, "the state at index {applied} differs from the reference");

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use openraft::storage::RaftStateMachine;
+use raftsman_test_kit::wait;
 
 use super::super::log::{FlushedIndex, LogStore};
 use super::super::state::{DurableIndex, FlushPolicy, StateOptions, StateStore};
@@ -47,9 +48,7 @@ fn flush_waits_for_log_and_apply_stalls_at_two_sealed_buffers() {
         let state = open(dir.path(), &log, options(EAGER));
         let everything = state.clone();
         let applying = tokio::spawn(async move { apply(&everything, (0..2000).map(entry)).await });
-        while state.machine().read().sealed_buffers() < 2 {
-            tokio::task::yield_now().await;
-        }
+        wait::until_async("two sealed buffers", async || state.machine().read().sealed_buffers() >= 2).await;
         let stuck = state.machine().read().applied_index();
         assert!(
             !applying.is_finished() && stuck < 1000,
@@ -57,12 +56,19 @@ fn flush_waits_for_log_and_apply_stalls_at_two_sealed_buffers() {
         );
         assert_eq!(state.durable_index(), None);
         log.raise(500);
-        while !log.covers(1999) {
-            let applied = state.machine().read().applied_index();
-            assert!(state.durable_index() <= log.get(), "the durable state must never be ahead of the log");
-            log.raise(applied + 1);
-            tokio::task::yield_now().await;
-        }
+        let every_entry = wait::Wait::new("the last entry").pause_max(std::time::Duration::ZERO);
+        every_entry
+            .until_async(async || {
+                let applied = state.machine().read().applied_index();
+                assert!(
+                    state.durable_index() <= log.get(),
+                    "the durable state must never be ahead of the log"
+                );
+                log.raise(applied + 1);
+                log.covers(1999)
+            })
+            .await
+            .unwrap();
         applying.await.unwrap().unwrap();
         state.flush().await.unwrap();
         assert_eq!(state.durable_index(), Some(1999));
@@ -77,9 +83,7 @@ fn large_write_buffer_is_durable_without_memtable_flush() {
     runtime().block_on(async {
         let state = open(dir.path(), &log, options(never));
         apply(&state, (0..2000).map(entry)).await.unwrap();
-        while state.durable_index() < Some(1000) {
-            tokio::task::yield_now().await;
-        }
+        wait::until_async("a flush", async || state.durable_index() >= Some(1000)).await;
         let durable = state.durable_index();
         drop(state);
         let state = open(dir.path(), &log, options(never));

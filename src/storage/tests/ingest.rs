@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use raftsman_domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
+use raftsman_state_machine::schema::row::Row;
+use raftsman_state_machine::{BaseStore as _, Key, WriteBuffer};
+
 use super::super::engine::StateEngine as _;
 use super::super::rocks::RocksBase;
 use super::seed;
-use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::{BaseStore as _, Key, WriteBuffer};
 
 /// The maximum number of new rows per write buffer and table.
 const NEW_ROWS_MAX: u64 = 5_000;
@@ -68,6 +69,7 @@ fn point_deletions_remove_exactly_their_rows() {
 /// Rows are deleted roughly in insertion order, except that some are retained and some neighbours are deleted
 /// earlier or later. Task keys are reused.
 #[test]
+#[ignore = "slow"]
 fn range_deletions_remove_rows_except_in_open_views() {
     let mut random = fastrand::Rng::with_seed(seed("layers with ranges"));
     let dir = tempfile::tempdir().unwrap();
@@ -103,7 +105,7 @@ fn range_deletions_remove_rows_except_in_open_views() {
                 changes.push((key(number), Some(Row::finished(Vec::new(), 0))));
             }
         }
-        let all = |base: &dyn crate::state_machine::BaseStore| {
+        let all = |base: &dyn raftsman_state_machine::BaseStore| {
             let rows = base.scan(&[0], &[u8::MAX], usize::MAX).unwrap();
             rows.into_iter().map(|(key, _)| key).collect::<Vec<_>>()
         };

@@ -20,14 +20,14 @@ use openraft::alias::OneshotReceiverOf;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt;
 use parking_lot::Mutex;
+use raftsman_domain::{JobSpec, Kind, NodeGroup, OnConflict, TaskId, Timestamp};
+use raftsman_state_machine::schema::command::{Cancel, JobRef, RequestKey, Submit};
+use raftsman_state_machine::{Command, LogEntry};
 
 use super::engine::Engines;
 use super::state::{FlushPolicy, OnApplied, StateOptions, StateStore};
 use super::types::{Entry, LogId, Membership, Node, Payload, Proposal, Types, log_id};
 use super::{LogStore, OnFatal, RocksEngines};
-use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, TaskId, Timestamp};
-use crate::state_machine::schema::command::{Cancel, JobRef, RequestKey, Submit};
-use crate::state_machine::{Command, LogEntry};
 
 /// Returns and prints the seed of a random test. Set `SEED` to repeat a run.
 pub(super) fn seed(test: &str) -> u64 {
@@ -72,7 +72,7 @@ fn rocks() -> Arc<dyn Engines> {
 }
 
 fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().build().unwrap()
+    tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap()
 }
 
 /// Returns the test entry at `index`. It is deterministic, so every process can compute the expected log.

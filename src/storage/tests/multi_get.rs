@@ -1,12 +1,13 @@
 //! Tests that `get_many` returns the same rows as point lookups, for any key distribution and any deletions
 //! in between.
 
+use raftsman_domain::{JobId, Position, RunId};
+use raftsman_state_machine::schema::row::Row;
+use raftsman_state_machine::{BaseStore as _, Key, WriteBuffer};
+
 use super::super::engine::StateEngine as _;
 use super::super::rocks::RocksBase;
 use super::seed;
-use crate::domain::{JobId, Position, RunId};
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::{BaseStore as _, Key, WriteBuffer};
 
 const ROWS: u64 = 20_000;
 

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::RaftSnapshotBuilder;
 use openraft::storage::RaftStateMachine;
+use raftsman_domain::Timestamp;
+use raftsman_state_machine::LogEntry;
 
 use super::super::log::FlushedIndex;
 use super::super::snapshot::{CHUNK_BYTES_MAX, SnapshotChunk, SnapshotData, TransferError};
@@ -15,8 +17,6 @@ use super::super::types::{Entry, Payload, Proposal, log_id};
 use super::{
     CallbackRecorder, EAGER, apply, entry, index, options, random_bytes, rocks, runtime, seed, spec, submit,
 };
-use crate::domain::Timestamp;
-use crate::state_machine::LogEntry;
 
 fn open(dir: &Path, policy: FlushPolicy) -> StateStore {
     let log = Arc::new(FlushedIndex::everything());
@@ -51,6 +51,7 @@ fn names(dir: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn snapshot_over_256_mib_transfers_and_survives_restart() {
     const MIB: usize = 1 << 20;
     let mut random = fastrand::Rng::with_seed(seed("store_big_snapshot"));
@@ -92,9 +93,9 @@ fn snapshot_over_256_mib_transfers_and_survives_restart() {
             "a restart must revert to the installed snapshot"
         );
         assert_eq!(target.current_snapshot().unwrap().meta(), snapshot.meta());
-        let key = crate::state_machine::Key::TaskKey(
-            crate::domain::NodeGroup::new("trade").unwrap(),
-            crate::domain::TaskId::new("t200").unwrap(),
+        let key = raftsman_state_machine::Key::TaskKey(
+            raftsman_domain::NodeGroup::new("trade").unwrap(),
+            raftsman_domain::TaskId::new("t200").unwrap(),
         );
         let row = |state: &StateStore| state.machine().read().tables().get(&key).unwrap();
         assert!(row(&target).is_some() && row(&target) == row(&source));

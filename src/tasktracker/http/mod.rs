@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
+use raftsman_domain::FieldError;
+use raftsman_net::http_client::{ProxyPolicy, Trust, client};
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
 use reqwest::{Client, Url};
 
 use super::workflow::parse_json_steps;
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner, StepParser};
-use crate::domain::FieldError;
-use crate::net::http_client::{ProxyPolicy, Trust, client};
 
 /// The connect timeout, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -9,8 +9,8 @@ use std::fmt::Write as _;
 
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 
-use crate::tasktracker::JobContext;
-use crate::tasktracker::metadata::METADATA_FIELDS;
+use crate::JobContext;
+use crate::metadata::METADATA_FIELDS;
 
 /// The header that holds the params as JSON.
 const PARAMS: HeaderName = HeaderName::from_static("x-raftsman-params");
@@ -88,7 +88,7 @@ mod tests {
     use reqwest::header::AsHeaderName;
 
     use super::*;
-    use crate::tasktracker::tests::context_with;
+    use crate::tests::context_with;
 
     fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> &str {
         headers.get(name).map_or("", |value| value.to_str().expect("it is ASCII"))

@@ -9,12 +9,12 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow};
 use bytes::Bytes;
 use jiff::fmt::rfc2822;
+use raftsman_domain::limits;
 use reqwest::header::{DATE, HeaderMap, HeaderName, LOCATION, RETRY_AFTER};
 use reqwest::{Response, StatusCode};
 
-use crate::domain::limits;
-use crate::tasktracker::excerpt::{Excerpt, excerpt};
-use crate::tasktracker::{JobError, JobResult};
+use crate::excerpt::{Excerpt, excerpt};
+use crate::{JobError, JobResult};
 
 /// The maximum number of bytes of an error response's body that are included in the error message.
 const ERROR_BODY_BYTES_MAX: usize = 2 << 10;

@@ -1,16 +1,16 @@
 //! Tests the HTTP runner against local mock servers: the requests that it sends and the outcome of each
 //! response.
 
+use raftsman_domain::{Action, Millis, Outcome, limits};
+use raftsman_net::http_client::testing::{ca_file, https_service};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::domain::{Action, Millis, Outcome, limits};
-use crate::net::http_client::testing::{ca_file, https_service};
-use crate::tasktracker::StopCause;
-use crate::tasktracker::runner;
-use crate::tasktracker::testing::{TestJob, TestOutcome, TestOutput, Tester};
-use crate::tasktracker::tests::context;
+use crate::StopCause;
+use crate::runner;
+use crate::testing::{TestJob, TestOutcome, TestOutput, Tester};
+use crate::tests::context;
 
 /// Serves one request with `response` and returns the request text and the outcome.
 async fn call(response: &str) -> (String, Outcome) {

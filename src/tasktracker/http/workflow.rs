@@ -2,14 +2,14 @@
 
 use anyhow::Context as _;
 use bytes::Bytes;
+use raftsman_domain::Item;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Response, StatusCode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::domain::Item;
-use crate::tasktracker::workflow::return_step_text;
-use crate::tasktracker::{JobContext, JobError, JobResult, StepParser};
+use crate::workflow::return_step_text;
+use crate::{JobContext, JobError, JobResult, StepParser};
 
 /// The media type of a request body with inputs.
 pub(super) const INPUTS_TYPE: &str = "application/x-ndjson";

@@ -3,32 +3,32 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use super::samples::ProcessUsage;
-use crate::domain::{ExecutionId, Labels, Millis};
-use crate::protocol::{Reason, pb};
-use crate::tasktracker::StopCause;
-use crate::tasktracker::pool::EndedExecution;
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
+use raftsman_domain::{ExecutionId, Labels, Millis};
+use raftsman_protocol::{Reason, pb};
+
+use super::samples::ProcessUsage;
+use crate::StopCause;
+use crate::pool::EndedExecution;
 
 /// The description of this TaskTracker that is sent in the hello.
 #[derive(Clone, Debug)]
-pub(in crate::tasktracker) struct TaskTrackerInfo {
-    pub(in crate::tasktracker) node_group: String,
-    pub(in crate::tasktracker) identity: String,
-    pub(in crate::tasktracker) start_number: u64,
-    pub(in crate::tasktracker) capacity: u32,
+pub(crate) struct TaskTrackerInfo {
+    pub(crate) node_group: String,
+    pub(crate) identity: String,
+    pub(crate) start_number: u64,
+    pub(crate) capacity: u32,
     /// The job kinds that it runs. Empty means all.
-    pub(in crate::tasktracker) kinds: Vec<String>,
-    pub(in crate::tasktracker) labels: Labels,
-    pub(in crate::tasktracker) host: String,
-    pub(in crate::tasktracker) pid: u32,
+    pub(crate) kinds: Vec<String>,
+    pub(crate) labels: Labels,
+    pub(crate) host: String,
+    pub(crate) pid: u32,
 }
 
 /// An input of the session.
 #[derive(Debug)]
-pub(in crate::tasktracker) enum Event {
+pub(crate) enum Event {
     /// A stream is being opened. Its first message must be the hello.
     Opened,
     /// A message arrived from the cluster.
@@ -58,7 +58,7 @@ pub(in crate::tasktracker) enum Event {
     clippy::large_enum_variant,
     reason = "most effects are messages, so boxing them would only add allocations"
 )]
-pub(in crate::tasktracker) enum Effect {
+pub(crate) enum Effect {
     Send(ToCluster),
     /// Start an execution. The payload has been moved out of the push, so the runner is its only owner.
     Start(Arc<pb::JobPush>, Bytes),

@@ -6,8 +6,7 @@
 
 use std::collections::VecDeque;
 
-use crate::domain::Millis;
-use crate::fault_injection::planted::{self, Bug};
+use raftsman_domain::Millis;
 
 /// The maximum number of tracked unacknowledged heartbeats. Dropping older ones is safe, because it can only
 /// make the timeout expire earlier.
@@ -79,8 +78,7 @@ impl Heartbeats {
 
     /// Returns when to stop working, unless another acknowledgement arrives first.
     pub(super) fn stop_working_at(&self) -> Option<Millis> {
-        let sent_at = self.last_acknowledged.filter(|_| !planted::is(Bug::StopWorkingNever));
-        sent_at.map(|sent_at| plus(sent_at, self.stop_working_after))
+        self.last_acknowledged.map(|sent_at| plus(sent_at, self.stop_working_after))
     }
 }
 

@@ -1,13 +1,14 @@
 //! Handles requests from the TaskTracker's own process: change the concurrency, pause, terminate executions,
 //! and read the state.
 
+use raftsman_domain::{ExecutionId, Millis};
+use raftsman_protocol::pb;
+
 use super::events::Effect;
 use super::heartbeat::plus;
 use super::{Phase, Session, ToCluster};
-use crate::domain::{ExecutionId, Millis};
-use crate::protocol::pb;
-use crate::tasktracker::StopCause;
-use crate::tasktracker::handle::{RunningJob, TaskTrackerState};
+use crate::StopCause;
+use crate::handle::{RunningJob, TaskTrackerState};
 
 impl Session {
     /// Sets the TaskTracker's own concurrency. The hello of the next stream also carries it.
@@ -26,7 +27,7 @@ impl Session {
     }
 
     /// Asks the executions that match an execution id, run id or job id to stop. Returns how many matched.
-    pub(in crate::tasktracker) fn terminate(
+    pub(crate) fn terminate(
         &mut self,
         id: &str,
         reason: &str,
@@ -46,11 +47,11 @@ impl Session {
         matched.len()
     }
 
-    pub(in crate::tasktracker) fn is_healthy(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         self.phase == Phase::Attached && !self.cut_off && self.draining.is_none() && !self.drained
     }
 
-    pub(in crate::tasktracker) fn state(&self, now: Millis) -> TaskTrackerState {
+    pub(crate) fn state(&self, now: Millis) -> TaskTrackerState {
         let job = |(execution, running): (&u64, &super::Running)| RunningJob {
             execution_id: ExecutionId::from_u64(*execution).to_string(),
             job_id: running.push.job_id.clone(),

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::pb;
+use raftsman_protocol::pb;
 
 /// The maximum total size of buffered lines. Further lines are dropped, because logs must not delay results.
 const WAITING_BYTES_MAX: usize = 4 << 20;

@@ -22,19 +22,21 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use pb::session_request::Message as ToCluster;
+use pb::session_response::Message as FromCluster;
+use raftsman_domain::{Action, Millis, Outcome};
+use raftsman_protocol::{Reason, pb, read_duration, result_to_wire, timestamp};
+
 use super::StopCause;
 use super::pool::EndedExecution;
 use super::stored_results::{self, Recovered};
-use crate::domain::{Action, Millis, Outcome};
-use crate::protocol::{Reason, pb, read_duration, result_to_wire, timestamp};
-pub(super) use events::{Effect, Event, TaskTrackerInfo};
 use heartbeat::{Heartbeats, plus};
 use log_buffer::LogBuffer;
-use pb::session_request::Message as ToCluster;
-use pb::session_response::Message as FromCluster;
 use reports::LEAVE_TIMEOUT;
-pub(super) use samples::ProcessUsage as MinuteStanding;
 use samples::Samples;
+
+pub(super) use events::{Effect, Event, TaskTrackerInfo};
+pub(super) use samples::ProcessUsage as MinuteStanding;
 
 /// Defaults that apply until the cluster's welcome overrides them.
 const HEARTBEAT_DEFAULT: Millis = Millis::from_secs(1);

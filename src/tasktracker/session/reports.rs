@@ -1,11 +1,12 @@
 //! Sends the messages that are due: heartbeats, log lines, results and the final `Leave`.
 
+use pb::session_request::Message as ToCluster;
+use raftsman_domain::Millis;
+use raftsman_protocol::pb;
+
 use super::events::Effect;
 use super::heartbeat::plus;
 use super::{Phase, Session};
-use crate::domain::Millis;
-use crate::protocol::pb;
-use pb::session_request::Message as ToCluster;
 
 /// How long a draining TaskTracker waits for the last acknowledgements after its drain timeout.
 pub(super) const LEAVE_TIMEOUT: Millis = Millis::from_secs(2);

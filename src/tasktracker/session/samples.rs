@@ -5,8 +5,8 @@
 
 use std::collections::VecDeque;
 
-use crate::domain::{Action, Millis};
-use crate::protocol::{duration, pb};
+use raftsman_domain::{Action, Millis};
+use raftsman_protocol::{duration, pb};
 
 /// The maximum number of buffered samples.
 const WAITING_MAX: usize = 500;
@@ -15,16 +15,16 @@ const MESSAGE_MAX: usize = 100;
 
 /// The process's resource usage at the end of a minute.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(in crate::tasktracker) struct ProcessUsage {
+pub(crate) struct ProcessUsage {
     /// The minute that ended.
-    pub(in crate::tasktracker) minute: Option<prost_types::Timestamp>,
-    pub(in crate::tasktracker) fail_store_bytes: u64,
-    pub(in crate::tasktracker) memory_bytes: u64,
+    pub(crate) minute: Option<prost_types::Timestamp>,
+    pub(crate) fail_store_bytes: u64,
+    pub(crate) memory_bytes: u64,
     /// The CPU time used during the minute.
-    pub(in crate::tasktracker) cpu: Millis,
-    pub(in crate::tasktracker) threads: u64,
-    pub(in crate::tasktracker) tasks: u64,
-    pub(in crate::tasktracker) open_files: u64,
+    pub(crate) cpu: Millis,
+    pub(crate) threads: u64,
+    pub(crate) tasks: u64,
+    pub(crate) open_files: u64,
 }
 
 #[derive(Debug, Default)]

@@ -1,11 +1,12 @@
 //! Stops executions after a timeout, a partition or a drain, and kills those that do not stop in time.
 
+use raftsman_domain::{ExecutionId, Millis};
+use raftsman_protocol::pb;
+
 use super::events::Effect;
 use super::heartbeat::plus;
 use super::{Draining, Session};
-use crate::domain::{ExecutionId, Millis};
-use crate::protocol::pb;
-use crate::tasktracker::StopCause;
+use crate::StopCause;
 
 /// The grace period after a partition. It is short because the execution must end before the cluster runs the
 /// job elsewhere.
@@ -75,7 +76,7 @@ impl Session {
     pub(super) fn on_drain(&mut self, request: &pb::Drain, now: Millis) {
         if std::mem::replace(&mut self.drained, request.draining) != request.draining {
             let pb::Drain { draining, leave, reason } = request;
-            tracing::info!(draining, leave, reason, "operator changed this TaskTracker's drain state");
+            raftsman_log::info!(draining, leave, reason, "operator changed this TaskTracker's drain state");
         }
         if request.draining && request.leave {
             self.drain(Millis::new(u64::MAX), now);
@@ -85,7 +86,7 @@ impl Session {
     /// Applies an operator's concurrency. Running executions above a lower limit are allowed to finish.
     pub(super) fn on_resize(&mut self, slots: u32) {
         if slots > 0 && self.slots.unwrap_or(self.info.capacity) != slots {
-            tracing::info!(slots, "operator changed the concurrency");
+            raftsman_log::info!(slots, "operator changed the concurrency");
             self.slots = Some(slots);
             self.must_report_slots = true;
         }

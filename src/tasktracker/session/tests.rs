@@ -1,9 +1,9 @@
 //! Scenario tests of the session state machine: each feeds it events and checks the effects.
 
 use bytes::Bytes;
+use raftsman_domain::{ExecutionId, Timestamp};
 
 use super::*;
-use crate::domain::{ExecutionId, Timestamp};
 
 /// A session under test, with a simulated clock. Its methods return the effects as short text.
 struct Scenario {

@@ -14,7 +14,7 @@ use super::process_tree::{ProcessTree, describe_processes};
 const GRACE: Duration = Duration::from_secs(1);
 
 /// Stops the job processes that an earlier process of `identity` left running on this host.
-pub(in crate::tasktracker) async fn stop_leftovers(identity: &str) {
+pub(crate) async fn stop_leftovers(identity: &str) {
     let identity = identity.to_owned();
     let scan = tokio::task::spawn_blocking(move || marker::abandoned_directories(&identity));
     let directories: Vec<PathBuf> = scan.await.expect("the scan does not panic");
@@ -26,7 +26,7 @@ pub(in crate::tasktracker) async fn stop_leftovers(identity: &str) {
     );
     let left = tree.scan().await;
     if !left.is_empty() {
-        tracing::warn!(
+        raftsman_log::warn!(
             left = describe_processes(&left),
             "stopping job processes left by an earlier process of this tasktracker"
         );
@@ -35,7 +35,7 @@ pub(in crate::tasktracker) async fn stop_leftovers(identity: &str) {
     if stuck.is_empty() {
         directories.iter().for_each(|directory| marker::remove(directory));
     } else {
-        tracing::error!(
+        raftsman_log::error!(
             stuck = describe_processes(&stuck),
             "cannot kill leftover job processes; they may run concurrently with the next execution"
         );

@@ -38,7 +38,7 @@ impl RunMarker {
         let directory = format!("{}/{PREFIX}{}-{number:016x}", temp_root(), this_process());
         let made = DirBuilder::new().mode(0o700).create(&directory);
         if let Err(error) = made.and_then(|()| fs::write(format!("{directory}/{TASKTRACKER}"), tasktracker)) {
-            tracing::warn!(%error, directory, "cannot create the run's temporary directory");
+            raftsman_log::warn!(%error, directory, "cannot create the run's temporary directory");
         }
         RunMarker { directory }
     }

@@ -35,18 +35,20 @@ use bytes::Bytes;
 use super::environment::environment;
 use super::workflow::parse_json_steps;
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner, StepParser};
-#[cfg(target_os = "linux")]
-pub(super) use leftovers::stop_leftovers;
 use marker::RunMarker;
 use output::{CapturedOutput, OutputReader, Streams};
 use run::CommandRun;
 use script::Program;
 use spawn::{LaunchOptions, Processes};
 #[cfg(target_os = "linux")]
-pub(crate) use supervisor::run_supervisor_if_requested;
-#[cfg(target_os = "linux")]
 use supervisor_pool::SupervisorPool;
 use workflow_files::WorkflowFiles;
+
+#[cfg(target_os = "linux")]
+pub(super) use leftovers::stop_leftovers;
+#[cfg(target_os = "linux")]
+#[doc(hidden)]
+pub use supervisor::run_supervisor_if_requested;
 
 /// Supervisors exist only on Linux.
 #[cfg(not(target_os = "linux"))]
@@ -161,7 +163,8 @@ impl ShellRunner {
     /// a Tokio runtime.
     #[must_use]
     #[cfg_attr(not(target_os = "linux"), expect(unused_mut, reason = "supervisors exist only on Linux"))]
-    pub(crate) fn supervised(mut self) -> ShellRunner {
+    #[doc(hidden)]
+    pub fn supervised(mut self) -> ShellRunner {
         #[cfg(target_os = "linux")]
         {
             let supervisors = Arc::new(SupervisorPool::default());
@@ -252,11 +255,12 @@ impl RawRunner for ShellRunner {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{Action, limits};
+
     use super::super::tests::{context, context_with};
     use super::*;
-    use crate::domain::{Action, limits};
-    use crate::tasktracker::runner::outcome;
-    use crate::tasktracker::{Journal, StopCause};
+    use crate::runner::outcome;
+    use crate::{Journal, StopCause};
 
     async fn run(runner: ShellRunner, payload: &str) -> (Action, String) {
         let (context, _, _) = context();

@@ -5,12 +5,12 @@ use std::os::fd::OwnedFd;
 use std::pin::Pin;
 use std::time::Duration;
 
+use raftsman_domain::{BizLogLevel, limits};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe;
 
-use crate::domain::{BizLogLevel, limits};
-use crate::tasktracker::BizLogger;
-use crate::tasktracker::excerpt::{Excerpt, complete_utf8_len};
+use crate::BizLogger;
+use crate::excerpt::{Excerpt, complete_utf8_len};
 
 /// Longer lines are split into several log lines.
 const LINE_BYTES_MAX: usize = 4 << 10;

@@ -9,7 +9,7 @@ use super::Background;
 use super::output::OutputReader;
 use super::process_tree::describe_processes;
 use super::spawn::Processes;
-use crate::tasktracker::{BizLogger, JobContext};
+use crate::{BizLogger, JobContext};
 
 /// How long the output may stay open after the command has ended.
 const OUTPUT_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use crate::tasktracker::{JobError, JobResult};
+use crate::{JobError, JobResult};
 
 /// The maximum length of a script for `/bin/sh -c`. Linux limits an argument to 128 KiB.
 const ARGUMENT_BYTES_MAX: usize = 120_000;

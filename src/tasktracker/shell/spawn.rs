@@ -91,7 +91,7 @@ impl Processes {
                 directory: marker.directory().into(),
                 orphan_grace: options.orphan_grace,
                 may_stay: options.may_stay,
-                umask: crate::platform::permissions::original_umask(),
+                umask: raftsman_platform::permissions::original_umask(),
             };
             channel.send(&SupervisorRequest::Run(Box::new(spec)), &options.files).await?;
             let parent = Parent::Supervisor(channel, Arc::clone(supervisors));
@@ -101,7 +101,7 @@ impl Processes {
         let mut command = Command::new(program);
         command.args(arguments).envs(environment).process_group(0);
         command.stdin(stdin).stdout(stdout).stderr(stderr);
-        let child = crate::platform::permissions::with_original_umask(|| command.spawn())?;
+        let child = raftsman_platform::permissions::with_original_umask(|| command.spawn())?;
         tree.group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         #[cfg(target_os = "linux")]
         if let Some(main) = tree.group {

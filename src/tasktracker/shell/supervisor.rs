@@ -35,7 +35,8 @@ pub(super) const NAME: &str = "job-keeper";
 const KILL_AGAIN_AFTER: Duration = Duration::from_millis(50);
 
 /// Runs the supervisor if this process was started as one. Otherwise returns `None`.
-pub(crate) fn run_supervisor_if_requested() -> Option<ExitCode> {
+#[doc(hidden)]
+pub fn run_supervisor_if_requested() -> Option<ExitCode> {
     let mut arguments = std::env::args_os().skip(1);
     if arguments.next()? != ROLE || arguments.next().is_some() {
         return None;
@@ -264,11 +265,11 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::tasktracker::shell::marker::RunMarker;
-    use crate::tasktracker::shell::output::Streams;
-    use crate::tasktracker::shell::script::Program;
-    use crate::tasktracker::shell::spawn::{LaunchOptions, Processes};
-    use crate::tasktracker::shell::supervisor_pool::SupervisorPool;
+    use crate::shell::marker::RunMarker;
+    use crate::shell::output::Streams;
+    use crate::shell::script::Program;
+    use crate::shell::spawn::{LaunchOptions, Processes};
+    use crate::shell::supervisor_pool::SupervisorPool;
 
     /// The entry point when a test starts this binary as a supervisor. It does nothing in a normal test run.
     /// Its name must equal `ROLE`.

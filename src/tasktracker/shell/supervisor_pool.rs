@@ -33,7 +33,7 @@ impl SupervisorPool {
         match start() {
             Ok(supervisor) => self.idle.lock().push(supervisor),
             Err(error) => {
-                tracing::warn!(%error, "cannot start a job supervisor; job processes may survive if the tasktracker \
+                raftsman_log::warn!(%error, "cannot start a job supervisor; job processes may survive if the tasktracker \
                  is killed")
             }
         }

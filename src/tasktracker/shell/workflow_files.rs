@@ -8,12 +8,12 @@ use std::io;
 
 use anyhow::Context as _;
 use bytes::Bytes;
+use raftsman_domain::Item;
+use raftsman_domain::workflow::limits::EMIT_BYTES_MAX;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, BufWriter};
 
-use crate::domain::Item;
-use crate::domain::workflow::limits::EMIT_BYTES_MAX;
-use crate::tasktracker::workflow::{STEP_TEXT_BYTES_MAX, return_step_text};
-use crate::tasktracker::{JobContext, JobError, JobResult, StepParser};
+use crate::workflow::{STEP_TEXT_BYTES_MAX, return_step_text};
+use crate::{JobContext, JobError, JobResult, StepParser};
 
 const ITEMS: &str = "RAFTSMAN_ITEMS";
 const STEPS: &str = "RAFTSMAN_STEPS";
@@ -144,10 +144,11 @@ fn parse_item(line: &[u8]) -> JobResult<Option<Item>> {
 
 #[cfg(test)]
 mod tests {
-    use crate::domain::Action;
-    use crate::protocol::pb;
-    use crate::tasktracker::ShellRunner;
-    use crate::tasktracker::testing::{TestJob, TestOutcome, TestOutput, Tester};
+    use raftsman_domain::Action;
+    use raftsman_protocol::pb;
+
+    use crate::ShellRunner;
+    use crate::testing::{TestJob, TestOutcome, TestOutput, Tester};
 
     async fn run(job: TestJob) -> (TestOutcome, TestOutput) {
         Tester::raw(ShellRunner::script_from_payload()).run_with_output(job).await

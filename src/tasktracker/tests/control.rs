@@ -5,14 +5,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use raftsman_connection::Token;
+use raftsman_net::http_client::{self, ProxyPolicy, Trust};
+use raftsman_net::tls::testing::TestCa;
+use raftsman_platform::MachineInfo;
+use raftsman_test_kit::wait;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::connection::Token;
-use crate::net::http_client::{self, ProxyPolicy, Trust};
-use crate::net::tls::tests::TestCa;
-use crate::platform::MachineInfo;
 
 /// Starts a TaskTracker, completes its handshake, and returns it with its session and handle.
 async fn attached(
@@ -42,10 +43,8 @@ async fn concurrency_change_is_reported_and_interrupts_nothing() {
     let (tracker, mut session, handle) = attached(&mut node, |builder| builder).await;
     session.push(1, 1, "one").await;
     session.push(2, 1, "two").await;
-    // Wait until both jobs are running.
-    while handle.state().await.expect("it runs").running.len() < 2 {
-        tokio::task::yield_now().await;
-    }
+    wait::until_async("two running jobs", async || handle.state().await.expect("it runs").running.len() >= 2)
+        .await;
     handle.set_concurrency(1).await.expect("it runs");
     let response = async |session: &mut FakeSession| loop {
         match session.next().await.expect("the stream is open") {
@@ -82,9 +81,8 @@ async fn busy_host_pauses_new_jobs_while_running_jobs_continue() {
     };
     let (tracker, mut session, handle) = attached(&mut node, configure).await;
     session.push(1, 1, "one").await;
-    while handle.state().await.expect("it runs").running.is_empty() {
-        tokio::task::yield_now().await;
-    }
+    wait::until_async("a running job", async || !handle.state().await.expect("it runs").running.is_empty())
+        .await;
     busy.store(true, Ordering::Relaxed);
     let no_lines = async |session: &mut FakeSession| loop {
         match session.next().await.expect("the stream is open") {
@@ -163,9 +161,8 @@ async fn serving_with(
     let listening = endpoint::EndpointListener { listener, port };
     tokio::spawn(endpoint::serve(listening, handle.clone(), probe, names, shutdown.clone()));
     session.push(1, 1, "one").await;
-    while handle.state().await.expect("it runs").running.is_empty() {
-        tokio::task::yield_now().await;
-    }
+    wait::until_async("a running job", async || !handle.state().await.expect("it runs").running.is_empty())
+        .await;
     (tracker, session, address, shutdown)
 }
 

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use raftsman_protocol::pb;
 use serde::de::DeserializeOwned;
 
-use crate::protocol::pb;
-use crate::tasktracker::{JobContext, JobError, JobResult};
+use crate::{JobContext, JobError, JobResult};
 
 /// The largest page that the cluster returns.
 const PAGE_SIZE: i32 = 1000;
@@ -49,7 +49,7 @@ impl Input {
 
     /// Returns the line that scripts and HTTP services receive for this input, including its line feed.
     #[cfg(feature = "cli")]
-    pub(in crate::tasktracker) fn json_line(&self) -> String {
+    pub(crate) fn json_line(&self) -> String {
         let line = serde_json::json!({
             "step": self.step,
             "index": self.index,

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use pb::task_tracker_service_client::TaskTrackerServiceClient;
+use raftsman_connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, MESSAGE_BYTES_MAX, Target};
+use raftsman_protocol::{Reason, RpcError, is_connection_lost, pb};
 use tonic::{Response, Status};
 
-use crate::connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, MESSAGE_BYTES_MAX, Target};
-use crate::protocol::{Reason, RpcError, is_connection_lost, pb};
-use crate::tasktracker::{JobContext, JobError};
-use pb::task_tracker_service_client::TaskTrackerServiceClient;
+use crate::{JobContext, JobError};
 
 /// The time limit of one attempt. It is longer than an election.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,8 +21,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// The identity of a TaskTracker, and the destination of its executions' calls.
 #[derive(Debug)]
-pub(in crate::tasktracker) struct WorkflowLink {
-    pub(in crate::tasktracker) identity: String,
+pub(crate) struct WorkflowLink {
+    pub(crate) identity: String,
     destination: Destination,
 }
 
@@ -34,9 +34,9 @@ enum Destination {
 
 /// Replaces the cluster in tests of runners.
 #[derive(Debug, Default)]
-pub(in crate::tasktracker) struct InMemory {
-    pub(in crate::tasktracker) inputs: Vec<pb::Input>,
-    pub(in crate::tasktracker) emitted: Mutex<Vec<pb::EmitRequest>>,
+pub(crate) struct InMemory {
+    pub(crate) inputs: Vec<pb::Input>,
+    pub(crate) emitted: Mutex<Vec<pb::EmitRequest>>,
 }
 
 /// The reason why a call failed for good.
@@ -58,14 +58,11 @@ impl LinkError {
 }
 
 impl WorkflowLink {
-    pub(in crate::tasktracker) fn to_cluster(
-        identity: &str,
-        connection: ClusterConnection,
-    ) -> Arc<WorkflowLink> {
+    pub(crate) fn to_cluster(identity: &str, connection: ClusterConnection) -> Arc<WorkflowLink> {
         Arc::new(WorkflowLink { identity: identity.into(), destination: Destination::Cluster(connection) })
     }
 
-    pub(in crate::tasktracker) fn in_memory(identity: &str, memory: Arc<InMemory>) -> Arc<WorkflowLink> {
+    pub(crate) fn in_memory(identity: &str, memory: Arc<InMemory>) -> Arc<WorkflowLink> {
         Arc::new(WorkflowLink { identity: identity.into(), destination: Destination::Memory(memory) })
     }
 

@@ -11,7 +11,13 @@ mod step_text;
 #[cfg(test)]
 mod tests;
 
+use raftsman_domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
+use raftsman_domain::{Item, OnFailure};
+use raftsman_protocol::pb;
+use raftsman_protocol::workflow::on_failure_to_pb;
 use serde::Serialize;
+
+use super::{JobContext, JobResult};
 
 pub use inputs::{Input, Inputs};
 pub(super) use link::{InMemory, WorkflowLink};
@@ -20,12 +26,6 @@ pub(super) use output::OutputSlot;
 pub use step_text::StepParser;
 #[cfg(feature = "cli")]
 pub(super) use step_text::{STEP_TEXT_BYTES_MAX, parse_json_steps, return_step_text};
-
-use super::{JobContext, JobResult};
-use crate::domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
-use crate::domain::{Item, OnFailure};
-use crate::protocol::pb;
-use crate::protocol::workflow::on_failure_to_pb;
 
 /// The position of a child among the children of a fan-out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,17 +5,17 @@
 
 use std::sync::OnceLock;
 
+use raftsman_domain::Item;
+use raftsman_domain::workflow::limits::{EMIT_BYTES_MAX, EMIT_ITEMS_MAX, KEY_BYTES_MAX};
+use raftsman_protocol::pb;
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::link::LinkError;
-use crate::domain::Item;
-use crate::domain::workflow::limits::{EMIT_BYTES_MAX, EMIT_ITEMS_MAX, KEY_BYTES_MAX};
-use crate::protocol::pb;
-use crate::tasktracker::{JobContext, JobResult};
+use crate::{JobContext, JobResult};
 
 /// The output of one execution. It allocates nothing until it is used.
 #[derive(Debug, Default)]
-pub(in crate::tasktracker) struct OutputSlot(OnceLock<Box<Mutex<Output>>>);
+pub(crate) struct OutputSlot(OnceLock<Box<Mutex<Output>>>);
 
 impl OutputSlot {
     pub(super) fn is_used(&self) -> bool {

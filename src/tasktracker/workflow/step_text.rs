@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use pb::step::FanOut;
+use raftsman_protocol::pb;
 use serde::Deserialize;
 
-use crate::protocol::pb;
-use crate::tasktracker::{JobContext, JobError, JobResult};
-use pb::step::FanOut;
+use crate::{JobContext, JobError, JobResult};
 
 /// The maximum size of the text. It leaves room for the syntax around the 1 MiB of data that steps may hold.
-pub(in crate::tasktracker) const STEP_TEXT_BYTES_MAX: usize = 4 << 20;
+pub(crate) const STEP_TEXT_BYTES_MAX: usize = 4 << 20;
 
 /// Parses returned steps and their failure policy. The error describes the problem to the author of the job.
 pub type StepParser = fn(&str) -> Result<(Vec<pb::Step>, pb::OnFailure), String>;
@@ -22,7 +22,7 @@ pub type StepParser = fn(&str) -> Result<(Vec<pb::Step>, pb::OnFailure), String>
 ///
 /// # Errors
 /// [`JobError::Fail`] if the text is too long or invalid. `source` names its origin in the message.
-pub(in crate::tasktracker) async fn return_step_text(
+pub(crate) async fn return_step_text(
     context: &JobContext,
     parser: StepParser,
     source: &str,
@@ -42,7 +42,7 @@ pub(in crate::tasktracker) async fn return_step_text(
 }
 
 /// The default [`StepParser`]. It reads a JSON list of steps, or an object with `steps` and `on_failure`.
-pub(in crate::tasktracker) fn parse_json_steps(text: &str) -> Result<(Vec<pb::Step>, pb::OnFailure), String> {
+pub(crate) fn parse_json_steps(text: &str) -> Result<(Vec<pb::Step>, pb::OnFailure), String> {
     let parsed: Result<JsonWorkflow, serde_json::Error> = match text.trim_start().starts_with('[') {
         true => serde_json::from_str(text).map(|steps| JsonWorkflow { steps, on_failure: None }),
         false => serde_json::from_str(text),
@@ -198,8 +198,9 @@ impl JsonGate {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_client::{GateLimits, Step};
+
     use super::*;
-    use crate::client::{GateLimits, Step};
 
     #[test]
     fn step_can_name_and_declare_a_gate() {

@@ -1,9 +1,10 @@
 //! Tests the workflow methods of a job context without a cluster.
 
+use raftsman_domain::Action;
+use raftsman_protocol::Payload;
+
 use super::*;
-use crate::domain::Action;
-use crate::protocol::Payload;
-use crate::tasktracker::testing::{TestJob, Tester};
+use crate::testing::{TestJob, Tester};
 
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Count(u32);

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman::protocol::pb;
-use raftsman::protocol::pb::session_request::Message as Said;
-use raftsman::protocol::pb::session_response::Message as Heard;
+use raftsman::protocol::pb::session_request::Message as ClientMessage;
+use raftsman::protocol::pb::session_response::Message as ServerMessage;
 use reqwest::{Client, Method};
 use serde_json::{Value, json};
 
-use crate::access_control::http;
-use crate::jobs::{RawTracker, message};
 use crate::support::cluster::Cluster;
+use crate::support::http_client::http;
+use crate::support::raw_grpc::{RawTracker, message};
 
 /// Objects by name. `task` is a job and `task/0` is its first run. Other names start with the object's type,
 /// such as `token ci`.
@@ -62,7 +62,8 @@ impl Fixture {
         if !key.is_empty() {
             request = request.header("idempotency-key", key);
         }
-        let text = request.send().await.expect("it responds").text().await.expect("it has a body");
+        let text =
+            request.send().await.expect("the node responds").text().await.expect("the response has a body");
         serde_json::from_str(&text).unwrap_or_else(|error| panic!("{route}: {error}: {text}"))
     }
 
@@ -88,8 +89,12 @@ impl Fixture {
         let result =
             pb::ExecutionResult { execution: push.execution, action: action.into(), ..Default::default() };
         let completed = pb::Completed { results: vec![result], free_slots: 64 };
-        self.tracker.say.send(message(Said::Completed(completed))).await.expect("the stream is open");
-        while !matches!(self.tracker.next().await, Heard::CompletedAck(_)) {}
+        self.tracker
+            .requests
+            .send(message(ClientMessage::Completed(completed)))
+            .await
+            .expect("the stream is open");
+        while !matches!(self.tracker.next().await, ServerMessage::CompletedAck(_)) {}
         push
     }
 
@@ -124,7 +129,8 @@ impl Fixture {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let mut objects = Snapshot::new();
         for job in self.list("/v1/jobs?page_size=1000", "jobs").await {
-            // A periodic job has the state of its live run; whether it still has a schedule is what matters here.
+            // A periodic job has the state of its active run, so only its definition and schedule are
+            // compared.
             let definition = json!([job["spec"], job["suspend_time"], job["next_time"]]);
             objects.insert(text(&job["spec"]["task_id"]), definition);
         }

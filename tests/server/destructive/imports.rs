@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 
+use raftsman_test_kit::wait;
 use serde_json::{Value, json};
 
-use super::commands::{reach, with_bystanders};
+use super::commands::{cli_flags, with_bystanders};
 use super::fixture::changed;
 use crate::support::child_process::Server;
 use crate::support::process_cluster::Processes;
@@ -24,7 +25,8 @@ fn import(cli: &Processes, names: &[&str], flags: &str) -> Value {
     cli.succeed(&format!(
         "import dkron jobs.json --one-node --time-zone UTC -g trade --report report.json {flags}"
     ));
-    serde_json::from_slice(&std::fs::read(cli.path("report.json")).expect("a report")).expect("it is JSON")
+    serde_json::from_slice(&std::fs::read(cli.path("report.json")).expect("a report"))
+        .expect("the JSON is valid")
 }
 
 fn outcomes(report: &Value) -> Vec<&str> {
@@ -32,18 +34,19 @@ fn outcomes(report: &Value) -> Vec<&str> {
 }
 
 /// Cancels the jobs and waits until retention has removed them.
-async fn cancel_and_expire(cli: &mut Processes, tasks: &[&str], reach: &str) {
-    cli.succeed(&format!("cluster limits --set finished_runs_max=1 {reach}"));
+async fn cancel_and_expire(cli: &Processes, tasks: &[&str], cli_flags: &str) {
+    cli.succeed(&format!("cluster limits --set finished_runs_max=1 {cli_flags}"));
     for task in tasks {
-        cli.succeed(&format!("job cancel -g trade --task-id {task} {reach}"));
+        cli.succeed(&format!("job cancel -g trade --task-id {task} {cli_flags}"));
     }
-    // The end of a periodic job is no run, so it is removed only together with a newer run. A deletion starts the cleanup early.
-    for verb in ["cancel", "cancel", "delete"] {
-        cli.succeed(&format!("job submit k -g trade --task-id filler {reach}"));
-        cli.succeed(&format!("job {verb} -g trade --task-id filler {reach}"));
+    // Ending a periodic job creates no run, so the job is removed only together with a newer run. A deletion
+    // starts the cleanup early.
+    for subcommand in ["cancel", "cancel", "delete"] {
+        cli.succeed(&format!("job submit k -g trade --task-id filler {cli_flags}"));
+        cli.succeed(&format!("job {subcommand} -g trade --task-id filler {cli_flags}"));
     }
-    cli.until(|cli| {
-        let get = |task| cli.run(&format!("job get -g trade --task-id {task} {reach}"));
+    wait::until_async("the jobs to expire", async || {
+        let get = |task| cli.run(&format!("job get -g trade --task-id {task} {cli_flags}"));
         tasks.iter().all(|task| get(task).status.code() == Some(3))
     })
     .await;
@@ -53,9 +56,10 @@ async fn cancel_and_expire(cli: &mut Processes, tasks: &[&str], reach: &str) {
 async fn with_tokens(cli: &Processes) -> (Server, [String; 2]) {
     let server = Server::start(&[("RAFTSMAN_AUTH__MODE", "token")]).await;
     let flags = |name: &str, token: &[u8]| {
-        std::fs::write(cli.path(name), token).expect("it is writable");
-        std::fs::set_permissions(cli.path(name), std::fs::Permissions::from_mode(0o600)).expect("it is ours");
-        format!("--addr {} --patience 60s --token-file {name}", server.address)
+        std::fs::write(cli.path(name), token).expect("the file is writable");
+        std::fs::set_permissions(cli.path(name), std::fs::Permissions::from_mode(0o600))
+            .expect("the test owns the file");
+        format!("--addr {} --request-timeout 60s --token-file {name}", server.address)
     };
     let admin = flags("admin", server.token.as_bytes());
     let submitter =
@@ -65,28 +69,28 @@ async fn with_tokens(cli: &Processes) -> (Server, [String; 2]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_import_adds_only_its_own_jobs_and_only_once() {
-    let (scene, cli) = (with_bystanders(1).await, Processes::new());
-    let (reach, before) = (reach(&scene), scene.snapshot().await);
+    let (fixture, cli) = (with_bystanders(1).await, Processes::new());
+    let (cli_flags, before) = (cli_flags(&fixture), fixture.snapshot().await);
     let jobs = ["bystander", "new", "paused"];
-    import(&cli, &jobs, &format!("--dry-run {reach}"));
-    assert_eq!(changed(&before, &scene.snapshot().await), BTreeSet::new());
-    assert_eq!(outcomes(&import(&cli, &jobs, &reach)), ["ALREADY_THERE", "IMPORTED", "IMPORTED"]);
-    let after = scene.snapshot().await;
+    import(&cli, &jobs, &format!("--dry-run {cli_flags}"));
+    assert_eq!(changed(&before, &fixture.snapshot().await), BTreeSet::new());
+    assert_eq!(outcomes(&import(&cli, &jobs, &cli_flags)), ["ALREADY_THERE", "IMPORTED", "IMPORTED"]);
+    let after = fixture.snapshot().await;
     let touched = changed(&before, &after);
     let touched: BTreeSet<&str> = touched.iter().filter_map(|name| name.split('/').next()).collect();
     assert_eq!(touched, ["new", "paused"].into());
-    assert_eq!(outcomes(&import(&cli, &jobs, &reach)), ["ALREADY_THERE"; 3]);
-    assert_eq!(changed(&after, &scene.snapshot().await), BTreeSet::new());
-    scene.cluster.stop().await;
+    assert_eq!(outcomes(&import(&cli, &jobs, &cli_flags)), ["ALREADY_THERE"; 3]);
+    assert_eq!(changed(&after, &fixture.snapshot().await), BTreeSet::new());
+    fixture.cluster.stop().await;
 }
 
 #[tokio::test]
 async fn an_import_does_not_revive_a_cancelled_job_that_retention_removed() {
-    let mut cli = Processes::new();
+    let cli = Processes::new();
     let (_server, callers) = with_tokens(&cli).await;
     let jobs = ["nightly", "paused"];
     assert_eq!(outcomes(&import(&cli, &jobs, &callers[0])), ["IMPORTED"; 2]);
-    cancel_and_expire(&mut cli, &jobs, &callers[0]).await;
+    cancel_and_expire(&cli, &jobs, &callers[0]).await;
     for caller in &callers {
         for options in ["", "--kind other"] {
             let report = import(&cli, &jobs, &format!("{caller} {options}"));
@@ -98,41 +102,44 @@ async fn an_import_does_not_revive_a_cancelled_job_that_retention_removed() {
 
 #[tokio::test]
 async fn an_earlier_deletion_does_not_revive_a_job_that_was_cancelled_later() {
-    let (server, mut cli) = (Server::start(&[]).await, Processes::new());
-    let reach = format!("--addr {} --patience 60s", server.address);
-    import(&cli, &["nightly"], &reach);
-    cli.succeed(&format!("job delete -g trade --task-id nightly {reach}"));
-    assert_eq!(outcomes(&import(&cli, &["nightly"], &reach)), ["IMPORTED"]);
-    cancel_and_expire(&mut cli, &["nightly"], &reach).await;
+    let (server, cli) = (Server::start(&[]).await, Processes::new());
+    let cli_flags = format!("--addr {} --request-timeout 60s", server.address);
+    import(&cli, &["nightly"], &cli_flags);
+    cli.succeed(&format!("job delete -g trade --task-id nightly {cli_flags}"));
+    assert_eq!(outcomes(&import(&cli, &["nightly"], &cli_flags)), ["IMPORTED"]);
+    cancel_and_expire(&cli, &["nightly"], &cli_flags).await;
     for options in ["", "--kind other"] {
-        assert_eq!(outcomes(&import(&cli, &["nightly"], &format!("{reach} {options}"))), ["ALREADY_THERE"]);
+        assert_eq!(
+            outcomes(&import(&cli, &["nightly"], &format!("{cli_flags} {options}"))),
+            ["ALREADY_THERE"]
+        );
     }
 }
 
 #[tokio::test]
 async fn a_dry_run_predicts_the_import() {
-    let (server, mut cli) = (Server::start(&[]).await, Processes::new());
-    let reach = format!("--addr {} --patience 60s", server.address);
+    let (server, cli) = (Server::start(&[]).await, Processes::new());
+    let cli_flags = format!("--addr {} --request-timeout 60s", server.address);
     let jobs = ["live", "paused", "ended", "expired", "moved", "deleted", "new"];
-    import(&cli, &jobs[..6], &reach);
-    cancel_and_expire(&mut cli, &["expired"], &reach).await;
-    cli.succeed(&format!("cluster limits --set finished_runs_max=1000 {reach}"));
+    import(&cli, &jobs[..6], &cli_flags);
+    cancel_and_expire(&cli, &["expired"], &cli_flags).await;
+    cli.succeed(&format!("cluster limits --set finished_runs_max=1000 {cli_flags}"));
     for command in
         ["cancel --task-id ended", "update --task-id moved --move-to other", "delete --task-id deleted"]
     {
-        cli.succeed(&format!("job {command} -g trade {reach}"));
+        cli.succeed(&format!("job {command} -g trade {cli_flags}"));
     }
     let expected = |added| [vec!["ALREADY_THERE"; 5], vec![added; 2]].concat();
-    let predicted = import(&cli, &jobs, &format!("--dry-run {reach}"));
+    let predicted = import(&cli, &jobs, &format!("--dry-run {cli_flags}"));
     assert_eq!(outcomes(&predicted), expected("WOULD_IMPORT"));
     assert_eq!(predicted["cluster_checked"], true);
-    assert_eq!(outcomes(&import(&cli, &jobs, &reach)), expected("IMPORTED"));
+    assert_eq!(outcomes(&import(&cli, &jobs, &cli_flags)), expected("IMPORTED"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dry_run_works_without_a_cluster_and_reports_that() {
     let closed = TcpProxy::new(&Arc::new(tokio::sync::watch::Sender::new(false))).await;
-    let flags = format!("--dry-run --addr {} --patience 200ms", closed.address);
+    let flags = format!("--dry-run --addr {} --request-timeout 200ms", closed.address);
     let report = import(&Processes::new(), &["new"], &flags);
     assert_eq!((outcomes(&report), &report["cluster_checked"]), (vec!["WOULD_IMPORT"], &json!(false)));
 }

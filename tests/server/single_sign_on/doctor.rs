@@ -5,7 +5,7 @@ use axum::routing::get;
 use serde_json::{Value, json};
 
 use super::Setup;
-use crate::token_lifetime::run_cli;
+use crate::support::child_process::run_cli;
 
 /// Returns the failed checks of single sign-on, each with its fix.
 async fn failures(setup: &Setup) -> Vec<String> {
@@ -30,7 +30,7 @@ async fn assert_only_failure(setup: &Setup, expected: &[&str]) {
 /// Starts a cluster whose redirect URL is at `path` on a server that has a console only below `/tools`.
 async fn with_console_at(path: &str) -> Setup {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
-    let origin = format!("http://{}", listener.local_addr().expect("it is bound"));
+    let origin = format!("http://{}", listener.local_addr().expect("the listener is bound"));
     let options =
         json!({ "consoles": [{ "redirect_url": format!("{origin}/tools/sso/callback") }] }).to_string();
     let router = Router::new().route("/tools/sso/options", get(async move || options));

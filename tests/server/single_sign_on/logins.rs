@@ -1,10 +1,11 @@
 //! Tests which logins are accepted, and the access that they give.
 
+use raftsman_test_kit::wait;
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{CONSOLE, Setup, whoami};
-use crate::support::dynamic_client::{DynamicClient, eventually};
+use crate::support::dynamic_client::DynamicClient;
 
 #[track_caller]
 fn assert_rejected(result: Result<DynamicClient, String>, expected: &str) {
@@ -182,7 +183,7 @@ async fn claims_determine_the_name_and_the_access() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn longest_message_fits_in_a_proxy_buffer_and_still_says_whom_to_ask() {
+async fn longest_message_fits_in_a_proxy_buffer_and_still_names_the_contact() {
     let setup = Setup::start(1, &[]).await;
     setup.provider.behaviour().claims = json!({ "groups": vec!["😀".repeat(200); 50] });
     let mut browser = setup.browser(0);
@@ -191,7 +192,7 @@ async fn longest_message_fits_in_a_proxy_buffer_and_still_says_whom_to_ask() {
     assert_eq!((page.status, page.location.as_str()), (303, "../jobs"));
     assert!(page.set_cookies.concat().len() < 2500, "{page:?}");
     assert!(browser.get("/sso/options").await.text.contains("email address. Ask the platform team"));
-    assert!(browser.get("/sso/options").await.text.contains("\"problem\":null"), "it is shown once");
+    assert!(browser.get("/sso/options").await.text.contains("\"problem\":null"), "the problem is shown once");
     setup.cluster.stop().await;
 }
 
@@ -205,7 +206,8 @@ async fn tokens_and_sessions_work_while_the_provider_is_down() {
     );
     assert_eq!(whoami(&setup.admin).await, "first ADMIN");
     setup.provider.behaviour().is_down = false;
-    let person = eventually("logins work again", async || setup.login(Value::Null).await.ok()).await;
+    let person =
+        wait::until_async("logins to work again", async || setup.login(Value::Null).await.ok()).await;
 
     let mut browser = setup.browser(0);
     let wrong_code = browser.authorize("").await.unwrap().replace("code-", "wrong-");

@@ -15,9 +15,10 @@ use reqwest::{RequestBuilder, Url};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use crate::access_control::{closed_with, http_builder};
+use crate::support::auth::cluster_with_auth_and;
 use crate::support::cluster::Cluster;
 use crate::support::dynamic_client::DynamicClient;
+use crate::support::http_client::http_builder;
 use provider::{CLIENT_SECRET, MockProvider};
 
 /// The console's public URL. The tests play its reverse proxy, so nothing connects to it.
@@ -32,9 +33,9 @@ async fn cluster_with(count: usize, settings: &[(&str, &str)]) -> (Cluster, Dyna
     let flags: BTreeMap<String, &str> = flags.chain([("auth.mode".into(), "token")]).collect();
     let flags = flags.into_iter().map(|(key, value)| flag(key, value)).collect();
     let config = load(&ConfigSources { flags, ..Default::default() }).expect("the settings are valid").config;
-    let (cluster, token) = closed_with(count, |options: &mut NodeOptions| {
+    let (cluster, token) = cluster_with_auth_and(count, |options: &mut NodeOptions| {
         options.sso = config.node_options("").sso;
-        options.trusted_proxies = vec!["127.0.0.1".parse().expect("it is an address")];
+        options.trusted_proxies = vec!["127.0.0.1".parse().expect("the address is valid")];
     })
     .await;
     let admin = DynamicClient::new(&cluster, cluster.leader().await, &token);
@@ -53,7 +54,7 @@ impl Setup {
         let redirect_url = format!("{CONSOLE}/sso/callback");
         let provider = MockProvider::start(&redirect_url).await;
         let secret_file = NamedTempFile::new().expect("a temporary file");
-        std::fs::write(&secret_file, format!("\u{feff}{CLIENT_SECRET}\r\n")).expect("it is writable");
+        std::fs::write(&secret_file, format!("\u{feff}{CLIENT_SECRET}\r\n")).expect("the file is writable");
         let own = [
             ("issuer", provider.issuer()),
             ("client_id", "raftsman"),
@@ -126,9 +127,12 @@ impl Browser {
         let cookies: Vec<String> =
             self.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let client = http_builder().redirect(Policy::none()).build().expect("the settings are valid");
-        let request = client.request(method, url.expect("it is a URL")).header("cookie", cookies.join("; "));
-        let response =
-            complete(request.header("x-forwarded-for", &self.address)).send().await.expect("it responds");
+        let request =
+            client.request(method, url.expect("the URL is valid")).header("cookie", cookies.join("; "));
+        let response = complete(request.header("x-forwarded-for", &self.address))
+            .send()
+            .await
+            .expect("the node responds");
         let all = |name| -> Vec<String> {
             response
                 .headers()
@@ -140,12 +144,17 @@ impl Browser {
         let (location, set_cookies, status) =
             (all("location").concat(), all("set-cookie"), response.status().as_u16());
         for cookie in &set_cookies {
-            match cookie.split(';').next().and_then(|pair| pair.split_once('=')).expect("it is a cookie") {
+            match cookie
+                .split(';')
+                .next()
+                .and_then(|pair| pair.split_once('='))
+                .expect("the cookie has a name and a value")
+            {
                 (name, "") => self.cookies.remove(name),
                 (name, value) => self.cookies.insert(name.into(), value.into()),
             };
         }
-        Page { status, location, set_cookies, text: response.text().await.expect("it has a body") }
+        Page { status, location, set_cookies, text: response.text().await.expect("the response has a body") }
     }
 
     /// Goes to the provider, and returns the callback URL to which it redirects.

@@ -15,7 +15,7 @@ use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-/// It has characters that Basic authentication must encode.
+/// The secret has characters that Basic authentication must encode.
 pub(super) const CLIENT_SECRET: &str = "s3cret~+:/";
 const ENCODED_CREDENTIALS: &str = "raftsman:s3cret%7E%2B%3A%2F";
 
@@ -50,7 +50,7 @@ pub(super) struct MockProvider(Arc<Shared>);
 impl MockProvider {
     pub(super) async fn start(redirect_url: &str) -> MockProvider {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
-        let issuer = format!("http://{}", listener.local_addr().expect("it is bound"));
+        let issuer = format!("http://{}", listener.local_addr().expect("the listener is bound"));
         let behaviour = Behaviour {
             published_keys: vec![0],
             redirect_urls: vec![redirect_url.into()],
@@ -143,8 +143,9 @@ async fn serve(State(provider): State<MockProvider>, request: Request) -> Respon
         _ => StatusCode::NOT_FOUND.into_response(),
     };
     let now = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(behaviour.clock_ahead_seconds);
-    let date =
-        jiff::fmt::rfc2822::DateTimePrinter::new().timestamp_to_rfc9110_string(&now).expect("it is a date");
+    let date = jiff::fmt::rfc2822::DateTimePrinter::new()
+        .timestamp_to_rfc9110_string(&now)
+        .expect("the date is valid");
     ([("date", date)], response).into_response()
 }
 
@@ -181,7 +182,7 @@ fn sign(header: &Value, claims: &Value, behaviour: &Behaviour) -> String {
 }
 
 fn patched(mut object: Value, patch: &Value) -> Value {
-    let fields = object.as_object_mut().expect("it is an object");
+    let fields = object.as_object_mut().expect("the value is an object");
     fields.extend(patch.as_object().cloned().unwrap_or_default());
     fields.retain(|_, value| !value.is_null());
     object

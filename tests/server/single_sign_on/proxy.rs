@@ -1,12 +1,13 @@
 //! Tests the identity headers of an authenticating proxy.
 
 use futures_util::future::join_all;
+use raftsman_test_kit::wait;
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{Browser, cluster_with, describe_caller, sessions_of};
 use crate::support::cluster::Cluster;
-use crate::support::dynamic_client::{DynamicClient, TIMEOUT, eventually};
+use crate::support::dynamic_client::DynamicClient;
 
 async fn behind_proxy(count: usize, address: &str) -> (Cluster, DynamicClient) {
     let settings =
@@ -20,7 +21,7 @@ async fn caller(mut browser: Browser, headers: &[(&str, &str)]) -> String {
         headers.iter().fold(get, |get: reqwest::RequestBuilder, (name, value)| get.header(*name, *value))
     };
     let page = browser.send(Method::GET, "/v1/access/caller", add).await;
-    let body: Value = serde_json::from_str(&page.text).expect("it is JSON");
+    let body: Value = serde_json::from_str(&page.text).expect("the JSON is valid");
     body["error"]["message"]
         .as_str()
         .map_or_else(|| describe_caller(&body), |error| format!("{} {error}", page.status))
@@ -82,12 +83,12 @@ async fn proxy_identity_reaches_the_leader_and_revocation_ends_its_streams() {
     let page = browser.send(Method::POST, "/v1/cluster/finish-upgrade", relayed).await;
     assert_eq!(page.status, 200, "{page:?}");
 
-    let tail = crate::access_control::http().get(format!("{}/v1/leadership", browser.node_url));
+    let tail = crate::support::http_client::http().get(format!("{}/v1/leadership", browser.node_url));
     let stream = identify(tail).send().await.unwrap();
     let [first] = sessions_of(&admin).await.try_into().unwrap();
     assert_eq!((&first["name"], &first["method"]), (&json!("ops-user"), &json!("proxy")));
     admin.ok("RevokeToken", json!({ "token_id": first["session_id"] })).await;
-    let rest = tokio::time::timeout(TIMEOUT, stream.text()).await.expect("the stream ends").unwrap();
+    let rest = wait::within("the stream to end", stream.text()).await.unwrap();
     assert!(rest.contains("UNAUTHENTICATED"), "{rest}");
 
     assert_eq!(caller(browser, &[("x-user", "ops-user"), ("x-groups", "admins")]).await, "ops-user ADMIN");
@@ -117,9 +118,8 @@ async fn follower_keeps_one_session_for_each_person_and_serves_them_without_a_qu
     for other in [follower + 1, follower + 2] {
         cluster.nodes[other % 3].shutdown().await;
     }
-    let is_unavailable =
-        async || visit(99).await.starts_with("503 cannot start a login session").then_some(());
-    eventually("a new person gets a retryable error", is_unavailable).await;
+    let is_unavailable = async || visit(99).await.starts_with("503 cannot start a login session");
+    wait::until_async("a retryable error for a new user", is_unavailable).await;
     assert_eq!(visit(0).await, "u0 VIEWER");
     cluster.nodes[follower].shutdown().await;
 }

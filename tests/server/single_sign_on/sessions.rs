@@ -1,24 +1,26 @@
 //! Tests the lifetime of login sessions, and how they appear in lists and records.
 
 use raftsman::protocol::{Reason, RpcError};
+use raftsman_test_kit::wait;
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{Setup, whoami};
-use crate::support::dynamic_client::{DynamicClient, Responses, TIMEOUT, eventually, text};
-use crate::token_lifetime::run_cli;
+use crate::support::child_process::run_cli;
+use crate::support::dynamic_client::{DynamicClient, Responses, text};
 
 /// Reads a stream until it fails.
 pub(super) async fn end_of(mut stream: Responses) -> RpcError {
     let end = async {
         loop {
-            if let Err(error) = stream.next().await.map(|message| message.expect("it does not end normally"))
+            if let Err(error) =
+                stream.next().await.map(|message| message.expect("the stream ends only with an error"))
             {
                 return error;
             }
         }
     };
-    tokio::time::timeout(TIMEOUT, end).await.expect("the stream ends")
+    wait::within("the stream to end", end).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -104,16 +106,16 @@ fn stored_sessions(setup: &Setup) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_session_ends_its_streams_and_a_later_login_deletes_it() {
-    let setup = Setup::start(1, &[("session_lifetime", "1s")]).await;
+    let setup = Setup::start(1, &[("session_lifetime", "3s")]).await;
     let open = async || {
         let person = setup.login(Value::Null).await.unwrap();
         Some((person.open("Subscribe", json!({})).await.ok()?, person))
     };
-    let (stream, person) = eventually("a stream opens before its session expires", open).await;
+    let (stream, person) = wait::until_async("a stream to open before its session expires", open).await;
     assert!(end_of(stream).await.message.contains("has expired; log in again"));
     assert!(person.is_rejected().await && setup.sessions().await.is_empty());
     setup.login(Value::Null).await.unwrap();
-    eventually("it is deleted", async || (stored_sessions(&setup) <= 1).then_some(())).await;
+    wait::until_async("the expired session to be deleted", async || stored_sessions(&setup) <= 1).await;
     assert_eq!(setup.admin.ok("ListAudit", json!({ "what": "auth logout" })).await["records"].get(0), None);
     setup.cluster.stop().await;
 }
@@ -126,7 +128,7 @@ async fn one_persons_sessions_are_bounded_listed_apart_from_tokens_and_ended_tog
     for _ in 0..22 {
         own.push(setup.login(Value::Null).await.unwrap());
     }
-    eventually("the surplus is deleted", async || (stored_sessions(&setup) == 21).then_some(())).await;
+    wait::until_async("the surplus sessions to be deleted", async || stored_sessions(&setup) == 21).await;
     assert!(own[0].is_rejected().await && !own[21].is_rejected().await);
     own[21].ok("CreateToken", json!({ "name": "deploy", "role": "VIEWER" })).await;
 

@@ -1,37 +1,19 @@
 //! Runs the binary as a child process, for tests that measure its memory, set its environment or send it
 //! signals.
 
-use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
+use raftsman_test_kit::{Process, Signal, process, wait};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::http_api::post;
+use crate::support::dynamic_client::DynamicClient;
+use crate::support::raw_http::post;
 
-/// The binary, without the settings in this test's environment.
+/// Returns a command for the binary that inherits no settings from the test's environment.
 pub(crate) fn raftsman() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raftsman"));
-    for (name, _) in std::env::vars_os() {
-        if ["RAFTSMAN_", "OTEL_", "SSL_CERT_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix))
-        {
-            command.env_remove(name);
-        }
-    }
-    command.stdin(Stdio::null());
-    command
-}
-
-/// A child process that is killed when the test ends.
-pub(crate) struct Process(pub(crate) Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _killed = self.0.kill();
-        let _reaped = self.0.wait();
-    }
+    process::isolated_command(env!("CARGO_BIN_EXE_raftsman"))
 }
 
 /// An initialised cluster of one JobTracker.
@@ -46,9 +28,9 @@ pub(crate) struct Server {
 impl Server {
     pub(crate) async fn start(environment: &[(&str, &str)]) -> Server {
         let server = Server::without_cluster(environment);
-        let made = post(server.address, "/v1/cluster/init", &json!({})).await;
-        assert_eq!(made.status, 200, "{}", made.body);
-        Server { token: made.json()["token"].as_str().unwrap_or_default().to_owned(), ..server }
+        let created = post(server.address, "/v1/cluster/init", &json!({})).await;
+        assert_eq!(created.status, 200, "{}", created.body);
+        Server { token: created.json()["token"].as_str().unwrap_or_default().to_owned(), ..server }
     }
 
     /// Starts a JobTracker that waits for `cluster init`.
@@ -57,12 +39,8 @@ impl Server {
         let mut command = raftsman();
         command.args(["jobtracker", "--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]);
         command.args(["--set", "limits.disk_free_min_percent=0", "--data-dir"]).arg(data.path());
-        command.envs(environment.iter().copied()).stderr(Stdio::piped());
-        let mut process = Process(command.spawn().expect("the binary is built"));
-        let mut log =
-            BufReader::new(process.0.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
-        let started = log.find(|line| line.contains(" started ")).expect("it starts");
-        std::thread::spawn(move || log.for_each(drop));
+        let mut process = Process::spawn("the JobTracker", command.envs(environment.iter().copied()));
+        let started = process.wait_for_line(" started ");
         let address = started.split(' ').find_map(|word| word.strip_prefix("client=")?.parse().ok());
         let address = address.unwrap_or_else(|| panic!("no address in {started}"));
         Server { process, address, token: String::new(), _data: data }
@@ -70,21 +48,23 @@ impl Server {
 
     /// The highest resident set size so far, in bytes.
     pub(crate) fn peak_memory(&self) -> usize {
-        let status =
-            std::fs::read_to_string(format!("/proc/{}/status", self.process.0.id())).expect("it runs");
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.id()))
+            .expect("the process is running");
         let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
         peak.expect("Linux reports it").trim().parse::<usize>().expect("a number") << 10
     }
 
     /// Sends SIGTERM and waits for a clean exit.
     pub(crate) async fn terminate(mut self) {
-        let pid = rustix::process::Pid::from_child(&self.process.0);
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it runs");
-        let exited = tokio::task::spawn_blocking(move || {
-            let status = self.process.0.wait();
-            drop(self);
-            status
-        });
-        assert!(exited.await.expect("no panic").expect("it exits").success());
+        self.process.signal(Signal::TERM);
+        assert!(self.process.wait_async().await.success());
     }
+}
+
+/// Runs a command with the address and the token of `api`, without blocking the runtime.
+pub(crate) async fn run_cli(api: &DynamicClient, arguments: &[&str]) -> Output {
+    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_raftsman"));
+    command.args(arguments).env_clear().env("RAFTSMAN_ADDR", &api.address).env("RAFTSMAN_TOKEN", &api.token);
+    let output = command.stdin(Stdio::null()).kill_on_drop(true).output();
+    wait::within(&format!("{arguments:?} to exit"), output).await.expect("the binary is built")
 }

@@ -1,13 +1,17 @@
 //! Starts a cluster of real nodes in temporary directories.
 
-use std::time::Duration;
+use std::path::Path;
 
 use raftsman::api;
+use raftsman::domain::{Clock, Millis, SystemClock};
+use raftsman::jobtracker::backup::{self, MissedPolicy, SnapshotSummary};
 use raftsman::jobtracker::{JobTracker, NodeOptions};
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::protocol::pb::job_service_client::JobServiceClient;
+use raftsman::raft::RaftConfig;
 use raftsman::storage::{DataDir, DataDirError};
+use raftsman_test_kit::wait;
 use tempfile::TempDir;
 use tonic::transport::Channel;
 
@@ -17,105 +21,106 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// So many nodes, made one cluster, with a leader.
+    /// Starts `count` nodes and initialises them as one cluster.
     pub(crate) async fn of(count: usize) -> Cluster {
-        let cluster = Cluster::unmade(count).await;
+        let cluster = Cluster::uninitialised(count).await;
         assert!(!cluster.init().await.already);
         cluster
     }
 
-    /// The same, at the level at which JobTrackers of the first release can belong to it.
-    pub(crate) async fn as_released_first(count: usize) -> Cluster {
-        let cluster = Cluster::unmade(count).await;
-        let wanted = pb::InitRequest { feature_level: 1, ..cluster.all() };
-        assert!(!cluster.make_at(0, wanted).await.already);
+    /// Starts a cluster at feature level 1, which JobTrackers of the first release can join.
+    pub(crate) async fn at_first_feature_level(count: usize) -> Cluster {
+        let cluster = Cluster::uninitialised(count).await;
+        let request = pb::InitRequest { feature_level: 1, ..cluster.init_request() };
+        assert!(!cluster.send_init(0, request).await.already);
         cluster
     }
 
-    /// So many nodes with other options, made one cluster.
+    /// Starts a cluster whose nodes have the options that `change` sets.
     pub(crate) async fn with(count: usize, change: impl Fn(&mut NodeOptions)) -> Cluster {
         let tune = |_, mut options| {
             change(&mut options);
             options
         };
-        let cluster = Cluster::unmade_with(count, tune).await;
+        let cluster = Cluster::uninitialised_with(count, tune).await;
         assert!(!cluster.init().await.already);
         cluster
     }
 
-    /// So many nodes that are no cluster yet.
-    pub(crate) async fn unmade(count: usize) -> Cluster {
-        Cluster::unmade_with(count, |_, options| options).await
+    /// Starts `count` nodes without initialising a cluster.
+    pub(crate) async fn uninitialised(count: usize) -> Cluster {
+        Cluster::uninitialised_with(count, |_, options| options).await
     }
 
-    /// The same with other options; nodes count from 0.
-    pub(crate) async fn unmade_with(
+    /// Starts uninitialised nodes. `tune` receives the zero-based index and the options of each node.
+    pub(crate) async fn uninitialised_with(
         count: usize,
         tune: impl Fn(usize, NodeOptions) -> NodeOptions,
     ) -> Cluster {
         let mut cluster = Cluster { nodes: Vec::new(), _dirs: Vec::new() };
         for n in 1..=count {
             let dir = tempfile::tempdir().expect("a temporary directory");
-            let options = tune(n - 1, NodeOptions::on_loopback(format!("n{n}"), dir.path()));
+            let options = tune(n - 1, test_options(&format!("n{n}"), dir.path()));
             cluster.start(options, dir).await;
         }
         cluster
     }
 
-    /// One node on what a directory has.
+    /// Starts one node on an existing data directory.
     pub(crate) async fn on(dir: TempDir, name: &str) -> Cluster {
         let mut cluster = Cluster { nodes: Vec::new(), _dirs: Vec::new() };
-        cluster.start(NodeOptions::on_loopback(name, dir.path()), dir).await;
+        // A single node cannot lose an election to another, and the default timers elect it sooner.
+        let options = NodeOptions { raft: RaftConfig::default(), ..test_options(name, dir.path()) };
+        cluster.start(options, dir).await;
         cluster
     }
 
     async fn start(&mut self, options: NodeOptions, dir: TempDir) {
-        let (node, port) = JobTracker::start(options).await.expect("it starts");
+        let (node, port) = JobTracker::start(options).await.expect("the node starts");
         tokio::spawn(api::serve(node.clone(), port));
         self.nodes.push(node);
         self._dirs.push(dir);
     }
 
-    /// Stops all of them, and gives their directories once nobody uses these.
-    pub(crate) async fn leave(mut self) -> Vec<TempDir> {
+    /// Stops all nodes, and returns their data directories once these are unlocked.
+    pub(crate) async fn stop_and_keep_dirs(mut self) -> Vec<TempDir> {
         for node in self.nodes.drain(..) {
-            node.shutdown().await;
+            wait::within("the shutdown", node.shutdown()).await;
         }
-        let let_go = async {
-            for dir in &self._dirs {
-                while let Err(DataDirError::Locked(_)) = DataDir::open_existing(dir.path()) {
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                }
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(60), let_go).await.expect("all of a node ends");
+        for dir in &self._dirs {
+            wait_until_unlocked(dir.path()).await;
+        }
         std::mem::take(&mut self._dirs)
     }
 
-    /// Makes them one cluster.
+    /// Initialises the cluster through the first node.
     pub(crate) async fn init(&self) -> pb::InitResponse {
         self.init_at(0).await
     }
 
-    /// The same, asked of another node.
+    /// Initialises the cluster through the given node.
     pub(crate) async fn init_at(&self, node: usize) -> pb::InitResponse {
-        self.make_at(node, self.all()).await
+        self.send_init(node, self.init_request()).await
     }
 
-    /// Asks for one cluster of all of them.
-    pub(crate) fn all(&self) -> pb::InitRequest {
+    /// Returns the request that creates a cluster of all nodes.
+    pub(crate) fn init_request(&self) -> pb::InitRequest {
         let addresses = self.nodes.iter().map(|node| node.peer_addr().to_string()).collect();
         pb::InitRequest { addresses, ..Default::default() }
     }
 
-    async fn make_at(&self, node: usize, wanted: pb::InitRequest) -> pb::InitResponse {
+    async fn send_init(&self, node: usize, request: pb::InitRequest) -> pb::InitResponse {
         let mut client = ClusterServiceClient::new(self.channel(node).await);
-        client.init(wanted).await.expect("it is made").into_inner()
+        client.init(request).await.expect("the cluster is created").into_inner()
     }
 
     pub(crate) async fn channel(&self, node: usize) -> Channel {
         let address = format!("http://{}", self.nodes[node].client_addr());
-        Channel::from_shared(address).expect("an address").connect().await.expect("it listens")
+        Channel::from_shared(address)
+            .expect("an address")
+            .connect()
+            .await
+            .expect("the node accepts connections")
     }
 
     pub(crate) async fn jobs(&self, node: usize) -> JobServiceClient<Channel> {
@@ -126,22 +131,47 @@ impl Cluster {
         self.leader_among(&vec![true; self.nodes.len()]).await
     }
 
-    /// The leader, if it is one of those.
-    pub(crate) async fn leader_among(&self, those: &[bool]) -> usize {
-        let any = those.iter().position(|is| *is).expect("somebody may lead");
-        loop {
-            let leads = |n: &usize| those[*n] && self.nodes[*n].leader().is_some();
-            if let Some(leader) = (0..self.nodes.len()).find(leads) {
-                return leader;
-            }
-            let mut leadership = self.nodes[any].leadership();
-            let _ = tokio::time::timeout(Duration::from_millis(20), leadership.changed()).await;
-        }
+    /// Waits until one of the nodes that are marked in `candidates` is the leader, and returns its index.
+    pub(crate) async fn leader_among(&self, candidates: &[bool]) -> usize {
+        let leads = |n: &usize| candidates[*n] && self.nodes[*n].leader().is_some();
+        wait::until_async("a leader", async || (0..self.nodes.len()).find(leads)).await
     }
 
     pub(crate) async fn stop(self) {
         for node in &self.nodes {
-            node.shutdown().await;
+            wait::within("the shutdown", node.shutdown()).await;
         }
     }
+}
+
+/// Returns options under which a busy machine causes no election or reclaim, and a full disk rejects no job.
+fn test_options(name: &str, dir: &Path) -> NodeOptions {
+    let mut options = NodeOptions::on_loopback(name, dir);
+    options.raft.election_timeout_min = Millis::from_secs(2);
+    options.raft.election_timeout_max = Millis::from_secs(3);
+    options.sessions.stop_working_after = wait::TIMEOUT;
+    options.sessions.reclaim_after = 2 * wait::TIMEOUT;
+    options.disk_free_min_percent = 0;
+    options
+}
+
+/// Waits until the tasks of a stopped node have released its data directory.
+pub(crate) async fn wait_until_unlocked(dir: &Path) {
+    let is_unlocked = async || !matches!(DataDir::open_existing(dir), Err(DataDirError::Locked(_)));
+    wait::until_async("the data directory to be unlocked", is_unlocked).await;
+}
+
+/// Restores a snapshot into a new cluster of one node, and checks that a second restore there is rejected.
+pub(crate) async fn restore(file: &Path, summary: &SnapshotSummary, missed: MissedPolicy) -> Cluster {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let options = NodeOptions::on_loopback("r1", dir.path());
+    let restored = backup::restore(file, summary, &options, (SystemClock.wall(), missed)).await;
+    let restored = restored.expect("the snapshot is restored");
+    assert_ne!(restored.cluster_id, summary.head.cluster_id);
+    let again = backup::restore(file, summary, &options, (SystemClock.wall(), missed)).await;
+    let rejected = again.expect_err("the directory is in use").to_string();
+    assert!(rejected.contains("is already a JobTracker data directory"), "{rejected}");
+    let cluster = Cluster::on(dir, "r1").await;
+    cluster.leader().await;
+    cluster
 }

@@ -9,15 +9,13 @@ use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
 use raftsman::jobtracker::NodeOptions;
 use raftsman::protocol::json::{self, PROTOCOL};
 use raftsman::protocol::{Reason, RpcError};
+use raftsman_test_kit::wait;
 use serde_json::{Value, json};
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Request, Status, Streaming};
 
 use crate::support::cluster::Cluster;
-
-/// Long enough for a busy machine, and shorter than any wait that a test asks a JobTracker for.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Makes polls and silent sessions last longer than a test.
 pub(crate) fn long_sessions(options: &mut NodeOptions) {
@@ -32,19 +30,6 @@ pub(crate) fn all_calls() -> Vec<MethodDescriptor> {
     services.flat_map(|service| service.methods().collect::<Vec<_>>()).collect()
 }
 
-/// Waits until `probe` finds something.
-pub(crate) async fn eventually<T>(what: &str, probe: impl AsyncFn() -> Option<T>) -> T {
-    let found = tokio::time::timeout(TIMEOUT, async {
-        loop {
-            match probe().await {
-                Some(found) => return found,
-                None => tokio::time::sleep(Duration::from_millis(20)).await,
-            }
-        }
-    });
-    found.await.unwrap_or_else(|_| panic!("timed out waiting until {what}"))
-}
-
 /// A connection to one node, with a token.
 #[derive(Clone)]
 pub(crate) struct DynamicClient {
@@ -54,10 +39,10 @@ pub(crate) struct DynamicClient {
 }
 
 impl DynamicClient {
-    /// Its receive window is small, so that a stream that is not read stalls early.
+    /// Connects with a small receive window, so that a stream that is not read stalls early.
     pub(crate) fn new(cluster: &Cluster, node: usize, token: &str) -> DynamicClient {
         let address = format!("http://{}", cluster.nodes[node].client_addr());
-        let endpoint = Channel::from_shared(address.clone()).expect("it is an address");
+        let endpoint = Channel::from_shared(address.clone()).expect("the address is valid");
         DynamicClient {
             channel: endpoint.initial_stream_window_size(65_535).connect_lazy(),
             address,
@@ -77,34 +62,35 @@ impl DynamicClient {
     }
 
     pub(crate) async fn is_rejected(&self) -> bool {
-        self.call("GetCaller", json!({})).await.is_err_and(|fault| fault.reason == Reason::Unauthenticated)
+        self.call("GetCaller", json!({})).await.is_err_and(|error| error.reason == Reason::Unauthenticated)
     }
 
     /// Sends one message. The request side of a bidirectional call stays open.
     pub(crate) async fn open(&self, name: &str, request: Value) -> Result<Responses, RpcError> {
         let call = all_calls().into_iter().find(|call| call.name() == name).expect("the call exists");
         let mut message = DynamicMessage::new(call.input());
-        let raw = serde_json::value::to_raw_value(&request).expect("it is JSON");
-        json::read(&mut message, &raw).unwrap_or_else(|wrong| panic!("{name} {request}: {wrong:?}"));
+        let raw = serde_json::value::to_raw_value(&request).expect("the JSON is valid");
+        json::read(&mut message, &raw).unwrap_or_else(|error| panic!("{name} {request}: {error:?}"));
         let rest = stream::pending().take(usize::from(call.is_client_streaming()));
         let mut request = Request::new(stream::iter([message]).chain(rest));
-        let bearer = format!("Bearer {}", self.token).parse().expect("it is ASCII");
+        let bearer = format!("Bearer {}", self.token).parse().expect("the header is ASCII");
         request.metadata_mut().insert("authorization", bearer);
-        let path = format!("/{}/{name}", call.parent_service().full_name()).parse().expect("it is a path");
+        let path =
+            format!("/{}/{name}", call.parent_service().full_name()).parse().expect("the path is valid");
         let mut grpc = tonic::client::Grpc::new(self.channel.clone());
         grpc.ready().await.expect("the node listens");
         Ok(Responses(grpc.streaming(request, path, DynamicCodec(call.output())).await?.into_inner()))
     }
 
-    /// The first response.
+    /// Makes a call and returns its first response.
     pub(crate) async fn call(&self, name: &str, request: Value) -> Result<Value, RpcError> {
         let first = async { self.open(name, request).await?.next().await };
-        let first = tokio::time::timeout(TIMEOUT, first).await.unwrap_or_else(|_| panic!("{name} hangs"));
+        let first = wait::within(&format!("the response to {name}"), first).await;
         Ok(first?.expect("a call has a response"))
     }
 
     pub(crate) async fn ok(&self, name: &str, request: Value) -> Value {
-        self.call(name, request.clone()).await.unwrap_or_else(|fault| panic!("{name} {request}: {fault}"))
+        self.call(name, request.clone()).await.unwrap_or_else(|error| panic!("{name} {request}: {error}"))
     }
 
     /// Returns the job's id.
@@ -121,8 +107,8 @@ pub(crate) struct Responses(Streaming<DynamicMessage>);
 
 impl Responses {
     pub(crate) async fn next(&mut self) -> Result<Option<Value>, RpcError> {
-        let message = self.0.message().await?;
-        Ok(message.map(|message| serde_json::to_value(json::write(&message)).expect("it is JSON")))
+        let message = wait::within("the next message of a stream", self.0.message()).await?;
+        Ok(message.map(|message| serde_json::to_value(json::write(&message)).expect("the JSON is valid")))
     }
 }
 

@@ -2,20 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
-use std::time::Duration;
+use std::process::{Command, Output, Stdio};
 
+use raftsman_test_kit::{Process, ports, process, wait};
 use serde_json::Value;
 use tempfile::TempDir;
-
-/// Far longer than any wait takes on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Processes with a common working directory. They are killed when this is dropped.
 pub(crate) struct Processes {
     home: TempDir,
-    running: BTreeMap<String, Child>,
+    running: BTreeMap<String, Process>,
 }
 
 /// A JobTracker's name, addresses and additional flags.
@@ -28,9 +24,9 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// On free ports of a loopback address.
+    /// Reserves a node's ports on a loopback address.
     pub(crate) fn on(name: &str, ip: &str) -> Node {
-        let [client, peer] = [(); 2].map(|()| crate::ports::reserve(ip).to_string());
+        let [client, peer] = [(); 2].map(|()| ports::reserve(ip).to_string());
         Node { name: name.into(), client, peer, flags: String::new() }
     }
 
@@ -50,75 +46,58 @@ impl Processes {
     }
 
     pub(crate) async fn start(&mut self, node: &Node) {
-        let log = std::fs::File::create(self.path(&format!("{}.log", node.name))).expect("a log file");
         let mut command = self.command(&format!("jobtracker {}", node.settings()));
-        let process = command.stdout(Stdio::null()).stderr(log).spawn().expect("the binary is built");
-        self.running.insert(node.name.clone(), process);
-        self.until(|this| this.log(node).contains(" started ") || this.has_exited(node)).await;
+        self.running.insert(node.name.clone(), Process::spawn(&node.name, &mut command));
+        wait::until_async("the node to start or exit", async || {
+            self.log(node).contains(" started ") || self.has_exited(node)
+        })
+        .await;
     }
 
     pub(crate) fn kill(&mut self, node: &Node) {
-        let mut process = self.running.remove(&node.name).expect("it was started");
-        process.kill().expect("it is our child");
-        process.wait().expect("it ends");
+        self.running.get_mut(&node.name).expect("the node was started").kill();
     }
 
     pub(crate) fn has_exited(&mut self, node: &Node) -> bool {
-        let process = self.running.get_mut(&node.name).expect("it was started");
-        process.try_wait().expect("it is our child").is_some()
+        let process = self.running.get_mut(&node.name).expect("the node was started");
+        process.exit_status().is_some()
     }
 
     pub(crate) fn log(&self, node: &Node) -> String {
-        std::fs::read_to_string(self.path(&format!("{}.log", node.name))).unwrap_or_default()
+        self.running[&node.name].log().text()
     }
 
-    pub(crate) fn run(&self, words: &str) -> Output {
-        self.command(words).output().expect("the binary is built")
+    pub(crate) fn run(&self, arguments: &str) -> Output {
+        process::output(&mut self.command(arguments))
     }
 
     /// Runs a command that must succeed, and returns its stderr.
-    pub(crate) fn succeed(&self, words: &str) -> String {
-        let output = self.run(words);
+    pub(crate) fn succeed(&self, arguments: &str) -> String {
+        let output = self.run(arguments);
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{words}: {stderr}");
+        assert!(output.status.success(), "{arguments}: {stderr}");
         stderr
     }
 
     /// Runs a command that must fail, and returns its stderr.
-    pub(crate) fn fail(&self, words: &str) -> String {
-        let output = self.run(words);
-        assert!(!output.status.success(), "{words} succeeded");
+    pub(crate) fn fail(&self, arguments: &str) -> String {
+        let output = self.run(arguments);
+        assert!(!output.status.success(), "{arguments} succeeded");
         String::from_utf8_lossy(&output.stderr).into_owned()
     }
 
     /// The rows that a command prints as JSON, whatever its exit code.
-    pub(crate) fn rows(&self, words: &str) -> Vec<Value> {
-        serde_json::from_slice(&self.run(&format!("{words} -o json")).stdout).unwrap_or_default()
+    pub(crate) fn rows(&self, arguments: &str) -> Vec<Value> {
+        serde_json::from_slice(&self.run(&format!("{arguments} -o json")).stdout).unwrap_or_default()
     }
 
-    pub(crate) async fn until(&mut self, mut condition: impl FnMut(&mut Processes) -> bool) {
-        let deadline = tokio::time::Instant::now() + TIMEOUT;
-        while !condition(self) {
-            let log = |name| std::fs::read_to_string(self.path(&format!("{name}.log"))).unwrap_or_default();
-            let logs = || self.running.keys().map(log).collect::<String>();
-            assert!(tokio::time::Instant::now() < deadline, "the condition never held:\n{}", logs());
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    fn command(&self, words: &str) -> Command {
+    fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raftsman"));
-        command.env_clear().args(words.split_whitespace()).current_dir(self.home.path()).stdin(Stdio::null());
         command
-    }
-}
-
-impl Drop for Processes {
-    fn drop(&mut self) {
-        for process in self.running.values_mut() {
-            // It may have exited by itself.
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+            .env_clear()
+            .args(arguments.split_whitespace())
+            .current_dir(self.home.path())
+            .stdin(Stdio::null());
+        command
     }
 }

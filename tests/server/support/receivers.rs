@@ -4,25 +4,24 @@ use std::sync::{Arc, Mutex};
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, StatusCode};
+use raftsman_test_kit::wait;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::dynamic_client::eventually;
-
 /// The credential in the URL of every HTTP receiver.
 pub(crate) const URL_TOKEN: &str = "t0ken-in-the-path";
 
-/// The messages that a receiver has got, in order.
+/// The messages that have arrived at a receiver, in order.
 #[derive(Clone)]
 pub(crate) struct Inbox<T>(Arc<Mutex<Vec<T>>>);
 
 impl<T: Clone> Inbox<T> {
-    fn new() -> Inbox<T> {
+    pub(crate) fn new() -> Inbox<T> {
         Inbox(Arc::default())
     }
 
-    fn add(&self, message: T) {
+    pub(crate) fn add(&self, message: T) {
         self.0.lock().expect("the lock is not poisoned").push(message);
     }
 
@@ -30,12 +29,12 @@ impl<T: Clone> Inbox<T> {
         self.0.lock().expect("the lock is not poisoned").clone()
     }
 
-    pub(crate) async fn wait_for(&self, what: &str, is_wanted: impl Fn(&T) -> bool) -> T {
-        eventually(what, async || self.all().into_iter().find(&is_wanted)).await
+    pub(crate) async fn wait_for(&self, description: &str, is_wanted: impl Fn(&T) -> bool) -> T {
+        wait::until_async(description, async || self.all().into_iter().find(&is_wanted)).await
     }
 }
 
-/// A request that an HTTP receiver has got.
+/// A request that has arrived at an HTTP receiver.
 #[derive(Clone, Debug)]
 pub(crate) struct Post {
     pub(crate) body: Value,
@@ -102,7 +101,7 @@ async fn smtp_session(socket: TcpStream, inbox: Inbox<Vec<String>>) -> std::io::
 }
 
 /// Starts an SMTP server without STARTTLS that accepts only the user `ann` with the password `right`. Returns its
-/// port and the commands that it has got.
+/// port and the commands that it receives.
 pub(crate) async fn smtp_server_with_login() -> (u16, Inbox<String>) {
     let inbox = Inbox::new();
     let received = inbox.clone();

@@ -10,45 +10,45 @@ use tokio::sync::watch;
 /// A TCP proxy that forwards connections to one JobTracker while it is open.
 pub(crate) struct TcpProxy {
     pub(crate) address: SocketAddr,
-    leads_to: watch::Sender<Option<SocketAddr>>,
+    upstream: watch::Sender<Option<SocketAddr>>,
     open: Arc<watch::Sender<bool>>,
 }
 
 impl TcpProxy {
     pub(crate) async fn new(open: &Arc<watch::Sender<bool>>) -> TcpProxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
-        let address = listener.local_addr().expect("it is bound");
-        let leads_to = watch::Sender::new(None);
-        tokio::spawn(stand(listener, leads_to.subscribe(), open.subscribe()));
-        TcpProxy { address, leads_to, open: Arc::clone(open) }
+        let address = listener.local_addr().expect("the listener is bound");
+        let upstream = watch::Sender::new(None);
+        tokio::spawn(accept_connections(listener, upstream.subscribe(), open.subscribe()));
+        TcpProxy { address, upstream, open: Arc::clone(open) }
     }
 
-    pub(crate) fn lead_to(&self, jobtracker: SocketAddr) {
-        self.leads_to.send_replace(Some(jobtracker));
+    pub(crate) fn forward_to(&self, jobtracker: SocketAddr) {
+        self.upstream.send_replace(Some(jobtracker));
         self.open.send_replace(true);
     }
 }
 
-async fn stand(
+async fn accept_connections(
     listener: TcpListener,
-    leads_to: watch::Receiver<Option<SocketAddr>>,
+    upstream: watch::Receiver<Option<SocketAddr>>,
     open: watch::Receiver<bool>,
 ) {
     loop {
-        let Ok((outside, _)) = listener.accept().await else { return };
-        // What comes while it is closed is turned away.
-        let jobtracker = leads_to.borrow().filter(|_| *open.borrow());
+        let Ok((client, _)) = listener.accept().await else { return };
+        // A connection that arrives while the proxy is closed is dropped.
+        let jobtracker = upstream.borrow().filter(|_| *open.borrow());
         if let Some(jobtracker) = jobtracker {
-            tokio::spawn(pass(outside, jobtracker, open.clone()));
+            tokio::spawn(forward(client, jobtracker, open.clone()));
         }
     }
 }
 
-async fn pass(mut outside: TcpStream, jobtracker: SocketAddr, mut open: watch::Receiver<bool>) {
-    let Ok(mut inside) = TcpStream::connect(jobtracker).await else { return };
+async fn forward(mut client: TcpStream, jobtracker: SocketAddr, mut open: watch::Receiver<bool>) {
+    let Ok(mut server) = TcpStream::connect(jobtracker).await else { return };
     tokio::select! {
-        // Either side may have gone; the other hears of it.
-        _ = tokio::io::copy_bidirectional(&mut outside, &mut inside) => {}
+        // When either side disconnects, the other connection is closed too.
+        _ = tokio::io::copy_bidirectional(&mut client, &mut server) => {}
         _ = open.wait_for(|open| !open) => {}
     }
 }

@@ -4,12 +4,12 @@ use raftsman::protocol::Reason;
 use raftsman::state_machine::schema::level;
 use serde_json::{Value, json};
 
-use crate::access_control::{closed, closed_at_level};
+use crate::support::auth::{cluster_with_auth, cluster_with_auth_at_level};
 use crate::support::dynamic_client::DynamicClient;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_graphs_and_steps_outside_the_scope_create_nothing() {
-    let (cluster, token) = closed(1).await;
+    let (cluster, token) = cluster_with_auth(1).await;
     let admin = DynamicClient::new(&cluster, 0, &token);
     let after = |name: &str, other: &str| json!({ "name": name, "kind": "own", "after": [other] });
     let too_many: Vec<Value> = (0..257).map(|number| step(&format!("s{number}"))).collect();
@@ -44,7 +44,7 @@ async fn invalid_graphs_and_steps_outside_the_scope_create_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workflow_is_rejected_until_the_upgrade_is_finished() {
-    let (cluster, token) = closed_at_level(1, level::WORKFLOWS - 1, |_| {}).await;
+    let (cluster, token) = cluster_with_auth_at_level(1, level::WORKFLOWS - 1, |_| {}).await;
     let admin = DynamicClient::new(&cluster, 0, &token);
     assert_rejected(&admin, json!([step("a")]), Reason::NodeBehind, "finish-upgrade").await;
     assert_eq!(job_count(&admin).await, 0);

@@ -9,8 +9,8 @@ use crate::checker::values::Id;
 /// An operation and its result, which is `None` if no response arrived.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Op {
-    Submit { periodic: bool, replaces: bool, answer: Option<SubmitResult> },
-    Cancel { answer: Option<CancelResult> },
+    Submit { periodic: bool, replaces: bool, result: Option<SubmitResult> },
+    Cancel { result: Option<CancelResult> },
     Get { seen: Option<ObservedState> },
 }
 
@@ -27,28 +27,28 @@ pub(super) enum ObservedState {
 impl Op {
     /// Returns `None` for operations that this rule does not check.
     pub(super) fn of(operation: &Operation, i: usize) -> Option<Op> {
-        match (operation.f.as_str(), &operation.answer) {
+        match (operation.f.as_str(), &operation.result) {
             // A rejected operation has no effect.
             (_, OperationResult::Refused(_)) => None,
-            ("submit" | "submit_batch", answer) => {
-                let answer = match answer {
-                    OperationResult::Submitted(answers) => Some(answers.get(i)?.clone()),
+            ("submit" | "submit_batch", result) => {
+                let result = match result {
+                    OperationResult::Submitted(results) => Some(results.get(i)?.clone()),
                     _ => None,
                 };
                 let spec = operation.specs().ok().and_then(|specs| specs.into_iter().nth(i));
                 let job_type = spec.as_ref().map(|spec| spec.job_type);
                 let periodic = matches!(job_type, Some(JobType::Cron | JobType::Repeat));
                 let replaces = spec.is_some_and(|spec| spec.on_conflict == OnConflict::Replace);
-                Some(Op::Submit { periodic, replaces, answer })
+                Some(Op::Submit { periodic, replaces, result })
             }
-            ("cancel", OperationResult::Cancelled(answer)) => {
-                Some(Op::Cancel { answer: Some(answer.clone()) })
+            ("cancel", OperationResult::Cancelled(result)) => {
+                Some(Op::Cancel { result: Some(result.clone()) })
             }
-            ("cancel", _) => Some(Op::Cancel { answer: None }),
+            ("cancel", _) => Some(Op::Cancel { result: None }),
             ("get", OperationResult::Got(None)) => Some(Op::Get { seen: Some(ObservedState::Nothing) }),
             ("get", OperationResult::Got(Some(job))) => {
-                let seen = match (job.fate(), job.word().as_str()) {
-                    (Some(fate), _) => ObservedState::Ended(job.id, fate),
+                let seen = match (job.final_state(), job.name().as_str()) {
+                    (Some(final_state), _) => ObservedState::Ended(job.id, final_state),
                     (None, "executing") => ObservedState::Executing(job.id),
                     (None, "waiting" | "ready") => ObservedState::NotExecuting(job.id),
                     (None, _) => return None,
@@ -68,7 +68,7 @@ pub(super) enum JobLifecycle {
     /// The id is `None` if the submit got no response and no client has seen the job yet.
     Live { id: Option<Id>, phase: Phase },
     /// The final state is `None` until a client has seen it.
-    Ended { id: Option<Id>, fate: Option<FinalState> },
+    Ended { id: Option<Id>, final_state: Option<FinalState> },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,7 +77,7 @@ pub(super) enum Phase {
     Fresh,
     Executing,
     /// The job was executed and is waiting for another attempt.
-    Between,
+    AwaitingRetry,
     /// The job is running and has been cancelled.
     Stopping,
     /// The job is recurring or was replaced, so runs may start and finish at any time.
@@ -91,12 +91,12 @@ impl JobLifecycle {
     pub(super) fn steps(self) -> Vec<JobLifecycle> {
         let JobLifecycle::Live { id, phase } = self else { return Vec::new() };
         let live = |phase| JobLifecycle::Live { id, phase };
-        let ended = |fate| JobLifecycle::Ended { id, fate };
+        let ended = |final_state| JobLifecycle::Ended { id, final_state };
         match phase {
             Phase::Fresh => vec![live(Phase::Executing), ended(Some(FinalState::Skipped))],
             // A dispatch that the TaskTracker returned does not count as an attempt.
-            Phase::Executing => vec![live(Phase::Between), live(Phase::Fresh), ended(None)],
-            Phase::Between => vec![live(Phase::Executing), ended(None)],
+            Phase::Executing => vec![live(Phase::AwaitingRetry), live(Phase::Fresh), ended(None)],
+            Phase::AwaitingRetry => vec![live(Phase::Executing), ended(None)],
             Phase::Stopping | Phase::Cycling | Phase::CyclingStopping => vec![ended(None)],
         }
     }
@@ -104,10 +104,10 @@ impl JobLifecycle {
     /// Returns the possible states after the operation takes effect in this state with its recorded result.
     pub(super) fn after(self, op: &Op) -> Vec<JobLifecycle> {
         match op {
-            Op::Submit { periodic, replaces, answer } => {
-                self.after_submit(*periodic, *replaces, answer.as_ref())
+            Op::Submit { periodic, replaces, result } => {
+                self.after_submit(*periodic, *replaces, result.as_ref())
             }
-            Op::Cancel { answer } => self.after_cancel(answer.as_ref()),
+            Op::Cancel { result } => self.after_cancel(result.as_ref()),
             Op::Get { seen } => seen.and_then(|seen| self.shows(seen)).into_iter().collect(),
         }
     }
@@ -116,15 +116,15 @@ impl JobLifecycle {
         self,
         periodic: bool,
         replaces: bool,
-        answer: Option<&SubmitResult>,
+        result: Option<&SubmitResult>,
     ) -> Vec<JobLifecycle> {
         // A rejected submit has no effect.
-        if let Some(SubmitResult::Refused(_)) = answer {
+        if let Some(SubmitResult::Refused(_)) = result {
             return vec![self];
         }
         let phase = if periodic { Phase::Cycling } else { Phase::Fresh };
         let new = |id| vec![JobLifecycle::Live { id, phase }];
-        match (self, answer) {
+        match (self, result) {
             (JobLifecycle::Absent | JobLifecycle::Ended { .. }, None) => new(None),
             (JobLifecycle::Absent | JobLifecycle::Ended { .. }, Some(SubmitResult::Accepted(id))) => {
                 new(Some(*id))
@@ -136,65 +136,74 @@ impl JobLifecycle {
             (
                 JobLifecycle::Live { phase, .. },
                 Some(SubmitResult::Exists(id) | SubmitResult::Conflict(id)),
-            ) => self.is(*id).map(|id| JobLifecycle::Live { id: Some(id), phase }).into_iter().collect(),
+            ) => self
+                .matching_id(*id)
+                .map(|id| JobLifecycle::Live { id: Some(id), phase })
+                .into_iter()
+                .collect(),
             (JobLifecycle::Live { .. }, Some(SubmitResult::Replaced { job, .. })) => {
                 let cycling = |id| JobLifecycle::Live { id: Some(id), phase: Phase::Cycling };
-                self.is(*job).map(cycling).into_iter().collect()
+                self.matching_id(*job).map(cycling).into_iter().collect()
             }
             (_, Some(_)) => Vec::new(),
         }
     }
 
-    fn after_cancel(self, answer: Option<&CancelResult>) -> Vec<JobLifecycle> {
-        let Some(answer) = answer else {
+    fn after_cancel(self, result: Option<&CancelResult>) -> Vec<JobLifecycle> {
+        let Some(result) = result else {
             // The result is unknown, so every result is possible.
             let JobLifecycle::Live { id, phase } = self else { return vec![self] };
-            let cancelled = JobLifecycle::Ended { id, fate: Some(FinalState::Cancelled) };
+            let cancelled = JobLifecycle::Ended { id, final_state: Some(FinalState::Cancelled) };
             return match phase {
-                Phase::Fresh | Phase::Between => vec![cancelled],
+                Phase::Fresh | Phase::AwaitingRetry => vec![cancelled],
                 Phase::Executing | Phase::Stopping => vec![JobLifecycle::Live { id, phase: Phase::Stopping }],
                 Phase::Cycling | Phase::CyclingStopping => {
                     vec![
                         JobLifecycle::Live { id, phase: Phase::CyclingStopping },
-                        JobLifecycle::Ended { id, fate: None },
+                        JobLifecycle::Ended { id, final_state: None },
                     ]
                 }
             };
         };
-        if let CancelResult::AlreadyFinished { job, .. } = answer
-            && self.is_of_an_earlier(*job)
+        if let CancelResult::AlreadyFinished { job, .. } = result
+            && self.is_earlier_job(*job)
         {
             return vec![self];
         }
-        let known = answer.job().and_then(|job| self.is(job));
-        match (self, answer, known) {
+        let known = result.job().and_then(|job| self.matching_id(job));
+        match (self, result, known) {
             (JobLifecycle::Absent, CancelResult::NotFound, _) => vec![self],
             (JobLifecycle::Live { phase: Phase::Fresh, .. }, CancelResult::Cancelled(_), Some(id)) => {
-                vec![JobLifecycle::Ended { id: Some(id), fate: Some(FinalState::Cancelled) }]
+                vec![JobLifecycle::Ended { id: Some(id), final_state: Some(FinalState::Cancelled) }]
             }
             (JobLifecycle::Live { phase: Phase::Cycling, .. }, CancelResult::Cancelled(_), Some(id)) => {
-                vec![JobLifecycle::Ended { id: Some(id), fate: None }]
+                vec![JobLifecycle::Ended { id: Some(id), final_state: None }]
             }
             (JobLifecycle::Live { phase, .. }, CancelResult::CancelRequested(_), Some(id)) => {
                 let live = |phase| JobLifecycle::Live { id: Some(id), phase };
                 match phase {
                     Phase::Fresh => Vec::new(),
-                    Phase::Between => {
-                        vec![JobLifecycle::Ended { id: Some(id), fate: Some(FinalState::Cancelled) }]
+                    Phase::AwaitingRetry => {
+                        vec![JobLifecycle::Ended { id: Some(id), final_state: Some(FinalState::Cancelled) }]
                     }
                     Phase::Executing | Phase::Stopping => vec![live(Phase::Stopping)],
                     Phase::Cycling | Phase::CyclingStopping => {
-                        vec![live(Phase::CyclingStopping), JobLifecycle::Ended { id: Some(id), fate: None }]
+                        vec![
+                            live(Phase::CyclingStopping),
+                            JobLifecycle::Ended { id: Some(id), final_state: None },
+                        ]
                     }
                 }
             }
             (
-                JobLifecycle::Ended { fate, .. },
-                CancelResult::AlreadyFinished { fate: told, .. },
+                JobLifecycle::Ended { final_state, .. },
+                CancelResult::AlreadyFinished { final_state: reported, .. },
                 Some(id),
             ) => {
-                let fits = fate.is_none_or(|fate| fate == *told);
-                fits.then_some(JobLifecycle::Ended { id: Some(id), fate: Some(*told) }).into_iter().collect()
+                let fits = final_state.is_none_or(|final_state| final_state == *reported);
+                fits.then_some(JobLifecycle::Ended { id: Some(id), final_state: Some(*reported) })
+                    .into_iter()
+                    .collect()
             }
             _ => Vec::new(),
         }
@@ -202,9 +211,11 @@ impl JobLifecycle {
 
     /// Returns whether the id belongs to an earlier, finished job with the same key. Such a result does not
     /// constrain this job.
-    fn is_of_an_earlier(self, told: Id) -> bool {
+    fn is_earlier_job(self, reported: Id) -> bool {
         match self {
-            JobLifecycle::Live { id: Some(id), .. } | JobLifecycle::Ended { id: Some(id), .. } => told < id,
+            JobLifecycle::Live { id: Some(id), .. } | JobLifecycle::Ended { id: Some(id), .. } => {
+                reported < id
+            }
             JobLifecycle::Absent
             | JobLifecycle::Live { id: None, .. }
             | JobLifecycle::Ended { id: None, .. } => false,
@@ -212,11 +223,11 @@ impl JobLifecycle {
     }
 
     /// Returns the id if it can belong to this job.
-    fn is(self, told: Id) -> Option<Id> {
+    fn matching_id(self, reported: Id) -> Option<Id> {
         match self {
             JobLifecycle::Absent => None,
             JobLifecycle::Live { id, .. } | JobLifecycle::Ended { id, .. } => {
-                id.is_none_or(|id| id == told).then_some(told)
+                id.is_none_or(|id| id == reported).then_some(reported)
             }
         }
     }
@@ -226,12 +237,12 @@ impl JobLifecycle {
             JobLifecycle::Live { phase, .. } => Some(phase),
             JobLifecycle::Absent | JobLifecycle::Ended { .. } => None,
         };
-        let live = |id: Id| Some(JobLifecycle::Live { id: Some(self.is(id)?), phase: phase? });
+        let live = |id: Id| Some(JobLifecycle::Live { id: Some(self.matching_id(id)?), phase: phase? });
         let cycles = matches!(phase, Some(Phase::Cycling | Phase::CyclingStopping));
         match seen {
             ObservedState::Nothing => (self == JobLifecycle::Absent).then_some(self),
             ObservedState::NotExecuting(id)
-                if cycles || matches!(phase, Some(Phase::Fresh | Phase::Between)) =>
+                if cycles || matches!(phase, Some(Phase::Fresh | Phase::AwaitingRetry)) =>
             {
                 live(id)
             }
@@ -241,12 +252,13 @@ impl JobLifecycle {
                 live(id)
             }
             ObservedState::NotExecuting(_) | ObservedState::Executing(_) => None,
-            ObservedState::Ended(id, _) if self.is_of_an_earlier(id) => Some(self),
-            ObservedState::Ended(id, told) => {
-                let JobLifecycle::Ended { fate, .. } = self else { return None };
-                let id = self.is(id)?;
-                fate.is_none_or(|fate| fate == told)
-                    .then_some(JobLifecycle::Ended { id: Some(id), fate: Some(told) })
+            ObservedState::Ended(id, _) if self.is_earlier_job(id) => Some(self),
+            ObservedState::Ended(id, reported) => {
+                let JobLifecycle::Ended { final_state, .. } = self else { return None };
+                let id = self.matching_id(id)?;
+                final_state
+                    .is_none_or(|final_state| final_state == reported)
+                    .then_some(JobLifecycle::Ended { id: Some(id), final_state: Some(reported) })
             }
         }
     }

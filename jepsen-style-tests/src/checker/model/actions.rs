@@ -22,62 +22,62 @@ impl Model {
         id.filter(|id| self.jobs.contains_key(id))
     }
 
-    pub(super) fn act(
+    pub(super) fn apply_action(
         &mut self,
-        act: &JobActionCommand,
+        action: &JobActionCommand,
         recorded: Option<&Reply>,
-        does: fn(&mut Model, Id, Option<FinalState>) -> ModeledAction,
+        apply: fn(&mut Model, Id, Option<FinalState>) -> ModeledAction,
     ) -> Result<Reply, Unsupported> {
-        let Some(id) = self.find(&act.job) else { return Ok(Reply::Acted(ActionResult::NotFound)) };
-        if ![0, self.jobs[&id].revision].contains(&act.expected_revision) {
+        let Some(id) = self.find(&action.job) else { return Ok(Reply::Acted(ActionResult::NotFound)) };
+        if ![0, self.jobs[&id].revision].contains(&action.expected_revision) {
             return Ok(Reply::refused("revision_differs"));
         }
-        let told = match recorded {
-            Some(Reply::Acted(ActionResult::AlreadyFinished { fate, .. })) => Some(*fate),
+        let reported = match recorded {
+            Some(Reply::Acted(ActionResult::AlreadyFinished { final_state, .. })) => Some(*final_state),
             _ => None,
         };
-        let answer = does(self, id, told)?;
+        let result = apply(self, id, reported)?;
         // The action's line in the job log may consume an id.
         self.ids.unsure = true;
-        Ok(answer.map_or_else(Reply::refused, Reply::Acted))
+        Ok(result.map_or_else(Reply::refused, Reply::Acted))
     }
 
     /// Returns the result for a job that cannot be suspended or resumed because it is finished or cancelled.
-    fn is_beyond(&self, id: Id, told: Option<FinalState>) -> Option<ActionResult> {
+    fn finished_or_cancelled(&self, id: Id, reported: Option<FinalState>) -> Option<ActionResult> {
         let job = &self.jobs[&id];
-        if !job.lives {
-            return Some(ActionResult::AlreadyFinished { job: id, fate: job.ended_as(told) });
+        if !job.is_active {
+            return Some(ActionResult::AlreadyFinished { job: id, final_state: job.ended_as(reported) });
         }
         let mut live = job.runs.values().filter(|run| !matches!(run.state, State::Ended(_)));
         let cancelled = if job.periodic { job.cancelled } else { live.any(|run| run.stop == Stop::Cancel) };
         cancelled.then_some(ActionResult::CancelRequested(id))
     }
 
-    pub(super) fn suspend(&mut self, id: Id, told: Option<FinalState>) -> ModeledAction {
-        self.settle_before_the_end(id);
-        if let Some(answer) = self.is_beyond(id, told) {
-            return Ok(Ok(answer));
+    pub(super) fn suspend(&mut self, id: Id, reported: Option<FinalState>) -> ModeledAction {
+        self.settle_before_stopping(id);
+        if let Some(result) = self.finished_or_cancelled(id, reported) {
+            return Ok(Ok(result));
         }
         let job = self.jobs.get_mut(&id).expect("the job exists");
         if std::mem::replace(&mut job.suspended, true) {
             return Ok(Ok(ActionResult::AlreadySuspended(id)));
         }
         job.resumed = None;
-        if let Recurrence::Planned { ahead, ended, .. } = &mut job.rhythm {
+        if let Recurrence::Planned { ahead, ended, .. } = &mut job.recurrence {
             *ended &= ahead.is_empty();
             ahead.clear();
         }
         for number in self.jobs[&id].live_numbers() {
             let at = RunRef { job: id, number };
             let run = self.run(at).expect("the run was just listed");
-            run.despite = false;
+            run.ignores_suspension = false;
             match run.state {
                 State::Waiting { .. } | State::Ready => self.hold(at),
                 State::Suspended { .. } | State::Executing(_) | State::Ended(_) => {}
             }
         }
-        let lives = self.jobs[&id].lives;
-        Ok(Ok(if lives { ActionResult::Suspended(id) } else { ActionResult::Ended(id) }))
+        let is_active = self.jobs[&id].is_active;
+        Ok(Ok(if is_active { ActionResult::Suspended(id) } else { ActionResult::Ended(id) }))
     }
 
     /// Stops a run of a suspended job from being dispatched. A one-shot run is held, and a recurring run is
@@ -85,8 +85,8 @@ impl Model {
     pub(super) fn hold(&mut self, at: RunRef) {
         let run = self.run(at).expect("the run exists");
         if run.periodic {
-            let fate = if run.executions == 0 { FinalState::Skipped } else { FinalState::Failed };
-            return self.finish(at, fate);
+            let final_state = if run.executions == 0 { FinalState::Skipped } else { FinalState::Failed };
+            return self.finish(at, final_state);
         }
         let until = match run.state {
             State::Waiting { until } => Some(until),
@@ -97,9 +97,9 @@ impl Model {
         self.make_held(at, until);
     }
 
-    pub(super) fn resume(&mut self, id: Id, told: Option<FinalState>) -> ModeledAction {
-        if let Some(answer) = self.is_beyond(id, told) {
-            return Ok(Ok(answer));
+    pub(super) fn resume(&mut self, id: Id, reported: Option<FinalState>) -> ModeledAction {
+        if let Some(result) = self.finished_or_cancelled(id, reported) {
+            return Ok(Ok(result));
         }
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job exists");
@@ -111,28 +111,28 @@ impl Model {
             match self.run(at).expect("the run was just listed").state {
                 State::Suspended { until: None } => self.make_ready(at),
                 State::Suspended { until: Some(until) } if until > now => self.make_wait(at, until),
-                State::Suspended { until: Some(_) } => self.ripen(at),
+                State::Suspended { until: Some(_) } => self.handle_due_run(at),
                 State::Waiting { .. } | State::Ready | State::Executing(_) | State::Ended(_) => {}
             }
         }
-        self.go_on(id)?;
+        self.resume_schedule(id)?;
         self.end_job_if_over(id);
-        let lives = self.jobs[&id].lives;
-        Ok(Ok(if lives { ActionResult::Resumed(id) } else { ActionResult::Ended(id) }))
+        let is_active = self.jobs[&id].is_active;
+        Ok(Ok(if is_active { ActionResult::Resumed(id) } else { ActionResult::Ended(id) }))
     }
 
     /// Skips the occurrences of a repeat job that became due during the suspension. For a cron job, the next
     /// plan does so.
-    fn go_on(&mut self, id: Id) -> Result<(), Unsupported> {
+    fn resume_schedule(&mut self, id: Id) -> Result<(), Unsupported> {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job exists");
-        match &job.rhythm {
+        match &job.recurrence {
             Recurrence::Planned { ended: false, .. } => job.resumed = Some(now),
-            Recurrence::Grid { .. } => {
-                let due = job.rhythm.all_due(now)?;
+            Recurrence::Interval { .. } => {
+                let due = job.recurrence.all_due(now)?;
                 if let (Some(first), Some(last)) = (due.first(), due.last()) {
                     job.skip(*first, *last, SkipReason::Suspended);
-                    job.rhythm.settle(due.len());
+                    job.recurrence.settle(due.len());
                 }
             }
             Recurrence::Planned { ended: true, .. } | Recurrence::None => {}
@@ -145,19 +145,19 @@ impl Model {
         let job = &self.jobs[&id];
         let has_one_run = !job.periodic || job.restart;
         let Some(number) = job.live_numbers().first().copied().filter(|_| has_one_run) else {
-            return Ok(self.by_hand(id).map(ActionResult::Triggered));
+            return Ok(self.try_manual_run(id).map(ActionResult::Triggered));
         };
         let at = RunRef { job: id, number };
         let run = self.run(at).expect("the run was just listed");
         match run.state {
             State::Ready => return Ok(Ok(ActionResult::AlreadyReady(at))),
             State::Executing(_) => return Ok(Ok(ActionResult::AlreadyRunning(at))),
-            State::Suspended { .. } => run.despite = true,
+            State::Suspended { .. } => run.ignores_suspension = true,
             State::Waiting { .. } | State::Ended(_) => {}
         }
         self.unqueue(at);
         let run = self.run(at).expect("the run was just listed");
-        (run.due, run.asked) = (run.due.min(now), true);
+        (run.due, run.is_manual) = (run.due.min(now), true);
         self.make_ready(at);
         Ok(Ok(ActionResult::Triggered(at)))
     }

@@ -23,7 +23,7 @@ pub(super) struct Requests {
 #[derive(Debug, Default)]
 struct Client {
     highest: u64,
-    answers: BTreeMap<u64, CachedReply>,
+    results: BTreeMap<u64, CachedReply>,
 }
 
 impl Requests {
@@ -32,8 +32,8 @@ impl Requests {
     }
 
     /// Returns the reply to a duplicate or invalid request, or `None` if the command must be applied.
-    pub(super) fn first_answer(&self, command: &Command) -> Option<Reply> {
-        let answered = match command.request()? {
+    pub(super) fn cached_reply(&self, command: &Command) -> Option<Reply> {
+        let cached = match command.request()? {
             Request::Id { id } => self.ids.get(id)?,
             Request::Session { client, sequence } => {
                 let Some(client) = self.clients.get(client) else {
@@ -42,27 +42,27 @@ impl Requests {
                 if client.highest.checked_sub(CLIENT_WINDOW).is_some_and(|oldest| *sequence <= oldest) {
                     return Some(Reply::refused("request_too_old"));
                 }
-                client.answers.get(sequence)?
+                client.results.get(sequence)?
             }
         };
-        let (kind, reply) = answered;
+        let (kind, reply) = cached;
         let same = *kind == discriminant(command);
         Some(if same { reply.clone() } else { Reply::refused("request_mismatch") })
     }
 
     pub(super) fn remember(&mut self, command: &Command, reply: &Reply) {
-        let answered = (discriminant(command), reply.clone());
+        let cached = (discriminant(command), reply.clone());
         match command.request() {
             None => {}
             Some(Request::Id { id }) => {
-                self.ids.insert(id.clone(), answered);
+                self.ids.insert(id.clone(), cached);
             }
             Some(Request::Session { client, sequence }) => {
                 let client = self.clients.entry(*client).or_default();
-                client.answers.insert(*sequence, answered);
+                client.results.insert(*sequence, cached);
                 client.highest = client.highest.max(*sequence);
                 let oldest = client.highest.saturating_sub(CLIENT_WINDOW - 1);
-                client.answers = client.answers.split_off(&oldest);
+                client.results = client.results.split_off(&oldest);
             }
         }
     }

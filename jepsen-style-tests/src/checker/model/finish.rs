@@ -12,21 +12,21 @@ impl Model {
         let Completion { execution, action, retry_after } = result;
         let Some((at, _)) = self.executing.get(execution).copied() else {
             let known = self.known.get(execution).copied().and_then(|at| self.run(at));
-            let again = known.map(|run| run.said.contains(&(*execution, *action)));
+            let again = known.map(|run| run.reported_results.contains(&(*execution, *action)));
             // A stale completion of a known run is logged, which consumes an id.
             self.ids.unsure |= again == Some(false);
             let again = again.unwrap_or(false);
             return Ok(if again { CompleteResult::Accepted } else { CompleteResult::Stale });
         };
         let now = self.now;
-        let next_instant = self.next_instant_before_retry(at.job);
+        let next_occurrence = self.next_occurrence_before_retry(at.job);
         let suspended = self.jobs[&at.job].suspended;
         self.executing.remove(execution);
         let run = self.run(at).expect("every execution has a run");
-        run.said.push((*execution, *action));
+        run.reported_results.push((*execution, *action));
         // A failure that the runner reports stays a failure, even in a manual retry.
         run.is_retry &= !matches!(action, Action::Failed);
-        let fate = match (action, run.stop, run.superseded) {
+        let final_state = match (action, run.stop, run.superseded) {
             (Action::Success, _, _) => FinalState::Succeeded,
             (Action::Failed, _, _) | (_, Stop::Terminate, _) | (_, Stop::No, true) => FinalState::Failed,
             (_, Stop::Cancel, _) => FinalState::Cancelled,
@@ -35,12 +35,12 @@ impl Model {
                     FinalState::Dead
                 } else {
                     let delay = match retry_after {
-                        Some(wished) => wished.0,
+                        Some(requested) => requested.0,
                         None => delay(&run.spec.backoff, run.retries + 1)?,
                     };
                     let until = now.saturating_add(delay);
                     run.retries += 1;
-                    let (held, periodic) = (suspended && !run.despite, run.periodic);
+                    let (held, periodic) = (suspended && !run.ignores_suspension, run.periodic);
                     if held && !periodic {
                         self.make_held(at, Some(until));
                         return Ok(CompleteResult::Accepted);
@@ -49,7 +49,7 @@ impl Model {
                         self.finish(at, FinalState::Failed);
                         return Ok(CompleteResult::Accepted);
                     }
-                    if next_instant.is_none_or(|next| next >= until) {
+                    if next_occurrence.is_none_or(|next| next >= until) {
                         // Even with a delay of zero, the run waits for the next tick.
                         self.make_wait(at, until);
                         return Ok(CompleteResult::Accepted);
@@ -58,7 +58,7 @@ impl Model {
                 }
             }
         };
-        self.finish(at, fate);
+        self.finish(at, final_state);
         Ok(CompleteResult::Accepted)
     }
 
@@ -80,7 +80,7 @@ impl Model {
 
     /// Handles an execution that the TaskTracker returned. It counts as an attempt only if user code had
     /// started.
-    pub(super) fn give_back(&mut self, execution: Id, began: bool) {
+    pub(super) fn return_execution(&mut self, execution: Id, began: bool) {
         let Some((at, _)) = self.executing.remove(&execution) else { return };
         let run = self.run(at).expect("every execution has a run");
         run.executions -= u64::from(!began);
@@ -95,7 +95,7 @@ impl Model {
     fn ready_or_held(&mut self, at: RunRef) {
         let suspended = self.jobs[&at.job].suspended;
         let run = self.run(at).expect("every execution has a run");
-        if !suspended || run.despite {
+        if !suspended || run.ignores_suspension {
             return self.make_ready(at);
         }
         self.hold(at);
@@ -112,18 +112,20 @@ impl Model {
 
     pub(super) fn cancel(&mut self, job: &JobRef, recorded: Option<&Reply>) -> CancelResult {
         let Some(id) = self.find(job) else { return CancelResult::NotFound };
-        self.settle_before_the_end(id);
+        self.settle_before_stopping(id);
         let job = self.jobs.get_mut(&id).expect("the job exists");
-        if !job.lives {
-            let told = match recorded {
-                Some(Reply::Cancelled(CancelResult::AlreadyFinished { fate, .. })) => Some(*fate),
+        if !job.is_active {
+            let reported = match recorded {
+                Some(Reply::Cancelled(CancelResult::AlreadyFinished { final_state, .. })) => {
+                    Some(*final_state)
+                }
                 _ => None,
             };
-            return CancelResult::AlreadyFinished { job: id, fate: job.ended_as(told) };
+            return CancelResult::AlreadyFinished { job: id, final_state: job.ended_as(reported) };
         }
         job.cancelled = true;
         job.restart = false;
-        job.rhythm = super::Recurrence::None;
+        job.recurrence = super::Recurrence::None;
         self.periodic.remove(&id);
         let mut touched = false;
         for number in self.jobs[&id].live_numbers() {
@@ -142,8 +144,8 @@ impl Model {
         if touched { CancelResult::CancelRequested(id) } else { CancelResult::Cancelled(id) }
     }
 
-    pub(super) fn finish(&mut self, at: RunRef, fate: FinalState) {
-        self.set_ended(at, fate);
+    pub(super) fn finish(&mut self, at: RunRef, final_state: FinalState) {
+        self.set_ended(at, final_state);
         let job = &self.jobs[&at.job];
         if job.live > 0
             && let Some(number) = job.live_numbers().first().copied()
@@ -156,16 +158,16 @@ impl Model {
         self.end_job_if_over(at.job);
     }
 
-    pub(super) fn set_ended(&mut self, at: RunRef, fate: FinalState) {
+    pub(super) fn set_ended(&mut self, at: RunRef, final_state: FinalState) {
         self.unqueue(at);
         let run = self.run(at).expect("the run exists");
-        let is_cut_short = fate == FinalState::Failed && run.is_retry && run.stop == Stop::No;
-        let fate = if is_cut_short { FinalState::Dead } else { fate };
-        run.state = State::Ended(fate);
-        self.ids.unsure |= self.is_level_8 && matches!(fate, FinalState::Failed | FinalState::Dead);
+        let is_cut_short = final_state == FinalState::Failed && run.is_retry && run.stop == Stop::No;
+        let final_state = if is_cut_short { FinalState::Dead } else { final_state };
+        run.state = State::Ended(final_state);
+        self.ids.unsure |= self.is_level_8 && matches!(final_state, FinalState::Failed | FinalState::Dead);
         let job = self.jobs.get_mut(&at.job).expect("every run has a job");
         job.live -= 1;
-        job.last_ended = Some(fate);
+        job.last_ended = Some(final_state);
     }
 
     /// Removes a run from its current queue.
@@ -188,8 +190,8 @@ impl Model {
         if std::mem::take(&mut job.restart) {
             job.periodic = false;
             self.start_schedule(id).expect("the one-shot job was validated when it was submitted");
-        } else if job.rhythm.is_over() {
-            (job.lives, job.periodic, job.suspended, job.skipping) = (false, false, false, None);
+        } else if job.recurrence.is_over() {
+            (job.is_active, job.periodic, job.suspended, job.skipping) = (false, false, false, None);
             self.periodic.remove(&id);
         }
     }

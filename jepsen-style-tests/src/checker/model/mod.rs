@@ -63,10 +63,10 @@ const RECLAIMS_MAX: u64 = 5;
 pub(crate) struct Job {
     pub(crate) spec: Rc<Spec>,
     pub(crate) revision: u64,
-    pub(crate) lives: bool,
+    pub(crate) is_active: bool,
     pub(crate) runs: BTreeMap<u64, Run>,
     live: usize,
-    rhythm: Recurrence,
+    recurrence: Recurrence,
     /// True if the job has future occurrences or runs of past ones, or if a one-shot revision is waiting for
     /// such runs.
     periodic: bool,
@@ -109,7 +109,7 @@ impl SettledRange {
         (self.first..=self.last).contains(&due)
     }
 
-    pub(crate) fn word(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match self.skipped {
             None => "became a run that was never dispatched",
             Some(SkipReason::PreviousLive) => "skipped, previous run still active",
@@ -144,19 +144,19 @@ pub(crate) struct Run {
     /// Whether the run counts towards its job's recurring runs.
     periodic: bool,
     /// The run was requested manually, so it has no start deadline.
-    asked: bool,
+    is_manual: bool,
     /// The run was requested manually during a suspension, so the suspension does not hold it.
-    despite: bool,
+    ignores_suspension: bool,
     /// A manual retry from feature level 7 on. It is dead, not failed, when its attempts are cut short.
     is_retry: bool,
     /// The results that the run's executions reported.
-    said: Vec<(Id, super::command::Action)>,
+    reported_results: Vec<(Id, super::command::Action)>,
 }
 
 impl Run {
     /// Returns whether JobClients must receive feedback for this run: the job requested it, and the run has
     /// finished without being skipped or cancelled before its first execution.
-    pub(crate) fn is_told(&self) -> bool {
+    pub(crate) fn needs_feedback(&self) -> bool {
         let ran = match self.state {
             State::Ended(FinalState::Succeeded | FinalState::Failed | FinalState::Dead) => true,
             State::Ended(FinalState::Cancelled) => self.executions > 0,
@@ -241,7 +241,7 @@ impl Model {
         let index = self.ids.index;
         let hints = recorded.map(Reply::ids).unwrap_or_default();
         self.ids.hints = hints.into_iter().filter(|id| id.index() == index).collect();
-        if let Some(reply) = self.requests.first_answer(command) {
+        if let Some(reply) = self.requests.cached_reply(command) {
             return Ok(reply);
         }
         let reply = self.perform(command, recorded)?;
@@ -261,35 +261,35 @@ impl Model {
             }
             Command::Submit { jobs, .. } => {
                 let recorded = |at: usize| match recorded {
-                    Some(Reply::Submitted(answers)) => answers.get(at),
+                    Some(Reply::Submitted(results)) => results.get(at),
                     _ => None,
                 };
-                let answers = jobs.iter().enumerate().map(|(at, spec)| self.submit(spec, recorded(at)));
-                Reply::Submitted(answers.collect::<Result<_, _>>()?)
+                let results = jobs.iter().enumerate().map(|(at, spec)| self.submit(spec, recorded(at)));
+                Reply::Submitted(results.collect::<Result<_, _>>()?)
             }
             Command::Cancel { job, .. } => {
-                let answer = self.cancel(job, recorded);
+                let result = self.cancel(job, recorded);
                 self.ids.unsure = true;
-                Reply::Cancelled(answer)
+                Reply::Cancelled(result)
             }
             Command::Terminate { run, .. } => {
-                let answer = self.terminate(*run);
+                let result = self.terminate(*run);
                 self.ids.unsure = true;
-                answer
+                result
             }
             Command::Retry { run, last_dead_of, .. } => {
-                let answer = match (run, last_dead_of) {
+                let result = match (run, last_dead_of) {
                     (Some(run), _) => self.retry(*run, recorded),
                     (None, Some(job)) => self.retry_last_dead(job, recorded),
                     (None, None) => return Err("a retry without a target".into()),
                 };
                 self.ids.unsure = true;
-                answer
+                result
             }
-            Command::Suspend(act) => self.act(act, recorded, Model::suspend)?,
-            Command::Resume(act) => self.act(act, recorded, Model::resume)?,
-            Command::Trigger(act) => self.act(act, recorded, Model::trigger)?,
-            Command::Delete(act) => self.act(act, recorded, Model::delete)?,
+            Command::Suspend(action) => self.apply_action(action, recorded, Model::suspend)?,
+            Command::Resume(action) => self.apply_action(action, recorded, Model::resume)?,
+            Command::Trigger(action) => self.apply_action(action, recorded, Model::trigger)?,
+            Command::Delete(action) => self.apply_action(action, recorded, Model::delete)?,
             Command::TrackerOnline { node_group, identity, start, capacity, kinds, holds } => {
                 let tracker = Tracker {
                     session: Id(0),
@@ -303,12 +303,12 @@ impl Model {
             Command::TrackerOffline { session } => self.offline(*session),
             Command::Dispatch { session, want, only } => self.dispatch(*session, *want, only.as_deref()),
             Command::Return { executions, began } => {
-                executions.iter().for_each(|execution| self.give_back(*execution, *began));
+                executions.iter().for_each(|execution| self.return_execution(*execution, *began));
                 Reply::Done {}
             }
             Command::Complete { results } => {
-                let answers = results.iter().map(|result| self.complete(result));
-                Reply::Completed(answers.collect::<Result<Vec<CompleteResult>, _>>()?)
+                let replies = results.iter().map(|result| self.complete(result));
+                Reply::Completed(replies.collect::<Result<Vec<CompleteResult>, _>>()?)
             }
             Command::Reclaim { executions, reason } => {
                 executions.iter().for_each(|execution| self.reclaim(*execution, reason == "timed_out"));
@@ -346,7 +346,7 @@ impl Model {
             | Command::ReleaseGateKey(_)
             | Command::DeleteGate(_)
             | Command::SetCalendar(_) => recorded.cloned().unwrap_or(Reply::Switched(true)),
-            Command::Once { act, .. } => self.perform(act, recorded)?,
+            Command::Once { action, .. } => self.perform(action, recorded)?,
             // With the default limits, nothing in a test run is old enough to expire.
             Command::Expire {} | Command::Stats {} => Reply::Done {},
             Command::SetLimits(limits) => {
@@ -383,8 +383,8 @@ impl Model {
         if job.suspended {
             return Some("suspended");
         }
-        if !job.lives {
-            return job.judged_by().first().copied().map(fate_word);
+        if !job.is_active {
+            return job.allowed_final_states().first().copied().map(final_state_name);
         }
         let mut live = job.runs.values().filter(|run| !matches!(run.state, State::Ended(_)));
         match (live.next().map(|run| run.state), live.next()) {
@@ -402,8 +402,8 @@ impl Model {
     }
 }
 
-fn fate_word(fate: FinalState) -> &'static str {
-    match fate {
+fn final_state_name(final_state: FinalState) -> &'static str {
+    match final_state {
         FinalState::Succeeded => "succeeded",
         FinalState::Failed => "failed",
         FinalState::Dead => "dead",
@@ -415,24 +415,24 @@ fn fate_word(fate: FinalState) -> &'static str {
 impl Job {
     /// Returns the final states that a finished job may show: that of its newest run, and that of the run
     /// that finished last.
-    fn judged_by(&self) -> Vec<FinalState> {
+    fn allowed_final_states(&self) -> Vec<FinalState> {
         let last = self.runs.values().next_back().map(|run| run.state);
         let last = match last {
-            Some(State::Ended(fate)) => Some(fate),
+            Some(State::Ended(final_state)) => Some(final_state),
             _ => None,
         };
-        let mut fates: Vec<FinalState> = last.into_iter().chain(self.last_ended).collect();
-        if fates.is_empty() || self.cancelled {
-            fates.push(FinalState::Cancelled);
+        let mut final_states: Vec<FinalState> = last.into_iter().chain(self.last_ended).collect();
+        if final_states.is_empty() || self.cancelled {
+            final_states.push(FinalState::Cancelled);
         }
-        fates.dedup();
-        fates
+        final_states.dedup();
+        final_states
     }
 
     /// Returns the recorded final state if it is allowed, and otherwise the first allowed one.
-    fn ended_as(&self, told: Option<FinalState>) -> FinalState {
-        let fates = self.judged_by();
-        let told = told.filter(|fate| fates.contains(fate));
-        told.or(fates.first().copied()).unwrap_or(FinalState::Cancelled)
+    fn ended_as(&self, reported: Option<FinalState>) -> FinalState {
+        let final_states = self.allowed_final_states();
+        let reported = reported.filter(|final_state| final_states.contains(final_state));
+        reported.or(final_states.first().copied()).unwrap_or(FinalState::Cancelled)
     }
 }

@@ -14,8 +14,8 @@ pub(super) const LIVE_MAX: usize = 1024;
 /// Whether the leader may still extend a job's planned occurrences.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PlanStatus {
-    MayCome,
-    ComesNoMore,
+    Extendable,
+    Final,
 }
 
 /// The source of a job's occurrences, if it recurs.
@@ -23,7 +23,7 @@ enum PlanStatus {
 pub(super) enum Recurrence {
     /// The job is one-shot, or its schedule has been stopped permanently.
     None,
-    Grid {
+    Interval {
         next: i64,
         every: i64,
         left: Option<u64>,
@@ -39,15 +39,15 @@ impl Recurrence {
     pub(super) fn is_over(&self) -> bool {
         match self {
             Recurrence::None => true,
-            Recurrence::Grid { left, .. } => *left == Some(0),
+            Recurrence::Interval { left, .. } => *left == Some(0),
             Recurrence::Planned { ahead, ended, .. } => *ended && ahead.is_empty(),
         }
     }
 
     fn next(&self) -> Option<i64> {
         match self {
-            Recurrence::None | Recurrence::Grid { left: Some(0), .. } => None,
-            Recurrence::Grid { next, .. } => Some(*next),
+            Recurrence::None | Recurrence::Interval { left: Some(0), .. } => None,
+            Recurrence::Interval { next, .. } => Some(*next),
             Recurrence::Planned { ahead, .. } => ahead.first().copied(),
         }
     }
@@ -56,10 +56,10 @@ impl Recurrence {
     fn due(&self, now: i64) -> Vec<i64> {
         match self {
             Recurrence::None => Vec::new(),
-            Recurrence::Grid { next, every, left } => {
+            Recurrence::Interval { next, every, left } => {
                 let left = left.map_or(usize::MAX, |left| usize::try_from(left).unwrap_or(usize::MAX));
-                let grid = std::iter::successors(Some(*next), |at| at.checked_add(*every));
-                grid.take_while(|at| *at <= now).take(left.min(DUE_MAX + 1)).collect()
+                let times = std::iter::successors(Some(*next), |at| at.checked_add(*every));
+                times.take_while(|at| *at <= now).take(left.min(DUE_MAX + 1)).collect()
             }
             Recurrence::Planned { ahead, .. } => ahead.iter().copied().take_while(|at| *at <= now).collect(),
         }
@@ -75,7 +75,7 @@ impl Recurrence {
     pub(super) fn settle(&mut self, count: usize) {
         match self {
             Recurrence::None => {}
-            Recurrence::Grid { next, every, left } => {
+            Recurrence::Interval { next, every, left } => {
                 let count = count as u64;
                 *next = next.saturating_add(every.saturating_mul(i64::try_from(count).unwrap_or(i64::MAX)));
                 *left = left.map(|left| left - count);
@@ -94,23 +94,23 @@ impl Model {
     pub(super) fn tick(&mut self) -> Result<(), Unsupported> {
         let now = self.now;
         let due: Vec<_> = self.waiting.iter().copied().take_while(|(until, ..)| *until <= now).collect();
-        let mut ripened = due.len();
+        let mut due_count = due.len();
         for key @ (_, _, at) in due {
             self.waiting.remove(&key);
-            self.ripen(at);
+            self.handle_due_run(at);
         }
         for id in self.periodic.clone() {
-            ripened += self.settle(id, PlanStatus::MayCome);
+            due_count += self.settle(id, PlanStatus::Extendable);
         }
-        if ripened > DUE_MAX {
-            Err(format!("{ripened} occurrences that are due in one entry"))
+        if due_count > DUE_MAX {
+            Err(format!("{due_count} occurrences that are due in one entry"))
         } else {
             Ok(())
         }
     }
 
     /// Makes a due run ready, or skips it if it is too late to start.
-    pub(super) fn ripen(&mut self, at: RunRef) {
+    pub(super) fn handle_due_run(&mut self, at: RunRef) {
         let now = self.now;
         let run = self.run(at).expect("the waiting run exists");
         let late = now - run.due > run.spec.misfire_after_ms.0 && run.spec.misfire == Misfire::Skip;
@@ -123,48 +123,48 @@ impl Model {
     }
 
     /// Settles all due occurrences. Every command that stops a job's schedule does this first.
-    pub(super) fn settle_before_the_end(&mut self, id: Id) {
+    pub(super) fn settle_before_stopping(&mut self, id: Id) {
         if self.periodic.contains(&id) {
-            self.settle(id, PlanStatus::ComesNoMore);
+            self.settle(id, PlanStatus::Final);
         }
     }
 
     fn settle(&mut self, id: Id, plan: PlanStatus) -> usize {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the recurring job exists");
-        let due = if job.suspended { Vec::new() } else { job.rhythm.due(now) };
+        let due = if job.suspended { Vec::new() } else { job.recurrence.due(now) };
         if due.is_empty() {
             return 0;
         }
         let missed = due.iter().filter(|at| now - **at > job.spec.misfire_after_ms.0).count();
-        let kept = kept_of_missed(job.spec.misfire).min(missed);
+        let run_late = late_runs_max(job.spec.misfire).min(missed);
         // If all planned occurrences were missed, only the next plan can show which missed occurrences are
         // the latest.
-        let stalled = match &job.rhythm {
+        let stalled = match &job.recurrence {
             Recurrence::Planned { ahead, ended: false, .. } => {
-                plan == PlanStatus::MayCome && missed == ahead.len() && kept > 0
+                plan == PlanStatus::Extendable && missed == ahead.len() && run_late > 0
             }
             _ => false,
         };
-        let decided = if stalled { missed - kept } else { due.len() };
+        let decided = if stalled { missed - run_late } else { due.len() };
         for (i, at) in due.iter().take(decided).enumerate() {
-            if i < missed - kept {
+            if i < missed - run_late {
                 self.jobs.get_mut(&id).expect("the recurring job exists").skip(
                     *at,
                     *at,
                     SkipReason::Misfired,
                 );
             } else {
-                self.instant(id, *at);
+                self.start_occurrence(id, *at);
             }
         }
-        self.jobs.get_mut(&id).expect("the recurring job exists").rhythm.settle(decided);
+        self.jobs.get_mut(&id).expect("the recurring job exists").recurrence.settle(decided);
         self.end_job_if_over(id);
         due.len()
     }
 
     /// Creates a run for an occurrence, or skips the occurrence if the job cannot have another run now.
-    fn instant(&mut self, id: Id, due: i64) {
+    fn start_occurrence(&mut self, id: Id, due: i64) {
         let job = self.jobs.get_mut(&id).expect("the recurring job exists");
         let too_late = Run::new(due, job.spec.clone(), super::State::Ready).past_deadline(due, self.now);
         let why = match (too_late, job.spec.rely_on_prev_cycle, job.live) {
@@ -184,15 +184,15 @@ impl Model {
     }
 
     /// Returns the job's next occurrence, if that occurrence takes precedence over retries.
-    pub(super) fn next_instant_before_retry(&self, id: Id) -> Option<i64> {
+    pub(super) fn next_occurrence_before_retry(&self, id: Id) -> Option<i64> {
         let job = &self.jobs[&id];
-        if job.spec.rely_on_prev_cycle && !job.suspended { job.rhythm.next() } else { None }
+        if job.spec.rely_on_prev_cycle && !job.suspended { job.recurrence.next() } else { None }
     }
 
     pub(super) fn plan(&mut self, plans: &Plans, recorded: Option<&Reply>) -> Reply {
         let mut refused = 0;
         for plan in plans.jobs() {
-            match self.jobs.get_mut(&plan.job).filter(|job| job.takes(plan, self.now)) {
+            match self.jobs.get_mut(&plan.job).filter(|job| job.accepts(plan, self.now)) {
                 None => refused += 1,
                 Some(job) => {
                     job.follow(plan);
@@ -209,7 +209,7 @@ impl Model {
 }
 
 /// Returns how many missed occurrences the policy runs late.
-pub(super) fn kept_of_missed(policy: Misfire) -> usize {
+pub(super) fn late_runs_max(policy: Misfire) -> usize {
     match policy {
         Misfire::RunOnceLate => 1,
         Misfire::Skip => 0,
@@ -219,10 +219,10 @@ pub(super) fn kept_of_missed(policy: Misfire) -> usize {
 
 impl Job {
     /// Returns whether the plan continues exactly where the job's previous plan ended.
-    fn takes(&self, plan: &JobPlan, now: i64) -> bool {
-        let Recurrence::Planned { settled, ahead, ended: false } = &self.rhythm else { return false };
+    fn accepts(&self, plan: &JobPlan, now: i64) -> bool {
+        let Recurrence::Planned { settled, ahead, ended: false } = &self.recurrence else { return false };
         let last = ahead.last().copied().unwrap_or(*settled);
-        let rested = plan.suspended.as_ref().is_none_or(|range| {
+        let suspension_is_valid = plan.suspended.as_ref().is_none_or(|range| {
             let ends_in_time = plan.resumed.is_some_and(|resumed| range.last <= resumed);
             range.first.0 > last && range.last >= range.first && range.count > 0 && ends_in_time
         });
@@ -233,13 +233,13 @@ impl Job {
             range.first.0 > from && range.last >= range.first && range.count > 0 && missed
         });
         let from = skip.map_or(from, |range| range.last.0);
-        let rising = plan.instants.iter().try_fold(from, |before, at| (at.0 > before).then_some(at.0));
-        self.lives
+        let rising = plan.occurrences.iter().try_fold(from, |before, at| (at.0 > before).then_some(at.0));
+        self.is_active
             && plan.revision == self.revision
             && plan.after.0 == last
             && !self.suspended
             && plan.resumed.map(|at| at.0) == self.resumed
-            && rested
+            && suspension_is_valid
             && skip_is_right
             && rising.is_some()
     }
@@ -248,21 +248,21 @@ impl Job {
         self.resumed = None;
         if let Some(range) = plan.suspended {
             self.skip(range.first.0, range.last.0, SkipReason::Suspended);
-            if let Recurrence::Planned { settled, .. } = &mut self.rhythm {
+            if let Recurrence::Planned { settled, .. } = &mut self.recurrence {
                 *settled = range.last.0;
             }
         }
         if let Some(range) = plan.skipped {
             // Occurrences that are older than the skipped range were missed too.
-            let first = self.rhythm.next().unwrap_or(range.first.0);
+            let first = self.recurrence.next().unwrap_or(range.first.0);
             self.skip(first, range.last.0, SkipReason::Misfired);
         }
-        let Recurrence::Planned { settled, ahead, ended } = &mut self.rhythm else { return };
+        let Recurrence::Planned { settled, ahead, ended } = &mut self.recurrence else { return };
         if let Some(range) = plan.skipped {
             ahead.clear();
             *settled = range.last.0;
         }
-        ahead.extend(plan.instants.iter().map(|at| at.0));
+        ahead.extend(plan.occurrences.iter().map(|at| at.0));
         *ended = plan.ended;
     }
 }

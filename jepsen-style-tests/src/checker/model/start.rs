@@ -16,7 +16,7 @@ impl Model {
         recorded: Option<&SubmitResult>,
     ) -> Result<SubmitResult, Unsupported> {
         let key = (spec.node_group.clone(), spec.task_id.clone());
-        let holder = self.keys.get(&key).copied().filter(|id| self.jobs[id].lives);
+        let holder = self.keys.get(&key).copied().filter(|id| self.jobs[id].is_active);
         match (holder, spec.on_conflict) {
             (Some(id), OnConflict::Ignore) => return Ok(SubmitResult::Exists(id)),
             (Some(id), OnConflict::Reject) => return Ok(SubmitResult::Conflict(id)),
@@ -26,9 +26,9 @@ impl Model {
                 if self.may_be_unchanged(id, spec) && recorded == Some(&unchanged) {
                     return Ok(unchanged);
                 }
-                self.settle_before_the_end(id);
+                self.settle_before_stopping(id);
                 // Settling the last occurrence may have finished the job.
-                if self.jobs[&id].lives {
+                if self.jobs[&id].is_active {
                     // The action's line in the job log may consume an id.
                     self.ids.unsure |= self.is_level_7;
                     return self.replace(id, spec);
@@ -41,10 +41,10 @@ impl Model {
         let job = Job {
             spec: Rc::new(spec.clone()),
             revision: 1,
-            lives: true,
+            is_active: true,
             runs: BTreeMap::new(),
             live: 0,
-            rhythm: Recurrence::None,
+            recurrence: Recurrence::None,
             periodic: false,
             suspended: false,
             resumed: None,
@@ -78,7 +78,7 @@ impl Model {
                 self.new_run(id, due);
             }
             JobType::Cron => {
-                job.rhythm = Recurrence::Planned { settled: now, ahead: Vec::new(), ended: false };
+                job.recurrence = Recurrence::Planned { settled: now, ahead: Vec::new(), ended: false };
                 job.periodic = true;
                 self.periodic.insert(id);
             }
@@ -86,7 +86,7 @@ impl Model {
                 let every = job.spec.interval_ms.ok_or("a repeat job without an interval")?.0;
                 // A first time in the past means now, as it does for a trigger time.
                 let next = job.spec.first.map_or(now, |first| first.0.max(now));
-                job.rhythm = Recurrence::Grid { next, every, left: job.spec.repeats() };
+                job.recurrence = Recurrence::Interval { next, every, left: job.spec.repeats() };
                 job.periodic = true;
                 self.periodic.insert(id);
             }
@@ -114,14 +114,14 @@ impl Model {
     }
 
     /// Creates a manual run, which is independent of the job's schedule.
-    pub(super) fn new_run_by_hand(&mut self, id: Id) -> RunRef {
+    pub(super) fn new_manual_run(&mut self, id: Id) -> RunRef {
         let job = self.jobs.get_mut(&id).expect("the job exists");
-        job.lives = true;
+        job.is_active = true;
         let suspended = std::mem::take(&mut job.suspended);
         let at = self.new_run(id, self.now);
         self.jobs.get_mut(&id).expect("the job exists").suspended = suspended;
         let run = self.run(at).expect("the run was just created");
-        (run.asked, run.despite) = (true, suspended);
+        (run.is_manual, run.ignores_suspension) = (true, suspended);
         at
     }
 
@@ -149,7 +149,7 @@ impl Model {
         let job = self.jobs.get_mut(&id).expect("the job that holds the key exists");
         job.revision += 1;
         job.spec = Rc::new(spec.clone());
-        job.rhythm = Recurrence::None;
+        job.recurrence = Recurrence::None;
         job.restart = false;
         job.cancelled = false;
         (job.periodic, job.resumed, job.skipping) = (false, None, None);
@@ -162,8 +162,9 @@ impl Model {
             match run.state {
                 State::Executing(_) => (run.superseded, run.periodic) = (true, true),
                 State::Waiting { .. } | State::Ready | State::Suspended { .. } => {
-                    let fate = if run.executions == 0 { FinalState::Skipped } else { FinalState::Failed };
-                    self.set_ended(at, fate);
+                    let final_state =
+                        if run.executions == 0 { FinalState::Skipped } else { FinalState::Failed };
+                    self.set_ended(at, final_state);
                 }
                 State::Ended(_) => {}
             }
@@ -190,7 +191,7 @@ impl Model {
             return still_live;
         }
         let is_queued = self.is_level_7 && job.live > 0 && job.spec.rely_on_prev_cycle;
-        let retry = self.by_hand(at.job);
+        let retry = self.try_manual_run(at.job);
         if let Some(retry) = retry.ok().filter(|_| self.is_level_7) {
             self.run(retry).expect("the run was just created").is_retry = true;
         }
@@ -202,10 +203,11 @@ impl Model {
     }
 
     /// Creates a manual run, or returns the reason for rejecting it.
-    pub(super) fn by_hand(&mut self, id: Id) -> Result<RunRef, &'static str> {
+    pub(super) fn try_manual_run(&mut self, id: Id) -> Result<RunRef, &'static str> {
         let job = &self.jobs[&id];
         let key = (job.spec.node_group.clone(), job.spec.task_id.clone());
-        let holder = self.keys.get(&key).copied().filter(|holder| self.jobs[holder].lives && *holder != id);
+        let holder =
+            self.keys.get(&key).copied().filter(|holder| self.jobs[holder].is_active && *holder != id);
         if holder.is_some() {
             return Err("key_taken");
         }
@@ -213,7 +215,7 @@ impl Model {
             return Err("too_many_live");
         }
         self.keys.insert(key, id);
-        Ok(self.new_run_by_hand(id))
+        Ok(self.new_manual_run(id))
     }
 
     /// Registers a TaskTracker. A process that reconnects keeps its session. A new process takes over the
@@ -333,15 +335,15 @@ impl Run {
             stop: Stop::No,
             superseded: false,
             periodic: false,
-            asked: false,
-            despite: false,
+            is_manual: false,
+            ignores_suspension: false,
             is_retry: false,
-            said: Vec::new(),
+            reported_results: Vec::new(),
         }
     }
 
     pub(super) fn past_deadline(&self, due: i64, now: i64) -> bool {
-        let deadline = self.spec.start_deadline_ms.filter(|_| !self.asked);
+        let deadline = self.spec.start_deadline_ms.filter(|_| !self.is_manual);
         deadline.is_some_and(|deadline| now > due.saturating_add(deadline.0))
     }
 }

@@ -24,7 +24,7 @@ const EPOCH_MS: i64 = 1_800_000_000_000;
 pub(super) const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const TRACKERS: [&str; 2] = ["w1", "w2"];
 /// The TaskTracker of the flooding node group. It is slow and has one slot.
-const LOUD: &str = "w3";
+const FLOOD_TRACKER: &str = "w3";
 
 /// A correct cluster that produces evidence from a seed.
 pub(super) struct FakeCluster {
@@ -38,7 +38,7 @@ pub(super) struct FakeCluster {
     history: Vec<Event>,
     execs: Vec<Exec>,
     effects: Vec<Effect>,
-    heard: Vec<ReceivedFeedback>,
+    feedback: Vec<ReceivedFeedback>,
     faults: Vec<Fault>,
     process: u64,
     names: u64,
@@ -67,8 +67,8 @@ struct Cron {
 }
 
 /// Returns the evidence of a short test run on a correct cluster.
-pub(super) fn honest(seed: u64) -> Evidence {
-    let world = FakeCluster {
+pub(super) fn valid_evidence(seed: u64) -> Evidence {
+    let cluster = FakeCluster {
         rng: seed,
         ms: 0,
         index: 0,
@@ -78,7 +78,7 @@ pub(super) fn honest(seed: u64) -> Evidence {
         history: Vec::new(),
         execs: Vec::new(),
         effects: Vec::new(),
-        heard: Vec::new(),
+        feedback: Vec::new(),
         faults: Vec::new(),
         process: 0,
         names: 0,
@@ -90,7 +90,7 @@ pub(super) fn honest(seed: u64) -> Evidence {
         paused: None,
         submitted_at: 0,
     };
-    world.live()
+    cluster.run()
 }
 
 /// Treats every second single submit as a submission through a FailStore, and every fourth as saved locally.
@@ -99,25 +99,25 @@ fn saves(history: &[Event]) -> Vec<Save> {
         event.kind == EventKind::Ok && event.f == "submit" && event.v["answer"].get("accepted").is_some()
     };
     let mut saves = Vec::new();
-    for (n, answer) in history.iter().filter(submitted).enumerate().filter(|(n, _)| n % 2 == 0) {
-        let asked =
-            history.iter().find(|event| event.req == answer.req).expect("every completion has an invocation");
+    for (n, result) in history.iter().filter(submitted).enumerate().filter(|(n, _)| n % 2 == 0) {
+        let arguments =
+            history.iter().find(|event| event.req == result.req).expect("every completion has an invocation");
         let line = |t, ev| Save {
             t,
             client: "c1".into(),
-            task: answer.job.clone().unwrap_or_default(),
+            task: result.job.clone().unwrap_or_default(),
             ev,
             spec: Value::Null,
             err: None,
         };
         let ev = if n % 4 == 0 { SaveEvent::Saved } else { SaveEvent::Committed };
-        saves.extend([line(asked.t, SaveEvent::Invoke), line(answer.t, ev)]);
+        saves.extend([line(arguments.t, SaveEvent::Invoke), line(result.t, ev)]);
     }
     saves
 }
 
 impl FakeCluster {
-    fn live(mut self) -> Evidence {
+    fn run(mut self) -> Evidence {
         TRACKERS.iter().for_each(|tracker| self.online(tracker, 1));
         let cron = json!({"job_type": "cron", "expression": "* * * * * ?", "zone": "UTC", "rely_on_prev_cycle": false});
         let cron = self.submit(&cron);
@@ -136,16 +136,16 @@ impl FakeCluster {
         // Let the cluster recover for long enough that late starts count as violations again.
         for _ in 0..70 {
             self.ms += 300;
-            self.lead();
+            self.run_background_work();
         }
         // An occurrence becomes due, and the cancel shares its entry with the tick that would have created
         // its run.
         self.ms = (self.ms / 1000 + 1) * 1000 + 5;
         self.cancel(cron, "t1");
         (0..40).for_each(|_| self.step());
-        self.told_to_stop();
+        self.cancel_running_job();
         self.drain();
-        self.rested();
+        self.suspend_and_resume();
         self.drain();
         self.replaced_and_cancelled();
         self.drain();
@@ -154,8 +154,8 @@ impl FakeCluster {
         self.list_real_time();
         let (task, id) = self.any_job();
         for _ in 0..2 {
-            let asked = json!({"job_id": id.to_string(), "consistency": "stale"});
-            self.operate("get", &task, NODES[2], asked, None);
+            let arguments = json!({"job_id": id.to_string(), "consistency": "stale"});
+            self.operate("get", &task, NODES[2], arguments, None);
         }
         for node in NODES {
             self.submit_through(&json!({"job_type": "real_time"}), node);
@@ -165,9 +165,9 @@ impl FakeCluster {
         }
         self.listen();
         let drained = self.ms;
-        self.pass(1, 5);
+        self.advance_time(1, 5);
         let periodic: Vec<(String, Id)> = self.jobs[..2].to_vec();
-        periodic.iter().for_each(|(task, id)| self.read_ledger(task, *id));
+        periodic.iter().for_each(|(task, id)| self.read_run_history(task, *id));
         let mut evidence = self.evidence(quiet, healed, drained);
         evidence.info.flood = Some(flood);
         evidence
@@ -204,7 +204,7 @@ impl FakeCluster {
             history: self.history,
             execs: self.execs,
             effects: self.effects,
-            heard: self.heard,
+            feedback: self.feedback,
             faults: self.faults,
             logs: NODES.map(|node| (node.to_owned(), self.entries.clone())).into(),
             digests: Vec::new(),
@@ -213,7 +213,7 @@ impl FakeCluster {
         }
     }
 
-    fn chance(&mut self, below: u64) -> u64 {
+    fn random_below(&mut self, below: u64) -> u64 {
         self.rng = self.rng.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut x = self.rng;
         x = (x ^ (x >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -221,8 +221,8 @@ impl FakeCluster {
         (x ^ (x >> 31)) % below
     }
 
-    fn pass(&mut self, from: i64, to: i64) {
-        self.ms += from + i64::try_from(self.chance(u64::try_from(to - from).unwrap())).unwrap();
+    fn advance_time(&mut self, from: i64, to: i64) {
+        self.ms += from + i64::try_from(self.random_below(u64::try_from(to - from).unwrap())).unwrap();
     }
 
     fn wall(&self) -> i64 {
@@ -257,7 +257,7 @@ impl FakeCluster {
         f: &str,
         job: &str,
         node: &str,
-        asked: Value,
+        arguments: Value,
         command: Option<Value>,
     ) -> Option<Reply> {
         self.process += 1;
@@ -269,13 +269,13 @@ impl FakeCluster {
             req: format!("r{}", self.process),
             job: Some(job.into()),
             node: Some(node.into()),
-            v: asked,
+            v: arguments,
             pos: None,
             rdx: None,
             err: None,
         };
         self.history.push(event.clone());
-        self.pass(1, 5);
+        self.advance_time(1, 5);
         let reply = command.map(|mut command| {
             let body = command.as_object_mut().and_then(|command| command.values_mut().next());
             body.expect("a command has a body")["request"] = json!({"id": event.req});
@@ -284,19 +284,19 @@ impl FakeCluster {
             let reply = self.commit(commands.to_vec()).remove(0);
             self.submitted_at = self.wall();
             event.pos = Some(self.index);
-            if self.chance(8) == 0 {
+            if self.random_below(8) == 0 {
                 self.commit(vec![command]);
             }
             reply
         });
         event.v = match &reply {
-            Some(reply) => answer(reply),
+            Some(reply) => result_json(reply),
             None => {
                 event.rdx = Some(self.index);
                 self.shown(event.v.get("job_id").and_then(Value::as_str).expect("reads are by id"))
             }
         };
-        self.pass(1, 5);
+        self.advance_time(1, 5);
         event.t = self.t();
         event.kind = EventKind::Ok;
         self.history.push(event);
@@ -313,40 +313,40 @@ impl FakeCluster {
         }
     }
 
-    fn submit(&mut self, what: &Value) -> Id {
-        let node = NODES[usize::try_from(self.chance(3)).unwrap()];
-        self.submit_through(what, node)
+    fn submit(&mut self, overrides: &Value) -> Id {
+        let node = NODES[usize::try_from(self.random_below(3)).unwrap()];
+        self.submit_through(overrides, node)
     }
 
-    fn submit_through(&mut self, what: &Value, node: &str) -> Id {
+    fn submit_through(&mut self, overrides: &Value, node: &str) -> Id {
         self.names += 1;
         let task = format!("t{}", self.names);
         let mut spec = json!({"task_id": task, "node_group": "g", "kind": "k", "backoff": {"fixed_ms": 50}});
         if self.names.is_multiple_of(2) {
-            (spec["submit_node_group"], spec["need_feedback"]) = (json!("ears"), json!(true));
+            (spec["submit_node_group"], spec["need_feedback"]) = (json!("listeners"), json!(true));
         }
-        for (name, value) in what.as_object().expect("an object") {
+        for (name, value) in overrides.as_object().expect("an object") {
             spec[name] = value.clone();
         }
         let command = json!({"submit": {"request": null, "jobs": [spec]}});
         let reply = self.operate("submit", &task, node, json!({"spec": spec}), Some(command));
-        let Some(Reply::Submitted(answers)) = reply else { panic!("{reply:?}") };
-        let SubmitResult::Accepted(id) = answers[0] else { panic!("{answers:?}") };
+        let Some(Reply::Submitted(results)) = reply else { panic!("{reply:?}") };
+        let SubmitResult::Accepted(id) = results[0] else { panic!("{results:?}") };
         self.jobs.push((task, id));
         id
     }
 
     fn cancel(&mut self, id: Id, task: &str) {
         let command = json!({"cancel": {"request": null, "job": {"id": id.to_string()}}});
-        let asked = json!({"job_id": id.to_string()});
-        let reply = self.operate("cancel", task, NODES[0], asked, Some(command));
+        let arguments = json!({"job_id": id.to_string()});
+        let reply = self.operate("cancel", task, NODES[0], arguments, Some(command));
         if let Some(Reply::Cancelled(CancelResult::CancelRequested(_))) = reply {
             let stopped: Vec<Id> =
                 self.running.iter().filter(|(_, run)| run.push.run.job == id).map(|(id, _)| *id).collect();
             for execution in stopped {
                 let running = self.running[&execution].clone();
                 if self.paused != Some(running.tracker) {
-                    self.saw(&running, ExecEvent::Interrupted);
+                    self.observe(&running, ExecEvent::Interrupted);
                 }
             }
         }
@@ -357,26 +357,26 @@ impl FakeCluster {
     }
 
     /// Reads a job's entire run history in one page.
-    fn read_ledger(&mut self, task: &str, id: Id) {
-        let asked = json!({"job_id": id.to_string(), "page_token": ""});
+    fn read_run_history(&mut self, task: &str, id: Id) {
+        let arguments = json!({"job_id": id.to_string(), "page_token": ""});
         let row = |settled: &SettledRange| {
             let until = WallTime(settled.last()).to_string();
             json!({"planned": WallTime(settled.first()).to_string(), "until": until, "state": "succeeded"})
         };
         let rows: Vec<Value> = self.model.settled(id).iter().map(row).collect();
-        self.read("runs", Some(task), asked, json!({"runs": rows, "next_page_token": ""}));
+        self.read("runs", Some(task), arguments, json!({"runs": rows, "next_page_token": ""}));
     }
 
     /// Lists all real-time jobs in one page.
     fn list_real_time(&mut self) {
-        let asked = json!({"node_group": "g", "states": [], "job_type": "real_time", "page_token": ""});
+        let arguments = json!({"node_group": "g", "states": [], "job_type": "real_time", "page_token": ""});
         let of_group = self.model.jobs.iter().filter(|(_, job)| job.spec.node_group == "g");
         let real_time = of_group.filter(|(_, job)| job.spec.job_type == JobType::RealTime);
         let shown: Vec<Value> = real_time.map(|(id, _)| self.shown(&id.to_string())["job"].clone()).collect();
-        self.read("list", None, asked, json!({"jobs": shown, "next_page_token": ""}));
+        self.read("list", None, arguments, json!({"jobs": shown, "next_page_token": ""}));
     }
 
-    fn read(&mut self, f: &str, job: Option<&str>, asked: Value, shown: Value) {
+    fn read(&mut self, f: &str, job: Option<&str>, arguments: Value, shown: Value) {
         self.process += 1;
         let mut event = Event {
             t: self.t(),
@@ -386,20 +386,20 @@ impl FakeCluster {
             req: format!("r{}", self.process),
             job: job.map(str::to_owned),
             node: Some(NODES[0].into()),
-            v: asked,
+            v: arguments,
             pos: None,
             rdx: None,
             err: None,
         };
         self.history.push(event.clone());
-        self.pass(1, 5);
+        self.advance_time(1, 5);
         (event.t, event.kind, event.rdx) = (self.t(), EventKind::Ok, Some(self.index));
         event.v = shown;
         self.history.push(event);
     }
 
     fn online(&mut self, tracker: &'static str, start: u64) {
-        let (group, capacity) = if tracker == LOUD { ("loud", 1) } else { ("g", 6) };
+        let (group, capacity) = if tracker == FLOOD_TRACKER { ("loud", 1) } else { ("g", 6) };
         let command = json!({"tracker_online": {
             "node_group": group, "identity": tracker, "start": start, "capacity": capacity, "kinds": [],
             "holds": [],
@@ -409,11 +409,12 @@ impl FakeCluster {
     }
 
     fn step(&mut self) {
-        self.pass(5, 40);
-        match self.chance(10) {
+        self.advance_time(5, 40);
+        match self.random_below(10) {
             0..3 => drop(self.submit(&json!({"job_type": "real_time", "max_retries": 1}))),
             3 => {
-                let due = WallTime(self.wall() + 80 + i64::try_from(self.chance(200)).unwrap()).to_string();
+                let due =
+                    WallTime(self.wall() + 80 + i64::try_from(self.random_below(200)).unwrap()).to_string();
                 self.submit(&json!({"job_type": "trigger_time", "due": due}));
             }
             4..6 => {
@@ -429,27 +430,27 @@ impl FakeCluster {
             }
             _ => {}
         }
-        self.lead();
+        self.run_background_work();
     }
 
     fn any_job(&mut self) -> (String, Id) {
-        let i = self.chance(self.jobs.len() as u64);
+        let i = self.random_below(self.jobs.len() as u64);
         self.jobs[usize::try_from(i).unwrap()].clone()
     }
 
     /// Performs the background work: the leader plans, ticks and dispatches, and the TaskTrackers execute.
-    fn lead(&mut self) {
-        self.finish_what_is_over();
+    fn run_background_work(&mut self) {
+        self.finish_due_executions();
         let wall = self.wall();
         for i in 0..self.crons.len() {
             let Cron { id, after } = self.crons[i];
-            if after < wall + 3000 && self.model.jobs[&id].lives {
-                let instants: Vec<i64> = (1..=5).map(|n| (after.div_euclid(1000) + n) * 1000).collect();
-                let told: Vec<String> = instants.iter().map(|at| WallTime(*at).to_string()).collect();
+            if after < wall + 3000 && self.model.jobs[&id].is_active {
+                let occurrences: Vec<i64> = (1..=5).map(|n| (after.div_euclid(1000) + n) * 1000).collect();
+                let items: Vec<String> = occurrences.iter().map(|at| WallTime(*at).to_string()).collect();
                 self.commit(vec![json!({"plan": {
-                    "job": id.to_string(), "revision": 1, "after": WallTime(after).to_string(), "instants": told,
+                    "job": id.to_string(), "revision": 1, "after": WallTime(after).to_string(), "instants": items,
                 }})]);
-                self.crons[i].after = instants[4];
+                self.crons[i].after = occurrences[4];
             }
         }
         let trackers = self.sessions.iter().filter(|(tracker, _)| self.paused != Some(**tracker));
@@ -464,15 +465,15 @@ impl FakeCluster {
     }
 
     fn begin(&mut self, tracker: &'static str, push: Push) {
-        let takes = 10 + i64::try_from(self.chance(150)).unwrap();
-        let until = self.ms + if tracker == LOUD { 700 } else { takes };
-        let running = Running { tracker, push, until, fails: self.chance(6) == 0 };
-        self.saw(&running, ExecEvent::Begin);
+        let takes = 10 + i64::try_from(self.random_below(150)).unwrap();
+        let until = self.ms + if tracker == FLOOD_TRACKER { 700 } else { takes };
+        let running = Running { tracker, push, until, fails: self.random_below(6) == 0 };
+        self.observe(&running, ExecEvent::Begin);
         self.write(&running);
         self.running.insert(running.push.execution, running);
     }
 
-    fn saw(&mut self, running: &Running, ev: ExecEvent) {
+    fn observe(&mut self, running: &Running, ev: ExecEvent) {
         self.execs.push(Exec {
             t: self.t() + 100_000,
             tracker: running.tracker.into(),
@@ -503,7 +504,7 @@ impl FakeCluster {
         });
     }
 
-    fn finish_what_is_over(&mut self) {
+    fn finish_due_executions(&mut self) {
         let over =
             self.running.values().filter(|run| run.until <= self.ms && self.paused != Some(run.tracker));
         let over: Vec<Running> = over.cloned().collect();
@@ -514,18 +515,18 @@ impl FakeCluster {
 
     fn finish(&mut self, running: &Running) {
         self.running.remove(&running.push.execution);
-        self.saw(running, ExecEvent::End);
+        self.observe(running, ExecEvent::End);
         let action = if running.fails { "exception" } else { "success" };
         let result = json!({"execution": running.push.execution.to_string(), "action": action});
         self.commit(vec![json!({"complete": {"results": [result]}})]);
     }
 
-    fn fault(&mut self, id: u64, f: FaultEdge, what: &str, target: &str) {
+    fn fault(&mut self, id: u64, f: FaultEdge, kind: &str, target: &str) {
         self.faults.push(Fault {
             t: self.t(),
             id,
             f,
-            what: what.into(),
+            kind: kind.into(),
             detail: String::new(),
             targets: vec![target.into()],
             outcome: FaultOutcome::Installed,
@@ -545,13 +546,13 @@ impl FakeCluster {
         self.drain();
         self.submit(&json!({"job_type": "real_time"}));
         let (_, id) = self.jobs.last().cloned().unwrap();
-        self.lead();
+        self.run_background_work();
         let held: Vec<Running> =
             self.running.values().filter(|run| run.push.run.job == id).cloned().collect();
         let tracker = held[0].tracker;
         self.fault(2, FaultEdge::Start, "pause", tracker);
         self.paused = Some(tracker);
-        self.pass(400, 600);
+        self.advance_time(400, 600);
         let session = self.sessions.remove(tracker).unwrap();
         let lost: Vec<Running> =
             self.running.values().filter(|run| run.tracker == tracker).cloned().collect();
@@ -561,7 +562,7 @@ impl FakeCluster {
         self.fault(2, FaultEdge::Stop, "pause", tracker);
         self.paused = None;
         for zombie in &lost {
-            self.pass(1, 3);
+            self.advance_time(1, 3);
             self.write(zombie);
             self.finish(zombie);
         }
@@ -569,11 +570,11 @@ impl FakeCluster {
     }
 
     /// Cancels a long execution, so that its TaskTracker receives an interrupt.
-    fn told_to_stop(&mut self) {
+    fn cancel_running_job(&mut self) {
         self.drain();
         let id = self.submit(&json!({"job_type": "real_time"}));
         let (task, _) = self.jobs.last().cloned().unwrap();
-        self.lead();
+        self.run_background_work();
         for running in self.running.values_mut().filter(|run| run.push.run.job == id) {
             running.until = self.ms + 5000;
         }
@@ -583,9 +584,9 @@ impl FakeCluster {
 
     /// Suspends, triggers and resumes a repeat job. Then suspends a one-shot job beyond its due time, and
     /// later deletes it.
-    fn rested(&mut self) {
-        let grid = json!({"job_type": "repeat", "interval_ms": 300, "rely_on_prev_cycle": false});
-        let id = self.submit(&grid);
+    fn suspend_and_resume(&mut self) {
+        let repeat = json!({"job_type": "repeat", "interval_ms": 300, "rely_on_prev_cycle": false});
+        let id = self.submit(&repeat);
         let (task, _) = self.jobs.last().cloned().unwrap();
         self.wait(650);
         self.act("suspend", id, &task);
@@ -613,8 +614,8 @@ impl FakeCluster {
     }
 
     fn wait(&mut self, ms: i64) {
-        self.pass(ms, ms + 20);
-        self.lead();
+        self.advance_time(ms, ms + 20);
+        self.run_background_work();
     }
 
     fn act(&mut self, f: &str, id: Id, task: &str) {
@@ -628,12 +629,12 @@ impl FakeCluster {
         let first = json!({"job_type": "real_time", "max_retries": 3, "backoff": {"fixed_ms": 60_000}});
         let id = self.submit(&first);
         let (task, _) = self.jobs.last().cloned().unwrap();
-        self.lead();
+        self.run_background_work();
         for running in self.running.values_mut().filter(|run| run.push.run.job == id) {
             running.fails = true;
         }
-        self.pass(200, 300);
-        self.lead();
+        self.advance_time(200, 300);
+        self.run_background_work();
         let due = WallTime(self.wall() + 20_000).to_string();
         let next = json!({
             "task_id": task, "node_group": "g", "kind": "k", "backoff": {"fixed_ms": 50},
@@ -642,25 +643,25 @@ impl FakeCluster {
         let command = json!({"submit": {"request": null, "jobs": [next]}});
         let reply = self.operate("submit", &task, NODES[0], json!({"spec": next}), Some(command));
         assert!(
-            matches!(&reply, Some(Reply::Submitted(answers)) if matches!(answers[0], SubmitResult::Replaced { .. }))
+            matches!(&reply, Some(Reply::Submitted(results)) if matches!(results[0], SubmitResult::Replaced { .. }))
         );
         self.cancel(id, &task);
     }
 
     /// Overloads one node group, which gets rejections, while the other group continues normally.
     fn flooded(&mut self) -> Flood {
-        self.online(LOUD, 1);
+        self.online(FLOOD_TRACKER, 1);
         let from_ns = self.t();
         for _ in 0..10 {
             self.submit(&json!({"job_type": "real_time", "node_group": "loud"}));
-            self.refused();
+            self.rejected_submit();
         }
         for turn in 0..50 {
             if turn % 5 == 0 {
                 self.submit(&json!({"job_type": "real_time"}));
             }
-            self.lead();
-            self.pass(180, 220);
+            self.run_background_work();
+            self.advance_time(180, 220);
         }
         let usage = |node: &str| Usage {
             node: node.into(),
@@ -674,7 +675,7 @@ impl FakeCluster {
         Flood { groups, from_ns, to_ns: self.t(), before: usages.clone(), after: usages }
     }
 
-    fn refused(&mut self) {
+    fn rejected_submit(&mut self) {
         self.process += 1;
         let task = format!("refused{}", self.process);
         let mut event = Event {
@@ -691,7 +692,7 @@ impl FakeCluster {
             err: None,
         };
         self.history.push(event.clone());
-        self.pass(1, 5);
+        self.advance_time(1, 5);
         (event.t, event.kind) = (self.t(), EventKind::Fail);
         event.v = json!({"reason": "BUSY", "retry_after_ms": 1000});
         self.history.push(event);
@@ -701,23 +702,23 @@ impl FakeCluster {
     /// acknowledgement.
     fn listen(&mut self) {
         let jobs = self.model.jobs.iter();
-        let told = jobs.flat_map(|(job, it)| {
-            let told = it.runs.iter().filter(|(_, run)| run.is_told());
-            told.map(|(number, run)| (RunRef { job: *job, number: *number }, run.state))
+        let items = jobs.flat_map(|(job, it)| {
+            let items = it.runs.iter().filter(|(_, run)| run.needs_feedback());
+            items.map(|(number, run)| (RunRef { job: *job, number: *number }, run.state))
         });
-        let told: Vec<(RunRef, State)> = told.collect();
-        for (place, (run, state)) in told.into_iter().enumerate() {
-            let State::Ended(fate) = state else { continue };
-            let state = format!("RUN_STATE_{}", format!("{fate:?}").to_uppercase());
-            let times: &[bool] = match place % 5 {
+        let items: Vec<(RunRef, State)> = items.collect();
+        for (position, (run, state)) in items.into_iter().enumerate() {
+            let State::Ended(final_state) = state else { continue };
+            let state = format!("RUN_STATE_{}", format!("{final_state:?}").to_uppercase());
+            let times: &[bool] = match position % 5 {
                 0 => &[false, true],
                 1 => &[true, true],
                 _ => &[true],
             };
             for ok in times {
-                self.pass(1, 5);
+                self.advance_time(1, 5);
                 let (t, run, state) = (self.t(), run.to_string(), state.clone());
-                self.heard.push(ReceivedFeedback {
+                self.feedback.push(ReceivedFeedback {
                     t,
                     client: "c1".into(),
                     run,
@@ -727,7 +728,9 @@ impl FakeCluster {
                     ok: *ok,
                 });
             }
-            self.commit(vec![json!({"feedback_heard": {"client_group": "ears", "runs": [run.to_string()]}})]);
+            self.commit(vec![
+                json!({"feedback_heard": {"client_group": "listeners", "runs": [run.to_string()]}}),
+            ]);
         }
     }
 
@@ -740,13 +743,13 @@ impl FakeCluster {
             if self.running.is_empty() && !live {
                 return;
             }
-            self.pass(20, 40);
-            self.lead();
+            self.advance_time(20, 40);
+            self.run_background_work();
         }
     }
 }
 
-fn answer(reply: &Reply) -> Value {
+fn result_json(reply: &Reply) -> Value {
     match reply {
         Reply::Submitted(_) => json!({"answer": reply_json(reply)["submitted"][0]}),
         Reply::Cancelled(_) => json!({"answer": reply_json(reply)["cancelled"]}),

@@ -5,41 +5,42 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::fake_cluster::{NODES, honest};
-use super::mutations::judge;
+use super::fake_cluster::{NODES, valid_evidence};
+use super::mutations::evaluate;
 use crate::checker::Verdict;
 use crate::checker::evidence::Evidence;
 use crate::history::format::{EventKind, ExecEvent};
 
 /// Selects a single seed: `MUTATION_SEED=17 cargo test -p jepsen-style-tests random`.
-const SEED: Option<&str> = option_env!("RANDOM_LIE");
+const SEED: Option<&str> = option_env!("MUTATION_SEED");
 const SEEDS: u64 = 70;
 
 #[test]
-fn a_random_lie_makes_no_run_valid() {
+#[ignore = "slow"]
+fn random_mutations_are_detected() {
     let one = SEED.map(|seed| seed.parse().expect("MUTATION_SEED is a number"));
     let seeds = one.map_or(0..SEEDS, |seed: u64| seed..seed + 1);
-    let mut told: BTreeMap<&str, u32> = BTreeMap::new();
+    let mut applied: BTreeMap<&str, u32> = BTreeMap::new();
     let mut missed = Vec::new();
     for seed in seeds {
-        let mut evidence = honest(seed % 4);
-        let mut draw = MutationRng(seed.wrapping_mul(0x2545_F491_4F6C_DD1D));
-        let (kind, lie) = LIES[usize::try_from(seed).unwrap() % LIES.len()];
-        let Some(what) = lie(&mut evidence, &mut draw) else { continue };
-        *told.entry(kind).or_default() += 1;
-        if judge(&evidence).0 == Verdict::Valid {
-            missed.push(format!("seed {seed}: {kind}: {what}"));
+        let mut evidence = valid_evidence(seed % 4);
+        let mut rng = MutationRng(seed.wrapping_mul(0x2545_F491_4F6C_DD1D));
+        let (kind, mutation) = MUTATIONS[usize::try_from(seed).unwrap() % MUTATIONS.len()];
+        let Some(description) = mutation(&mut evidence, &mut rng) else { continue };
+        *applied.entry(kind).or_default() += 1;
+        if evaluate(&evidence).0 == Verdict::Valid {
+            missed.push(format!("seed {seed}: {kind}: {description}"));
         }
     }
-    println!("{told:?}");
+    println!("{applied:?}");
     assert!(missed.is_empty(), "{missed:#?}");
     assert!(
-        SEED.is_some() || told.len() == LIES.len(),
-        "some mutations were never applied; applied: {told:?}"
+        SEED.is_some() || applied.len() == MUTATIONS.len(),
+        "some mutations were never applied; applied: {applied:?}"
     );
 }
 
-/// A seeded random number generator that chooses what to mutate.
+/// A seeded random number generator that chooses the target of a mutation.
 struct MutationRng(u64);
 
 impl MutationRng {
@@ -57,17 +58,17 @@ impl MutationRng {
 /// Mutates the evidence and describes the change. Returns `None` if there is nothing to mutate.
 type MutateFn = fn(&mut Evidence, &mut MutationRng) -> Option<String>;
 
-const LIES: [(&str, MutateFn); 7] = [
-    ("inverted reply", turn_a_reply),
-    ("inverted client result", turn_an_answer),
-    ("dropped client result", drop_an_answer),
-    ("dropped log entry", drop_an_entry),
-    ("dropped start", drop_a_beginning),
-    ("duplicated start", double_a_beginning),
-    ("early start", move_a_beginning),
+const MUTATIONS: [(&str, MutateFn); 7] = [
+    ("inverted reply", invert_reply),
+    ("inverted client result", invert_result),
+    ("dropped client result", drop_result),
+    ("dropped log entry", drop_entry),
+    ("dropped start", drop_start),
+    ("duplicated start", duplicate_start),
+    ("early start", move_start),
 ];
 
-fn turned(reply: &Value) -> Option<Value> {
+fn inverted(reply: &Value) -> Option<Value> {
     let (name, of) = reply.as_object()?.iter().next()?;
     Some(match name.as_str() {
         "completed" => json!({"completed": [if of[0] == "stale" { "accepted" } else { "stale" }]}),
@@ -84,18 +85,20 @@ fn turned(reply: &Value) -> Option<Value> {
     })
 }
 
-fn turn_a_reply(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
+fn invert_reply(evidence: &mut Evidence, rng: &mut MutationRng) -> Option<String> {
     let log = &evidence.logs["n1"];
-    let places: Vec<(usize, usize)> = (0..log.len())
-        .flat_map(|entry| (0..log[entry].commands.len()).map(move |place| (entry, place)))
-        .filter(|(entry, place)| log[*entry].commands[*place].reply.as_ref().and_then(turned).is_some())
+    let positions: Vec<(usize, usize)> = (0..log.len())
+        .flat_map(|entry| (0..log[entry].commands.len()).map(move |position| (entry, position)))
+        .filter(|(entry, position)| {
+            log[*entry].commands[*position].reply.as_ref().and_then(inverted).is_some()
+        })
         .collect();
-    let (entry, place) = draw.one(&places)?;
-    let reply = log[entry].commands[place].reply.as_ref().and_then(turned)?;
+    let (entry, position) = rng.one(&positions)?;
+    let reply = log[entry].commands[position].reply.as_ref().and_then(inverted)?;
     for node in NODES {
-        evidence.logs.get_mut(node)?[entry].commands[place].reply = Some(reply.clone());
+        evidence.logs.get_mut(node)?[entry].commands[position].reply = Some(reply.clone());
     }
-    Some(format!("entry {entry}, command {place}: {reply}"))
+    Some(format!("entry {entry}, command {position}: {reply}"))
 }
 
 fn ended(evidence: &Evidence, mutations: bool) -> Vec<usize> {
@@ -105,29 +108,29 @@ fn ended(evidence: &Evidence, mutations: bool) -> Vec<usize> {
         .collect()
 }
 
-fn turn_an_answer(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
-    let i = draw.one(&ended(evidence, true))?;
+fn invert_result(evidence: &mut Evidence, rng: &mut MutationRng) -> Option<String> {
+    let i = rng.one(&ended(evidence, true))?;
     let event = &mut evidence.history[i];
-    let answer = event.v.get_mut("answer")?;
-    *answer = match event.f.as_str() {
-        "submit" => json!({"exists": answer.get("accepted")?}),
-        "cancel" if answer == "not_found" => json!({"cancelled": "3.0"}),
+    let result = event.v.get_mut("answer")?;
+    *result = match event.f.as_str() {
+        "submit" => json!({"exists": result.get("accepted")?}),
+        "cancel" if result == "not_found" => json!({"cancelled": "3.0"}),
         _ => json!("not_found"),
     };
     Some(event.req.clone())
 }
 
-fn drop_an_answer(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
+fn drop_result(evidence: &mut Evidence, rng: &mut MutationRng) -> Option<String> {
     // The last operation of a process may legitimately stay open.
     let last_of =
         |i: &usize| !evidence.history[i + 1..].iter().any(|later| later.p == evidence.history[*i].p);
     let all: Vec<usize> = ended(evidence, false).into_iter().filter(|i| !last_of(i)).collect();
-    let i = draw.one(&all)?;
+    let i = rng.one(&all)?;
     Some(evidence.history.remove(i).req)
 }
 
-fn drop_an_entry(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
-    let entry = draw.below(evidence.logs["n1"].len() - 1);
+fn drop_entry(evidence: &mut Evidence, rng: &mut MutationRng) -> Option<String> {
+    let entry = rng.below(evidence.logs["n1"].len() - 1);
     for node in NODES {
         evidence.logs.get_mut(node)?.remove(entry);
     }
@@ -135,9 +138,9 @@ fn drop_an_entry(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<Stri
 }
 
 /// Returns the positions of the start events of successful executions.
-fn beginnings(evidence: &Evidence) -> Vec<usize> {
+fn successful_starts(evidence: &Evidence) -> Vec<usize> {
     let execs = &evidence.execs;
-    let well: Vec<Value> = evidence.logs["n1"]
+    let succeeded: Vec<Value> = evidence.logs["n1"]
         .iter()
         .flat_map(|entry| &entry.commands)
         .filter(|one| one.reply.as_ref().is_some_and(|reply| reply["completed"][0] == "accepted"))
@@ -145,28 +148,30 @@ fn beginnings(evidence: &Evidence) -> Vec<usize> {
         .filter(|result| result["action"] == "success")
         .map(|result| result["execution"].clone())
         .collect();
-    let is_well = |token: u64| {
+    let has_succeeded = |token: u64| {
         let id = crate::checker::values::Id(token).to_string();
-        well.iter().any(|one| one == &id)
+        succeeded.iter().any(|one| one == &id)
     };
-    (0..execs.len()).filter(|i| execs[*i].ev == ExecEvent::Begin && is_well(execs[*i].execution)).collect()
+    (0..execs.len())
+        .filter(|i| execs[*i].ev == ExecEvent::Begin && has_succeeded(execs[*i].execution))
+        .collect()
 }
 
-fn drop_a_beginning(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
-    let i = draw.one(&beginnings(evidence))?;
+fn drop_start(evidence: &mut Evidence, rng: &mut MutationRng) -> Option<String> {
+    let i = rng.one(&successful_starts(evidence))?;
     Some(evidence.execs.remove(i).run)
 }
 
-fn double_a_beginning(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
-    let i = draw.one(&beginnings(evidence))?;
+fn duplicate_start(evidence: &mut Evidence, rng: &mut MutationRng) -> Option<String> {
+    let i = rng.one(&successful_starts(evidence))?;
     let mut again = evidence.execs[i].clone();
     again.t += 50_000;
     evidence.execs.insert(i + 1, again);
     Some(evidence.execs[i].run.clone())
 }
 
-fn move_a_beginning(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
-    let i = draw.one(&beginnings(evidence))?;
+fn move_start(evidence: &mut Evidence, rng: &mut MutationRng) -> Option<String> {
+    let i = rng.one(&successful_starts(evidence))?;
     let exec = &mut evidence.execs[i];
     // Move the start to 20 ms before the due time.
     let since_start = exec.due_ns

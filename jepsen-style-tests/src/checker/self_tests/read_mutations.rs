@@ -3,18 +3,18 @@
 
 use serde_json::json;
 
-use super::mutations::{Mutation, answered, ok};
+use super::mutations::{Mutation, has_result, ok};
 use crate::history::format::{AppliedCommand, AppliedEntry, EventKind, Exec, ExecEvent, Save, SaveEvent};
 
 fn save(task: &str, t: u64, ev: SaveEvent) -> Save {
     Save { t, client: "c1".into(), task: task.into(), ev, spec: serde_json::Value::Null, err: None }
 }
 
-pub(super) const LIES: &[Mutation] = &[
+pub(super) const MUTATIONS: &[Mutation] = &[
     Mutation {
-        says: "a job that was saved in a FailStore never reached the cluster",
-        noticed_by: &["F2"],
-        tell: |evidence| {
+        description: "a job that was saved in a FailStore never reached the cluster",
+        detected_by: &["F2"],
+        mutate: |evidence| {
             let t = evidence.saves.last()?.t;
             evidence
                 .saves
@@ -23,9 +23,9 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a JobClient's submission was applied twice",
-        noticed_by: &["F2"],
-        tell: |evidence| {
+        description: "a JobClient's submission was applied twice",
+        detected_by: &["F2"],
+        mutate: |evidence| {
             let task = evidence.saves.first()?.task.clone();
             let other = evidence.saves.iter().find(|save| save.task != task)?.task.clone();
             for log in evidence.logs.values_mut() {
@@ -37,9 +37,9 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a JobClient's submissions were reordered",
-        noticed_by: &["F2"],
-        tell: |evidence| {
+        description: "a JobClient's submissions were reordered",
+        detected_by: &["F2"],
+        mutate: |evidence| {
             let (first, last) = (evidence.saves.first()?.task.clone(), evidence.saves.last()?.task.clone());
             for save in &mut evidence.saves {
                 if save.task == first {
@@ -52,9 +52,9 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a JobClient saved nothing",
-        noticed_by: &["F2"],
-        tell: |evidence| {
+        description: "a JobClient saved nothing",
+        detected_by: &["F2"],
+        mutate: |evidence| {
             evidence
                 .saves
                 .iter_mut()
@@ -64,9 +64,9 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a suspended job was dispatched",
-        noticed_by: &["A2", "C5"],
-        tell: |evidence| {
+        description: "a suspended job was dispatched",
+        detected_by: &["A2", "C5"],
+        mutate: |evidence| {
             evidence.logs.values_mut().try_for_each(|log| {
                 let resumes = |entry: &&mut AppliedEntry| {
                     entry.commands.iter().any(|one| one.command.get("resume").is_some())
@@ -77,9 +77,9 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a deleted job was dispatched",
-        noticed_by: &["A2", "C5"],
-        tell: |evidence| {
+        description: "a deleted job was dispatched",
+        detected_by: &["A2", "C5"],
+        mutate: |evidence| {
             evidence.logs.values_mut().try_for_each(|log| {
                 let suspends = |entry: &&mut AppliedEntry| {
                     entry.commands.iter().any(|one| one.command.get("suspend").is_some())
@@ -94,45 +94,45 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a client received ALREADY_SUSPENDED where the log has SUSPENDED",
-        noticed_by: &["A2"],
-        tell: |evidence| {
-            let event = ok(&mut evidence.history, |event| answered(event, "suspended"))?;
+        description: "a client received ALREADY_SUSPENDED where the log has SUSPENDED",
+        detected_by: &["A2"],
+        mutate: |evidence| {
+            let event = ok(&mut evidence.history, |event| has_result(event, "suspended"))?;
             event.v = json!({"answer": {"already_suspended": event.v["answer"]["suspended"]}});
             Some(())
         },
     },
     Mutation {
-        says: "a job did not finish before the final power loss",
-        noticed_by: &["B4"],
-        tell: |evidence| {
+        description: "a job did not finish before the final power loss",
+        detected_by: &["B4"],
+        mutate: |evidence| {
             evidence.info.undrained.push("1.0 Executing".into());
             Some(())
         },
     },
     Mutation {
-        says: "an occurrence that became due just before the cancel is missing from the run history",
-        noticed_by: &["K1"],
-        tell: |evidence| {
-            let ledger = ok(&mut evidence.history, |event| event.f == "runs")?;
-            ledger.v["runs"].as_array_mut()?.pop().map(drop)
+        description: "an occurrence that became due just before the cancel is missing from the run history",
+        detected_by: &["K1"],
+        mutate: |evidence| {
+            let run_history = ok(&mut evidence.history, |event| event.f == "runs")?;
+            run_history.v["runs"].as_array_mut()?.pop().map(drop)
         },
     },
     Mutation {
-        says: "an occurrence of a repeat job is missing from the run history",
-        noticed_by: &["K5"],
-        tell: |evidence| {
-            let ledger =
+        description: "an occurrence of a repeat job is missing from the run history",
+        detected_by: &["K5"],
+        mutate: |evidence| {
+            let run_history =
                 ok(&mut evidence.history, |event| event.f == "runs" && event.job.as_deref() == Some("t2"))?;
-            ledger.v["runs"].as_array_mut()?.remove(1);
+            run_history.v["runs"].as_array_mut()?.remove(1);
             Some(())
         },
     },
     Mutation {
-        says: "the cancelled revision of a replaced job started",
-        noticed_by: &["C2", "L2"],
-        tell: |evidence| {
-            let replaced = ok(&mut evidence.history, |event| answered(event, "replaced"))?;
+        description: "the cancelled revision of a replaced job started",
+        detected_by: &["C2", "L2"],
+        mutate: |evidence| {
+            let replaced = ok(&mut evidence.history, |event| has_result(event, "replaced"))?;
             let job = replaced.v["answer"]["replaced"]["job"].as_str()?.to_owned();
             let first = format!("{job}/0");
             let i =
@@ -144,10 +144,10 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "the replaced revision was executed again without a dispatch",
-        noticed_by: &["C2", "L2"],
-        tell: |evidence| {
-            let replaced = ok(&mut evidence.history, |event| answered(event, "replaced"))?;
+        description: "the replaced revision was executed again without a dispatch",
+        detected_by: &["C2", "L2"],
+        mutate: |evidence| {
+            let replaced = ok(&mut evidence.history, |event| has_result(event, "replaced"))?;
             let first = format!("{}/0", replaced.v["answer"]["replaced"]["job"].as_str()?);
             let i =
                 evidence.execs.iter().position(|exec| exec.run == first && exec.ev == ExecEvent::Begin)?;
@@ -158,17 +158,17 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a list filtered by type omitted a job",
-        noticed_by: &["Q1"],
-        tell: |evidence| {
+        description: "a list filtered by type omitted a job",
+        detected_by: &["Q1"],
+        mutate: |evidence| {
             let list = ok(&mut evidence.history, |event| event.f == "list")?;
             list.v["jobs"].as_array_mut()?.pop().map(drop)
         },
     },
     Mutation {
-        says: "a list filtered by type contains a job of another type",
-        noticed_by: &["Q1"],
-        tell: |evidence| {
+        description: "a list filtered by type contains a job of another type",
+        detected_by: &["Q1"],
+        mutate: |evidence| {
             let cron = ok(&mut evidence.history, |event| event.job.as_deref() == Some("t1"))?;
             let cron = cron.v["answer"]["accepted"].clone();
             let list = ok(&mut evidence.history, |event| event.f == "list")?;
@@ -177,38 +177,38 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a stale read has a lower index than the previous one",
-        noticed_by: &["Q1"],
-        tell: |evidence| {
-            let mut asked = evidence.history.iter().rev();
-            let last = asked.find(|event| event.v["consistency"] == "stale")?.req.clone();
+        description: "a stale read has a lower index than the previous one",
+        detected_by: &["Q1"],
+        mutate: |evidence| {
+            let mut events = evidence.history.iter().rev();
+            let last = events.find(|event| event.v["consistency"] == "stale")?.req.clone();
             let last = ok(&mut evidence.history, |event| event.req == last)?;
             last.rdx = last.rdx.map(|index| index - 1);
             Some(())
         },
     },
     Mutation {
-        says: "a flooding client was rejected without a retry delay",
-        noticed_by: &["O1"],
-        tell: |evidence| {
+        description: "a flooding client was rejected without a retry delay",
+        detected_by: &["O1"],
+        mutate: |evidence| {
             let busy = evidence.history.iter_mut().find(|event| event.v["reason"] == "BUSY")?;
             busy.v["retry_after_ms"] = json!(null);
             Some(())
         },
     },
     Mutation {
-        says: "a flooding client received an internal error",
-        noticed_by: &["O1"],
-        tell: |evidence| {
+        description: "a flooding client received an internal error",
+        detected_by: &["O1"],
+        mutate: |evidence| {
             let busy = evidence.history.iter_mut().find(|event| event.v["reason"] == "BUSY")?;
             busy.v["reason"] = json!("INTERNAL");
             Some(())
         },
     },
     Mutation {
-        says: "most calls of the flood timed out",
-        noticed_by: &["O1"],
-        tell: |evidence| {
+        description: "most calls of the flood timed out",
+        detected_by: &["O1"],
+        mutate: |evidence| {
             let groups = evidence.info.flood.as_ref()?.groups.clone();
             let calls = evidence.history.iter().filter(|event| {
                 event.v["spec"]["node_group"].as_str().is_some_and(|of| groups.iter().any(|one| one == of))
@@ -223,20 +223,20 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "the jobs of the quiet group waited behind the flood",
-        noticed_by: &["O2"],
-        tell: |evidence| {
+        description: "the jobs of the quiet group waited behind the flood",
+        detected_by: &["O2"],
+        mutate: |evidence| {
             let flood = evidence.info.flood.clone()?;
-            let meanwhile = |exec: &&mut Exec| (flood.from_ns..flood.to_ns).contains(&exec.t);
-            let quiet = evidence.execs.iter_mut().filter(meanwhile).filter(|exec| exec.tracker != "w3");
+            let during_flood = |exec: &&mut Exec| (flood.from_ns..flood.to_ns).contains(&exec.t);
+            let quiet = evidence.execs.iter_mut().filter(during_flood).filter(|exec| exec.tracker != "w3");
             quiet.for_each(|exec| exec.t += 3_000_000_000);
             Some(())
         },
     },
     Mutation {
-        says: "a submit of the quiet group was rejected during the flood",
-        noticed_by: &["O2"],
-        tell: |evidence| {
+        description: "a submit of the quiet group was rejected during the flood",
+        detected_by: &["O2"],
+        mutate: |evidence| {
             let mut busy = evidence.history.iter().filter(|event| event.v["reason"] == "BUSY");
             let req = busy.next()?.req.clone();
             evidence.history.iter_mut().find(|event| event.req == req)?.v["spec"]["node_group"] = json!("g");
@@ -244,33 +244,33 @@ pub(super) const LIES: &[Mutation] = &[
         },
     },
     Mutation {
-        says: "a JobTracker did not release its memory after the flood",
-        noticed_by: &["O3"],
-        tell: |evidence| {
+        description: "a JobTracker did not release its memory after the flood",
+        detected_by: &["O3"],
+        mutate: |evidence| {
             evidence.info.flood.as_mut()?.after[1].memory_bytes += 1 << 30;
             Some(())
         },
     },
     Mutation {
-        says: "after the flood its connections stayed open",
-        noticed_by: &["O3"],
-        tell: |evidence| {
+        description: "after the flood its connections stayed open",
+        detected_by: &["O3"],
+        mutate: |evidence| {
             evidence.info.flood.as_mut()?.after[0].open_files += 300;
             Some(())
         },
     },
     Mutation {
-        says: "after the flood submits stayed slow",
-        noticed_by: &["O3"],
-        tell: |evidence| {
+        description: "after the flood submits stayed slow",
+        detected_by: &["O3"],
+        mutate: |evidence| {
             evidence.info.flood.as_mut()?.after[2].submit_us = 400_000;
             Some(())
         },
     },
     Mutation {
-        says: "the host stalled",
-        noticed_by: &["X1"],
-        tell: |evidence| {
+        description: "the host stalled",
+        detected_by: &["X1"],
+        mutate: |evidence| {
             evidence.info.stalled_ms = 10_000;
             Some(())
         },

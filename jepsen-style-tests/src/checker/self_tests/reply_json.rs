@@ -13,16 +13,16 @@ pub(super) fn reply_json(reply: &Reply) -> Value {
         Reply::Retried(run) => json!({"retried": run.to_string()}),
         Reply::FeedbackMoved(count) => json!({"feedback_moved": count}),
         Reply::Switched(changed) => json!({"switched": changed}),
-        Reply::Refused(refusal) => json!({"refused": {"reason": refusal.reason}}),
-        Reply::Submitted(answers) => json!({"submitted": answers.iter().map(submitted).collect::<Vec<_>>()}),
-        Reply::Cancelled(answer) => json!({"cancelled": cancelled(answer)}),
-        Reply::Acted(answer) => json!({"acted": acted(answer)}),
-        Reply::Completed(answers) => {
-            let word = |answer: &CompleteResult| match answer {
+        Reply::Refused(rejection) => json!({"refused": {"reason": rejection.reason}}),
+        Reply::Submitted(results) => json!({"submitted": results.iter().map(submitted).collect::<Vec<_>>()}),
+        Reply::Cancelled(result) => json!({"cancelled": cancelled(result)}),
+        Reply::Acted(result) => json!({"acted": acted(result)}),
+        Reply::Completed(results) => {
+            let name = |result: &CompleteResult| match result {
                 CompleteResult::Accepted => "accepted",
                 CompleteResult::Stale => "stale",
             };
-            json!({"completed": answers.iter().map(word).collect::<Vec<_>>()})
+            json!({"completed": results.iter().map(name).collect::<Vec<_>>()})
         }
         Reply::Dispatched { session, pushes } => {
             let pushes: Vec<Value> = pushes
@@ -40,38 +40,38 @@ pub(super) fn reply_json(reply: &Reply) -> Value {
     }
 }
 
-fn submitted(answer: &SubmitResult) -> Value {
-    match answer {
+fn submitted(result: &SubmitResult) -> Value {
+    match result {
         SubmitResult::Accepted(id) => json!({"accepted": id.to_string()}),
         SubmitResult::Exists(id) => json!({"exists": id.to_string()}),
         SubmitResult::Conflict(id) => json!({"conflict": id.to_string()}),
         SubmitResult::Replaced { job, revision } => {
             json!({"replaced": {"job": job.to_string(), "revision": revision}})
         }
-        SubmitResult::Refused(refusal) => json!({"refused": {"reason": refusal.reason}}),
+        SubmitResult::Refused(rejection) => json!({"refused": {"reason": rejection.reason}}),
     }
 }
 
-fn acted(answer: &ActionResult) -> Value {
-    let word = match answer {
+fn acted(result: &ActionResult) -> Value {
+    let name = match result {
         ActionResult::NotFound => return json!("not_found"),
         ActionResult::StillExecuting(_) => "still_executing",
-        _ => answer.word(),
+        _ => result.name(),
     };
-    match answer {
-        ActionResult::AlreadyFinished { job, fate } => {
-            json!({word: {"job": job.to_string(), "fate": fate_json(*fate)}})
+    match result {
+        ActionResult::AlreadyFinished { job, final_state } => {
+            json!({name: {"job": job.to_string(), "fate": final_state_json(*final_state)}})
         }
         ActionResult::Triggered(run)
         | ActionResult::AlreadyReady(run)
         | ActionResult::AlreadyRunning(run)
-        | ActionResult::StillExecuting(run) => json!({word: run.to_string()}),
-        _ => json!({word: answer.job().map(|job| job.to_string())}),
+        | ActionResult::StillExecuting(run) => json!({name: run.to_string()}),
+        _ => json!({name: result.job().map(|job| job.to_string())}),
     }
 }
 
-fn fate_json(fate: FinalState) -> Value {
-    match fate {
+fn final_state_json(final_state: FinalState) -> Value {
+    match final_state {
         FinalState::Succeeded => json!("succeeded"),
         FinalState::Failed => json!("failed"),
         FinalState::Dead => json!("dead"),
@@ -80,12 +80,12 @@ fn fate_json(fate: FinalState) -> Value {
     }
 }
 
-fn cancelled(answer: &CancelResult) -> Value {
-    match answer {
+fn cancelled(result: &CancelResult) -> Value {
+    match result {
         CancelResult::Cancelled(id) => json!({"cancelled": id.to_string()}),
         CancelResult::CancelRequested(id) => json!({"cancel_requested": id.to_string()}),
-        CancelResult::AlreadyFinished { job, fate } => {
-            json!({"already_finished": {"job": job.to_string(), "fate": fate_json(*fate)}})
+        CancelResult::AlreadyFinished { job, final_state } => {
+            json!({"already_finished": {"job": job.to_string(), "fate": final_state_json(*final_state)}})
         }
         CancelResult::NotFound => json!("not_found"),
     }

@@ -15,7 +15,7 @@ use crate::checker::values::{Id, RunRef, WallTime};
 /// because the log export omits them. It has no job updates, paused groups, drained TaskTrackers or alarms,
 /// because no workload uses them. It also has no job log, audit log, node history or feedback queue.
 /// `checker/feedback.rs` checks feedback separately.
-const BEYOND: &[&str] = &[
+const UNSUPPORTED: &[&str] = &[
     "a_millisecond_after_an_hour.story",
     "alarms.story",
     "audit.story",
@@ -43,9 +43,9 @@ const BEYOND: &[&str] = &[
 ];
 
 #[test]
-fn the_model_tells_every_story_as_the_product_does() {
+fn model_reproduces_the_state_machine_scenarios() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src/state_machine/testdata");
-    let (mut replies, mut shown, mut stories) = (0, 0, 0);
+    let (mut replies, mut shown, mut scenarios) = (0, 0, 0);
     let mut names: Vec<_> = std::fs::read_dir(&dir).unwrap().map(|file| file.unwrap().path()).collect();
     names.sort();
     for path in names.iter().filter(|path| path.extension().is_some_and(|end| end == "story")) {
@@ -53,19 +53,19 @@ fn the_model_tells_every_story_as_the_product_does() {
         let script = std::fs::read_to_string(path).unwrap();
         // Scenarios at these feature levels are about job sets, revisions, alarms, workflows, routes and sizes, which
         // the model does not have.
-        if BEYOND.contains(&name)
+        if UNSUPPORTED.contains(&name)
             || [8, 9, 11].iter().any(|level| script.contains(&format!(" level {level}")))
         {
             continue;
         }
-        let mut story = ScenarioRunner { name, ..ScenarioRunner::default() };
-        script.lines().for_each(|line| story.line(line));
-        replies += story.replies;
-        shown += story.shown;
-        stories += 1;
+        let mut scenario = ScenarioRunner { name, ..ScenarioRunner::default() };
+        script.lines().for_each(|line| scenario.line(line));
+        replies += scenario.replies;
+        shown += scenario.shown;
+        scenarios += 1;
     }
-    println!("{stories} scenarios, {replies} replies, {shown} runs shown");
-    assert!(stories >= 29 && replies >= 400 && shown >= 150, "{stories} {replies} {shown}");
+    println!("{scenarios} scenarios, {replies} replies, {shown} runs shown");
+    assert!(scenarios >= 29 && replies >= 400 && shown >= 150, "{scenarios} {replies} {shown}");
 }
 
 /// The state of the model while it runs one scenario.
@@ -85,7 +85,8 @@ impl ScenarioRunner<'_> {
         if let Some(shown) = line.strip_prefix("    | ") {
             return self.show(shown);
         }
-        let Some((script, told)) = line.strip_prefix("at ").and_then(|line| line.split_once(" -> ")) else {
+        let Some((script, expected)) = line.strip_prefix("at ").and_then(|line| line.split_once(" -> "))
+        else {
             assert!(!line.starts_with("at ") && !line.starts_with("repeat "), "{}: {line}", self.name);
             return;
         };
@@ -95,26 +96,26 @@ impl ScenarioRunner<'_> {
         let mut words = Vec::new();
         for script in commands.split(" + ") {
             let command = self.command(script);
-            let written_down = matches!(command, Command::BizLog(_)).then_some(Reply::Done {});
-            let bad = told.contains("invalid limits").then(|| Reply::refused("bad_limits"));
+            let logged = matches!(command, Command::BizLog(_)).then_some(Reply::Done {});
+            let bad = expected.contains("invalid limits").then(|| Reply::refused("bad_limits"));
             let refused =
-                bad.or(told.contains("limits were changed").then(|| Reply::refused("limits_changed")));
+                bad.or(expected.contains("limits were changed").then(|| Reply::refused("limits_changed")));
             // An earlier action in the entry may have written a job log line, whose id the model does not
             // allocate.
-            let pushed = matches!(command, Command::Dispatch { .. }).then(|| pushed(told)).flatten();
-            let recorded = written_down.or(refused).or(pushed);
+            let pushed = matches!(command, Command::Dispatch { .. }).then(|| pushed(expected)).flatten();
+            let recorded = logged.or(refused).or(pushed);
             let reply = self.model.apply(&command, recorded.as_ref());
-            let reply = reply.unwrap_or_else(|beyond| panic!("{}: {line}: {beyond}", self.name));
+            let reply = reply.unwrap_or_else(|unsupported| panic!("{}: {line}: {unsupported}", self.name));
             self.remember(script, &reply);
-            words.extend(tell(&reply));
+            words.extend(format_reply(&reply));
             self.replies += 1;
         }
         // This is the only rejection message that contains a comma.
-        let told = told.replace(", not the expected one", "");
-        let told: Vec<String> = told.split(", ").map(without_payload).collect();
-        let told: Vec<String> =
-            told.into_iter().take(words.len()).map(|word| without_reason(&reason(&word))).collect();
-        assert_eq!(words, told, "{}: {line}", self.name);
+        let expected = expected.replace(", not the expected one", "");
+        let expected: Vec<String> = expected.split(", ").map(without_payload).collect();
+        let expected: Vec<String> =
+            expected.into_iter().take(words.len()).map(|word| without_reason(&reason(&word))).collect();
+        assert_eq!(words, expected, "{}: {line}", self.name);
     }
 
     /// Checks the state of a run against a line such as `2.0/1 due 3000 rev 1 executing 13.0 on w1`.
@@ -129,7 +130,7 @@ impl ScenarioRunner<'_> {
             State::Ready => "ready",
             State::Executing(_) => "executing",
             State::Suspended { .. } => "suspended",
-            State::Ended(fate) => fate_word(fate),
+            State::Ended(final_state) => final_state_name(final_state),
         };
         let state = state.trim_end_matches(',');
         assert_eq!((word, run.due.to_string().as_str()), (state, due), "{}: {line}", self.name);
@@ -147,10 +148,10 @@ impl ScenarioRunner<'_> {
 
     fn command(&self, script: &str) -> Command {
         let words: Vec<&str> = script.split_whitespace().collect();
-        let (verb, rest) = (words[0], &words[1..]);
+        let (command_name, rest) = (words[0], &words[1..]);
         let session = |name: &str| self.sessions.get(name).cloned().unwrap_or(name.to_owned());
         let request = self.request(rest);
-        let command = match verb {
+        let command = match command_name {
             "open" => json!({"client_open": {"identity": rest[0]}}),
             "submit" => {
                 let jobs: Vec<Value> = rest.split(|word| *word == ",").map(spec).collect();
@@ -161,12 +162,12 @@ impl ScenarioRunner<'_> {
             }
             "suspend" | "resume" | "trigger" | "delete" => {
                 let expected_revision = option(rest, "expect").map_or(0, number);
-                json!({verb: {"request": request, "job": job(rest[0]), "expected_revision": expected_revision}})
+                json!({command_name: {"request": request, "job": job(rest[0]), "expected_revision": expected_revision}})
             }
             "retry" if rest[0].parse::<RunRef>().is_err() => {
                 json!({"retry": {"request": request, "run": null, "last_dead_of": job(rest[0])}})
             }
-            "terminate" | "retry" => json!({verb: {"request": request, "run": rest[0]}}),
+            "terminate" | "retry" => json!({command_name: {"request": request, "run": rest[0]}}),
             "online" => json!({"tracker_online": {
                 "node_group": rest[1], "identity": rest[0], "start": option(rest, "start").unwrap_or("1"),
                 "capacity": number(rest[2]), "kinds": list(option(rest, "kinds")), "holds": list(option(rest, "holds")),
@@ -191,7 +192,7 @@ impl ScenarioRunner<'_> {
             "expire" => json!({"expire": {}}),
             "stats" | "sample" | "node-sample" => json!({"stats": {}}),
             "limits" => json!({"set_limits": {"reclaims_max": option(rest, "reclaims").map(number)}}),
-            _ => panic!("{}: unknown command {verb:?}", self.name),
+            _ => panic!("{}: unknown command {command_name:?}", self.name),
         };
         serde_json::from_value(command.clone())
             .unwrap_or_else(|why| panic!("{}: {command}: {why}", self.name))
@@ -210,18 +211,18 @@ impl ScenarioRunner<'_> {
 }
 
 /// Parses the executions of a dispatch from the transcript. The model uses only their ids.
-fn pushed(told: &str) -> Option<Reply> {
-    let push = |told: &str| {
-        let (execution, rest) = told.strip_prefix("push ")?.split_once(" of ")?;
+fn pushed(expected: &str) -> Option<Reply> {
+    let push = |expected: &str| {
+        let (execution, rest) = expected.strip_prefix("push ")?.split_once(" of ")?;
         let run = rest.split_whitespace().next()?;
         Some(json!({
             "execution": execution, "run": run, "task_id": "", "due": "1970-01-01T00:00:00.000Z", "attempt": 1,
             "retries": 0, "reclaims": 0,
         }))
     };
-    let pushes: Vec<Value> = told.split(", ").filter_map(push).collect();
+    let pushes: Vec<Value> = expected.split(", ").filter_map(push).collect();
     let recorded = json!({"dispatched": {"session": "0.0", "pushes": pushes}});
-    Some(serde_json::from_value(recorded).unwrap_or_else(|why| panic!("{told}: {why}")))
+    Some(serde_json::from_value(recorded).unwrap_or_else(|why| panic!("{expected}: {why}")))
 }
 
 fn job(word: &str) -> Value {
@@ -292,16 +293,16 @@ fn plan(words: &[&str]) -> Value {
     };
     let [skipped, suspended] = ["skip", "suspended"].map(|name| option(words, name).map(range));
     let resumed = option(words, "resumed").map(time);
-    let instants: Vec<String> = list(option(words, "instants")).into_iter().map(time).collect();
+    let occurrences: Vec<String> = list(option(words, "instants")).into_iter().map(time).collect();
     json!({
         "job": words[0], "revision": option(words, "rev").map_or(1, number), "skipped": skipped,
         "resumed": resumed, "suspended": suspended,
-        "after": time(option(words, "after").unwrap()), "instants": instants, "ended": words.contains(&"ended"),
+        "after": time(option(words, "after").unwrap()), "instants": occurrences, "ended": words.contains(&"ended"),
     })
 }
 
 /// Formats a reply as a transcript does, with one string for each of its parts.
-fn tell(reply: &Reply) -> Vec<String> {
+fn format_reply(reply: &Reply) -> Vec<String> {
     let one = |text: String| vec![text];
     match reply {
         Reply::Done {} => one("ok".into()),
@@ -311,23 +312,23 @@ fn tell(reply: &Reply) -> Vec<String> {
         Reply::Retried(run) => one(format!("retried as {run}")),
         Reply::FeedbackMoved(count) => one(format!("{count} moved")),
         Reply::Switched(changed) => one(if *changed { "switched" } else { "as before" }.into()),
-        Reply::Refused(refusal) => one(format!("refused: {}", refusal.reason)),
-        Reply::Submitted(answers) => answers.iter().map(tell_submit).collect(),
-        Reply::Cancelled(answer) => one(match answer {
+        Reply::Refused(rejection) => one(format!("refused: {}", rejection.reason)),
+        Reply::Submitted(results) => results.iter().map(format_submit).collect(),
+        Reply::Cancelled(result) => one(match result {
             CancelResult::Cancelled(id) => format!("CANCELLED {id}"),
             CancelResult::CancelRequested(id) => format!("CANCEL_REQUESTED {id}"),
-            CancelResult::AlreadyFinished { job, fate } => {
-                format!("ALREADY_FINISHED {job} {}", fate_word(*fate))
+            CancelResult::AlreadyFinished { job, final_state } => {
+                format!("ALREADY_FINISHED {job} {}", final_state_name(*final_state))
             }
             CancelResult::NotFound => "NOT_FOUND".into(),
         }),
-        Reply::Acted(answer) => one(tell_act(answer)),
-        Reply::Completed(answers) => {
-            let word = |answer: &CompleteResult| match answer {
+        Reply::Acted(result) => one(format_action(result)),
+        Reply::Completed(results) => {
+            let word = |result: &CompleteResult| match result {
                 CompleteResult::Accepted => "accepted".into(),
                 CompleteResult::Stale => "stale".into(),
             };
-            answers.iter().map(word).collect()
+            results.iter().map(word).collect()
         }
         Reply::Dispatched { pushes, .. } if pushes.is_empty() => one("nothing".into()),
         Reply::Dispatched { pushes, .. } => pushes
@@ -343,32 +344,34 @@ fn tell(reply: &Reply) -> Vec<String> {
     }
 }
 
-fn tell_submit(answer: &SubmitResult) -> String {
-    match answer {
+fn format_submit(result: &SubmitResult) -> String {
+    match result {
         SubmitResult::Accepted(id) => format!("accepted {id}"),
         SubmitResult::Exists(id) => format!("exists {id}"),
         SubmitResult::Conflict(id) => format!("conflict {id}"),
         SubmitResult::Replaced { job, revision } => format!("replaced {job} rev {revision}"),
-        SubmitResult::Refused(refusal) => format!("refused: {refusal}"),
+        SubmitResult::Refused(rejection) => format!("refused: {rejection}"),
     }
 }
 
-fn tell_act(answer: &ActionResult) -> String {
-    let word = answer.word().to_uppercase();
-    match answer {
+fn format_action(result: &ActionResult) -> String {
+    let word = result.name().to_uppercase();
+    match result {
         ActionResult::StillExecuting(run) => format!("STILL_EXECUTING {run}"),
-        ActionResult::AlreadyFinished { job, fate } => format!("{word} {job} {}", fate_word(*fate)),
+        ActionResult::AlreadyFinished { job, final_state } => {
+            format!("{word} {job} {}", final_state_name(*final_state))
+        }
         ActionResult::Triggered(run)
         | ActionResult::AlreadyReady(run)
         | ActionResult::AlreadyRunning(run) => {
             format!("{word} {run}")
         }
-        _ => answer.job().map_or(word.clone(), |job| format!("{word} {job}")),
+        _ => result.job().map_or(word.clone(), |job| format!("{word} {job}")),
     }
 }
 
-fn fate_word(fate: FinalState) -> &'static str {
-    match fate {
+fn final_state_name(final_state: FinalState) -> &'static str {
+    match final_state {
         FinalState::Succeeded => "succeeded",
         FinalState::Failed => "failed",
         FinalState::Dead => "dead",
@@ -413,7 +416,7 @@ fn reason(word: &str) -> String {
 }
 
 #[test]
-fn an_id_is_made_once_in_an_entry() {
+fn ids_are_unique_within_an_entry() {
     let mut model = Model::default();
     model.enter(7, 0);
     let open = Command::ClientOpen {};

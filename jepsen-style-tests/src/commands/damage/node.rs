@@ -114,16 +114,16 @@ pub(super) async fn call<T>(
 }
 
 /// Polls until `poll` returns a value, for at most [`WAIT_MAX`].
-pub(super) async fn until<T, Look>(what: &str, look: impl Fn() -> Look) -> anyhow::Result<T>
+pub(super) async fn until<T, Poll>(description: &str, poll: impl Fn() -> Poll) -> anyhow::Result<T>
 where
-    Look: Future<Output = Option<T>>,
+    Poll: Future<Output = Option<T>>,
 {
     let deadline = Instant::now() + WAIT_MAX;
     loop {
-        if let Some(found) = look().await {
+        if let Some(found) = poll().await {
             return Ok(found);
         }
-        anyhow::ensure!(Instant::now() < deadline, "timed out after {WAIT_MAX:?} waiting for {what}");
+        anyhow::ensure!(Instant::now() < deadline, "timed out after {WAIT_MAX:?} waiting for {description}");
         sleep(POLL_EVERY).await;
     }
 }

@@ -20,7 +20,7 @@ const SETTINGS: [&str; 6] = [
     "raft.heartbeat=80ms",
     "raft.election_timeout_min=250ms",
     "raft.election_timeout_max=500ms",
-    "storage.layer_age=50ms",
+    "storage.write_buffer_age=50ms",
     "limits.disk_free_min_percent=0",
     "telemetry.log_filter=info,openraft=off",
 ];
@@ -160,7 +160,7 @@ impl Scenario {
 
     /// The running node that claims to lead.
     async fn leader(&self) -> anyhow::Result<usize> {
-        let look = || async {
+        let poll = || async {
             for (number, node) in self.nodes.iter().enumerate().filter(|(_, node)| node.is_running()) {
                 if node.status().await.is_some_and(|status| status.leader_id == status.node_id) {
                     return Some(number);
@@ -168,7 +168,7 @@ impl Scenario {
             }
             None
         };
-        until("a leader", look).await
+        until("a leader", poll).await
     }
 
     /// A linearizable read uses the tables of the node that serves it, so this checks each replica.

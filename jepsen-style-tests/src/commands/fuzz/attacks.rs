@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use anyhow::Context as _;
 use fastrand::Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -21,13 +22,15 @@ const LINGER: Duration = Duration::from_secs(2);
 const STREAMS: u32 = 10_000;
 /// The number of idle connections.
 const IDLE: usize = 200;
+/// An attack normally takes a few seconds. This limit ends it if the node hangs.
+const ATTACK_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Attack {
     Noise,
     OtherProtocol,
     RandomFrames,
-    HalfACall,
+    MalformedMessage,
     Calls,
     TooLarge,
     Streams,
@@ -41,7 +44,7 @@ impl Attack {
         Attack::Noise,
         Attack::OtherProtocol,
         Attack::RandomFrames,
-        Attack::HalfACall,
+        Attack::MalformedMessage,
         Attack::Calls,
         Attack::TooLarge,
         Attack::Streams,
@@ -50,52 +53,61 @@ impl Attack {
         Attack::Metadata,
     ];
 
+    /// Runs the attack against one port.
+    ///
+    /// # Errors
+    /// If the attack does not finish within [`ATTACK_TIMEOUT`].
+    pub(super) async fn launch(self, target: &Target, random: &mut Rng) -> anyhow::Result<ResponseCounts> {
+        let responses = timeout(ATTACK_TIMEOUT, self.send_traffic(target, random)).await;
+        responses.with_context(|| format!("the attack {self:?} did not finish within {ATTACK_TIMEOUT:?}"))
+    }
+
     /// Only the responses to complete calls are counted, because the node may close any other connection.
-    pub(super) async fn launch(self, target: &Target, random: &mut Rng) -> ResponseCounts {
-        let mut answers = ResponseCounts::default();
+    async fn send_traffic(self, target: &Target, random: &mut Rng) -> ResponseCounts {
+        let mut responses = ResponseCounts::default();
         let method = *random.choice(target.methods).expect("a port has methods");
         let address = &target.address;
         match self {
             Attack::Noise => {
                 let noise = frames::bytes(random, 4000);
-                say(address, &[&noise]).await;
+                send(address, &[&noise]).await;
             }
             Attack::OtherProtocol => other_protocol(address, random).await,
             Attack::RandomFrames => {
-                let mut words = [frames::PREFACE.to_vec(), frames::settings()].concat();
-                (0..random.usize(1..60)).for_each(|_| words.extend(frames::any_frame(random)));
-                say(address, &[&words]).await;
+                let mut data = [frames::PREFACE.to_vec(), frames::settings()].concat();
+                (0..random.usize(1..60)).for_each(|_| data.extend(frames::any_frame(random)));
+                send(address, &[&data]).await;
             }
-            Attack::HalfACall => half_a_call(address, method, random).await,
+            Attack::MalformedMessage => malformed_message(address, method, random).await,
             Attack::Calls => {
                 let channel = channel(address);
                 for method in target.methods {
-                    calls::call(channel.clone(), method, random, &mut answers).await;
+                    calls::call(channel.clone(), method, random, &mut responses).await;
                 }
             }
             Attack::TooLarge => {
                 let bytes = random.usize(4 << 20..6 << 20);
-                calls::too_large(channel(address), method, bytes, &mut answers).await;
+                calls::too_large(channel(address), method, bytes, &mut responses).await;
             }
             Attack::Streams => streams(address, method).await,
             Attack::Slow => slow(address, method).await,
             Attack::Idle => idle(address).await,
             Attack::Metadata => metadata(address, method, random).await,
         }
-        answers
+        responses
     }
 }
 
 /// Opens a connection, writes the parts and briefly reads the response.
-async fn say(address: &str, parts: &[&[u8]]) {
+async fn send(address: &str, parts: &[&[u8]]) {
     let Ok(mut socket) = TcpStream::connect(address).await else { return };
     for part in parts {
         if !matches!(timeout(LINGER, socket.write_all(part)).await, Ok(Ok(()))) {
             return;
         }
     }
-    let mut answer = [0; 4096];
-    while let Ok(Ok(1..)) = timeout(LISTEN, socket.read(&mut answer)).await {}
+    let mut response = [0; 4096];
+    while let Ok(Ok(1..)) = timeout(LISTEN, socket.read(&mut response)).await {}
 }
 
 async fn other_protocol(address: &str, random: &mut Rng) {
@@ -103,19 +115,19 @@ async fn other_protocol(address: &str, random: &mut Rng) {
     let fields = format!("GET /metrics HTTP/1.1\r\n{}\r\n", "x: y\r\n".repeat(random.usize(0..3000)));
     let body = b"POST /healthz HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999999\r\n\r\nabc".to_vec();
     let hello = [&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc][..], &frames::bytes(random, 500)].concat();
-    let words = [long.into_bytes(), fields.into_bytes(), body, hello];
-    say(address, &[random.choice(&words).expect("four")]).await;
+    let data = [long.into_bytes(), fields.into_bytes(), body, hello];
+    send(address, &[random.choice(&data).expect("four")]).await;
 }
 
 /// Sends a valid call whose message is truncated, has an undeclared compression, or has a wrong length.
-async fn half_a_call(address: &str, method: &str, random: &mut Rng) {
+async fn malformed_message(address: &str, method: &str, random: &mut Rng) {
     let body = frames::message(random, 2);
     let length = u32::try_from(body.len()).expect("small");
     let claims = *random.choice(&[length, length + 1, 0, 4 << 20, u32::MAX]).expect("five");
     let message = frames::grpc_message(random.u8(0..3), claims, &body);
     let headers = frames::frame(frames::HEADERS, 4, 1, &frames::call_headers(method, &[]));
     let data = frames::frame(frames::DATA, random.u8(0..2), 1, &message);
-    say(address, &[frames::PREFACE, &frames::settings(), &headers, &data]).await;
+    send(address, &[frames::PREFACE, &frames::settings(), &headers, &data]).await;
 }
 
 /// Opens a stream and resets it, ten thousand times on one connection.
@@ -124,8 +136,8 @@ async fn streams(address: &str, method: &str) {
     let (mut from, mut to) = socket.into_split();
     // Discard the node's output, because backpressure would otherwise stop the attack.
     let reader = tokio::spawn(async move {
-        let mut answer = vec![0; 64 << 10];
-        while let Ok(1..) = from.read(&mut answer).await {}
+        let mut response = vec![0; 64 << 10];
+        while let Ok(1..) = from.read(&mut response).await {}
     });
     let begin = [frames::PREFACE, &frames::settings()].concat();
     let mut open = to.write_all(&begin).await.is_ok();
@@ -171,5 +183,5 @@ async fn metadata(address: &str, method: &str, random: &mut Rng) {
     let many: Vec<(&str, &[u8])> = vec![("x-many", b"value".as_slice()); random.usize(1..5000)];
     let fields = if random.bool() { vec![("x-long", long.as_slice())] } else { many };
     let headers = frames::long_headers(1, &frames::call_headers(method, &fields));
-    say(address, &[frames::PREFACE, &frames::settings(), &headers]).await;
+    send(address, &[frames::PREFACE, &frames::settings(), &headers]).await;
 }

@@ -64,16 +64,16 @@ pub(super) const PEER_METHODS: &[&str] = &[
 ];
 
 /// The timeout of a call. The call is then dropped, which the node must also tolerate.
-const PATIENCE: Duration = Duration::from_millis(300);
+const CALL_TIMEOUT: Duration = Duration::from_millis(300);
 /// The maximum number of response messages that are read per call.
-const ANSWERS_READ: usize = 3;
+const RESPONSES_MAX: usize = 3;
 
 /// The responses to the calls, counted by status code, and those that were incorrect.
 #[derive(Debug, Default)]
 pub(super) struct ResponseCounts {
     pub(super) by_code: BTreeMap<String, u64>,
     /// The rejections that lack an error reason, by method.
-    pub(super) wrong: BTreeMap<String, String>,
+    pub(super) problems: BTreeMap<String, String>,
 }
 
 /// A gRPC codec that passes bytes through unchanged.
@@ -115,11 +115,11 @@ pub(super) async fn call(
     channel: Channel,
     method: &'static str,
     random: &mut Rng,
-    answers: &mut ResponseCounts,
+    responses: &mut ResponseCounts,
 ) {
     let messages: Vec<Bytes> = (0..random.usize(1..4)).map(|_| frames::message(random, 3).into()).collect();
     let noted = send(channel, method, messages).await;
-    answers.note(method, noted);
+    responses.note(method, noted);
 }
 
 /// Calls a method with a message that exceeds its size limit.
@@ -127,27 +127,27 @@ pub(super) async fn too_large(
     channel: Channel,
     method: &'static str,
     bytes: usize,
-    answers: &mut ResponseCounts,
+    responses: &mut ResponseCounts,
 ) {
     let noted = send(channel, method, vec![vec![0x0a; bytes].into()]).await;
-    answers.note(method, noted);
+    responses.note(method, noted);
 }
 
 async fn send(channel: Channel, method: &'static str, messages: Vec<Bytes>) -> Option<Result<(), Status>> {
     let mut grpc = Grpc::new(channel);
-    let conversation = async {
+    let exchange = async {
         grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
         let path = PathAndQuery::from_static(method);
         let request = Request::new(tokio_stream::iter(messages));
-        let mut answered = grpc.streaming(request, path, RawCodec).await?.into_inner();
-        for _ in 0..ANSWERS_READ {
-            if answered.message().await?.is_none() {
+        let mut stream = grpc.streaming(request, path, RawCodec).await?.into_inner();
+        for _ in 0..RESPONSES_MAX {
+            if stream.message().await?.is_none() {
                 break;
             }
         }
         Ok(())
     };
-    timeout(PATIENCE, conversation).await.ok()
+    timeout(CALL_TIMEOUT, exchange).await.ok()
 }
 
 impl ResponseCounts {
@@ -156,9 +156,9 @@ impl ResponseCounts {
             None => "timed out".to_owned(),
             Some(Ok(())) => "OK".to_owned(),
             Some(Err(status)) => {
-                if !self.is_right(method, &status) {
-                    let said = format!("{:?}: {}", status.code(), status.message());
-                    self.wrong.insert(method.to_owned(), said);
+                if !self.has_reason(method, &status) {
+                    let message = format!("{:?}: {}", status.code(), status.message());
+                    self.problems.insert(method.to_owned(), message);
                 }
                 format!("{:?}", status.code())
             }
@@ -167,20 +167,21 @@ impl ResponseCounts {
     }
 
     /// Returns whether a rejection gives the caller a usable reason.
-    fn is_right(&self, method: &str, status: &Status) -> bool {
+    fn has_reason(&self, method: &str, status: &Status) -> bool {
         if PEER_METHODS.contains(&method) {
             // A peer treats all failures alike, so tonic's own decoding error is sufficient.
             return status.code() != Code::Unknown && !status.message().is_empty();
         }
         // The client generates this status itself if the connection closes during the call.
-        let ours = status.details().is_empty() && status.code() == Code::Unavailable;
-        let nameless = matches!(status.code(), Code::Unknown | Code::Internal) || status.message().is_empty();
-        !nameless && (ours || contains(status.details(), ERROR_DOMAIN.as_bytes()))
+        let is_local = status.details().is_empty() && status.code() == Code::Unavailable;
+        let is_unspecific =
+            matches!(status.code(), Code::Unknown | Code::Internal) || status.message().is_empty();
+        !is_unspecific && (is_local || contains(status.details(), ERROR_DOMAIN.as_bytes()))
     }
 
     pub(super) fn add(&mut self, other: ResponseCounts) {
         other.by_code.into_iter().for_each(|(code, count)| *self.by_code.entry(code).or_default() += count);
-        self.wrong.extend(other.wrong);
+        self.problems.extend(other.problems);
     }
 }
 

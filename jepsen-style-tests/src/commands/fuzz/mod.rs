@@ -23,12 +23,12 @@ use calls::{CLIENT_METHODS, PEER_METHODS, ResponseCounts};
 use node::{Node, ResourceUsage};
 
 /// The number of concurrent attacks.
-const STRANGERS: usize = 4;
+const CONCURRENT_ATTACKS: usize = 4;
 /// The allowed memory growth after the first round of attacks. It covers the allocator's caches, the write
 /// buffers and RocksDB's tables.
-const MEMORY_KEPT_MAX: u64 = 64 << 20;
+const MEMORY_GROWTH_MAX: u64 = 64 << 20;
 /// The allowed growth in open files, because RocksDB opens and closes table files.
-const FILES_KEPT_MAX: usize = 16;
+const FILES_GROWTH_MAX: usize = 16;
 /// How long the node may take to release its resources.
 const SETTLE: Duration = Duration::from_secs(15);
 
@@ -63,12 +63,12 @@ struct Target {
 #[derive(Debug, Default)]
 struct Report {
     attacks: BTreeMap<Attack, u64>,
-    answers: ResponseCounts,
+    responses: ResponseCounts,
     /// The highest latency of a regular job during the attacks.
     slowest_job: Duration,
     /// The number of regular jobs that did not finish in time during the attacks.
     starved: u64,
-    wrong: Vec<String>,
+    problems: Vec<String>,
 }
 
 impl FuzzArgs {
@@ -92,15 +92,15 @@ impl FuzzArgs {
         }
         let before = settled(&node, None).await?;
         let end = Instant::now() + Duration::from_secs(self.seconds);
-        while Instant::now() < end && node.lives() {
+        while Instant::now() < end && node.is_running() {
             report.round(&node, &targets, &mut random).await;
         }
-        report.judge(&mut node, before).await?;
+        report.evaluate(&mut node, before).await?;
         report.print();
-        if report.wrong.is_empty() && self.dir.is_none() {
+        if report.problems.is_empty() && self.dir.is_none() {
             std::fs::remove_dir_all(&dir).context("the node's directory cannot be removed")?;
         }
-        Ok(report.wrong.is_empty())
+        Ok(report.problems.is_empty())
     }
 }
 
@@ -120,7 +120,7 @@ async fn settled(node: &Node, enough: Option<ResourceUsage>) -> anyhow::Result<R
         sleep(Duration::from_secs(1)).await;
         let now = node.footprint()?;
         let fits =
-            enough.is_some_and(|most| now.memory_bytes <= most.memory_bytes && now.files <= most.files);
+            enough.is_some_and(|limit| now.memory_bytes <= limit.memory_bytes && now.files <= limit.files);
         if fits || begun.elapsed() >= SETTLE || (enough.is_none() && begun.elapsed() >= SETTLE / 3) {
             return Ok(now);
         }
@@ -130,65 +130,70 @@ async fn settled(node: &Node, enough: Option<ResourceUsage>) -> anyhow::Result<R
 impl Report {
     /// Runs several attacks and one regular job concurrently.
     async fn round(&mut self, node: &Node, targets: &[Target], random: &mut Rng) {
-        let stranger = |mut random: Rng| {
+        let attacker = |mut random: Rng| {
             let attack = *random.choice(Attack::ALL.as_slice()).expect("there are attacks");
             let target = random.choice(targets).expect("there are two ports").clone();
             async move { (attack, attack.launch(&target, &mut random).await) }
         };
-        let strangers: Vec<_> = (0..STRANGERS).map(|_| tokio::spawn(stranger(random.fork()))).collect();
+        let attackers: Vec<_> =
+            (0..CONCURRENT_ATTACKS).map(|_| tokio::spawn(attacker(random.fork()))).collect();
         let task = format!("beside-{}", random.u64(..));
-        match node.run_a_job(&task).await {
+        match node.run_job(&task).await {
             Ok(took) => self.slowest_job = self.slowest_job.max(took),
             Err(_) => self.starved += 1,
         }
-        for stranger in strangers {
-            match stranger.await {
-                Ok((attack, answers)) => self.note(attack, answers),
-                Err(error) => self.wrong.push(format!("an attack did not complete: {error}")),
+        for attacker in attackers {
+            match attacker.await {
+                Ok((attack, responses)) => self.note(attack, responses),
+                Err(error) => self.problems.push(format!("an attack did not complete: {error}")),
             }
         }
     }
 
     async fn one(&mut self, attack: Attack, target: &Target, random: &mut Rng) {
-        let answers = attack.launch(target, random).await;
-        self.note(attack, answers);
+        let responses = attack.launch(target, random).await;
+        self.note(attack, responses);
     }
 
-    fn note(&mut self, attack: Attack, answers: ResponseCounts) {
+    fn note(&mut self, attack: Attack, responses: anyhow::Result<ResponseCounts>) {
         *self.attacks.entry(attack).or_default() += 1;
-        self.answers.add(answers);
+        match responses {
+            Ok(responses) => self.responses.add(responses),
+            Err(error) => self.problems.push(error.to_string()),
+        }
     }
 
-    async fn judge(&mut self, node: &mut Node, before: ResourceUsage) -> anyhow::Result<()> {
-        self.wrong.extend(node.panics()?.into_iter().map(|line| format!("a panic: {line}")));
-        for (method, said) in &self.answers.wrong {
-            self.wrong.push(format!("{method} was rejected without a reason: {said}"));
+    async fn evaluate(&mut self, node: &mut Node, before: ResourceUsage) -> anyhow::Result<()> {
+        self.problems.extend(node.panics()?.into_iter().map(|line| format!("a panic: {line}")));
+        for (method, message) in &self.responses.problems {
+            self.problems.push(format!("{method} was rejected without a reason: {message}"));
         }
-        if !node.lives() {
-            self.wrong.push("the node exited".into());
+        if !node.is_running() {
+            self.problems.push("the node exited".into());
             return Ok(());
         }
-        match node.run_a_job("afterwards").await {
+        match node.run_job("afterwards").await {
             Ok(took) => println!("  a job after the attacks took {took:?}"),
-            Err(error) => self.wrong.push(format!("a job after the attacks failed: {error:#}")),
+            Err(error) => self.problems.push(format!("a job after the attacks failed: {error:#}")),
         }
-        let most = ResourceUsage {
-            memory_bytes: before.memory_bytes + MEMORY_KEPT_MAX,
-            files: before.files + FILES_KEPT_MAX,
+        let limit = ResourceUsage {
+            memory_bytes: before.memory_bytes + MEMORY_GROWTH_MAX,
+            files: before.files + FILES_GROWTH_MAX,
         };
-        let after = settled(node, Some(most)).await?;
+        let after = settled(node, Some(limit)).await?;
         let mib = |bytes: u64| bytes >> 20;
         println!(
             "  memory {} MiB before, {} MiB after (at most {}); files {} before, {} after (at most {})",
             mib(before.memory_bytes),
             mib(after.memory_bytes),
-            mib(most.memory_bytes),
+            mib(limit.memory_bytes),
             before.files,
             after.files,
-            most.files
+            limit.files
         );
-        if after.memory_bytes > most.memory_bytes || after.files > most.files {
-            self.wrong.push(format!("the node did not release its resources: {after:?}, up from {before:?}"));
+        if after.memory_bytes > limit.memory_bytes || after.files > limit.files {
+            self.problems
+                .push(format!("the node did not release its resources: {after:?}, up from {before:?}"));
         }
         Ok(())
     }
@@ -197,10 +202,10 @@ impl Report {
         let counted: Vec<String> = self.attacks.iter().map(|(attack, n)| format!("{attack:?} {n}")).collect();
         println!("  {} attacks: {}", self.attacks.values().sum::<u64>(), counted.join(", "));
         let counted: Vec<String> =
-            self.answers.by_code.iter().map(|(code, n)| format!("{code} {n}")).collect();
+            self.responses.by_code.iter().map(|(code, n)| format!("{code} {n}")).collect();
         println!("  responses to complete calls: {}", counted.join(", "));
         println!("  jobs during the attacks: slowest {:?}, {} timed out", self.slowest_job, self.starved);
-        self.wrong.iter().for_each(|what| println!("  PROBLEM: {what}"));
-        println!("{}", if self.wrong.is_empty() { "borne" } else { "NOT BORNE" });
+        self.problems.iter().for_each(|problem| println!("  PROBLEM: {problem}"));
+        println!("{}", if self.problems.is_empty() { "passed" } else { "FAILED" });
     }
 }

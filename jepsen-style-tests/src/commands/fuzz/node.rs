@@ -47,15 +47,15 @@ impl Node {
         let (client, peer) = (format!("127.0.0.1:{port}"), format!("127.0.0.1:{}", port + 1));
         let mut node = Node { child, log, client, peer };
         let begun = Instant::now();
-        while let Err(error) = node.run_a_job("start").await {
-            anyhow::ensure!(node.lives(), "the node exited during startup; see {}", node.log.display());
+        while let Err(error) = node.run_job("start").await {
+            anyhow::ensure!(node.is_running(), "the node exited during startup; see {}", node.log.display());
             anyhow::ensure!(begun.elapsed() < START_WITHIN, "the node does not start: {error:#}");
             sleep(Duration::from_millis(100)).await;
         }
         Ok(node)
     }
 
-    pub(super) fn lives(&mut self) -> bool {
+    pub(super) fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
@@ -63,18 +63,18 @@ impl Node {
     ///
     /// # Errors
     /// If the job does not succeed within [`JOB_WITHIN`].
-    pub(super) async fn run_a_job(&self, task: &str) -> anyhow::Result<Duration> {
+    pub(super) async fn run_job(&self, task: &str) -> anyhow::Result<Duration> {
         let begun = Instant::now();
         let mut jobs = JobServiceClient::new(channel(&self.client));
-        let conversation = async {
+        let exchange = async {
             let job = pb::Job {
                 task_id: task.into(),
                 node_group: "default".into(),
                 kind: "echo".into(),
                 ..pb::Job::default()
             };
-            let asked = pb::SubmitRequest { jobs: vec![job], ..pb::SubmitRequest::default() };
-            let submitted = jobs.submit(asked).await?.into_inner();
+            let request = pb::SubmitRequest { jobs: vec![job], ..pb::SubmitRequest::default() };
+            let submitted = jobs.submit(request).await?.into_inner();
             let id = submitted.results.into_iter().next().context("the submit returned no result")?.job_id;
             let target = Some(pb::wait_request::Target::JobId(id));
             let ended =
@@ -82,7 +82,7 @@ impl Node {
             anyhow::ensure!(ended.state() == pb::JobState::Succeeded, "the job is {:?}", ended.state());
             Ok(())
         };
-        timeout(JOB_WITHIN, conversation).await.with_context(|| format!("{task} took too long"))??;
+        timeout(JOB_WITHIN, exchange).await.with_context(|| format!("{task} took too long"))??;
         Ok(begun.elapsed())
     }
 

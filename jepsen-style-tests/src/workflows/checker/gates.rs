@@ -71,8 +71,8 @@ pub(super) fn check(timeline: &Timeline<'_>, must_fill: bool, findings: &mut Gat
         match *event {
             Event::Request(position, change) => gate.change(position, change),
             Event::Start { job, .. } => {
-                let place = format!("{}: job {job} started at index {}", timeline.task, logged.index);
-                gate.start(job, logged.at, &place, findings);
+                let context = format!("{}: job {job} started at index {}", timeline.task, logged.index);
+                gate.start(job, logged.at, &context, findings);
             }
             Event::End { job, end } => gate.end(job, end),
             Event::Plan { .. } => {}
@@ -123,10 +123,10 @@ impl<'a> Gate<'a> {
         }
     }
 
-    fn start(&mut self, position: usize, at: i64, place: &str, findings: &mut GateFindings) {
+    fn start(&mut self, position: usize, at: i64, context: &str, findings: &mut GateFindings) {
         let job = self.jobs.entry(position).or_default();
         if job.state != JobState::Waiting {
-            findings.concurrency.violation(format!("{place}, although it was {:?}", job.state));
+            findings.concurrency.violation(format!("{context}, although it was {:?}", job.state));
         }
         let (key, is_first) = (job.key, job.executions == 0);
         (job.state, job.executions) = (JobState::Executing, job.executions + 1);
@@ -135,20 +135,20 @@ impl<'a> Gate<'a> {
             let Some(rate) = rate else { continue };
             findings.rate.checked(1);
             if !bucket.take(rate, at) {
-                findings.rate.violation(format!("{place}, which exceeds {rate:?}"));
+                findings.rate.violation(format!("{context}, which exceeds {rate:?}"));
             }
         }
         // A run that holds its permit continues, even if the limits were lowered.
         if is_first || self.limits.mode == Mode::HoldExecution {
-            self.check_permits(key, place, &mut findings.concurrency);
+            self.check_permits(key, context, &mut findings.concurrency);
         }
         if is_first {
-            self.check_order((position, key), place, &mut findings.order);
-            self.check_fairness(key, place, &mut findings.fairness);
+            self.check_order((position, key), context, &mut findings.order);
+            self.check_fairness(key, context, &mut findings.fairness);
         }
     }
 
-    fn check_permits(&mut self, key: &'a str, place: &str, finding: &mut Finding) {
+    fn check_permits(&mut self, key: &'a str, context: &str, finding: &mut Finding) {
         let holds = |job: &&Job<'_>| match (job.state, self.limits.mode) {
             (JobState::Executing, _) => true,
             (JobState::Waiting, Mode::HoldRun | Mode::Ordered) => job.executions > 0,
@@ -168,27 +168,27 @@ impl<'a> Gate<'a> {
             finding.count(format!("filled the {scope}"), usize::from(permits == limit as usize));
             if permits > limit as usize {
                 finding.violation(format!(
-                    "{place}, so its {scope} has {permits} permits; the limit is {limit}"
+                    "{context}, so its {scope} has {permits} permits; the limit is {limit}"
                 ));
             }
         }
     }
 
-    fn check_order(&self, (position, key): (usize, &str), place: &str, finding: &mut Finding) {
+    fn check_order(&self, (position, key): (usize, &str), context: &str, finding: &mut Finding) {
         if self.limits.mode != Mode::Ordered {
             return;
         }
         finding.checked(1);
         let mut earlier = self.jobs.range(..position);
         if let Some((other, _)) = earlier.find(|(_, job)| job.key == key && job.state != JobState::Ended) {
-            finding.violation(format!("{place}, before job {other} had ended"));
+            finding.violation(format!("{context}, before job {other} had ended"));
         }
         if self.keys.get(key).is_some_and(|key| key.is_halted) {
-            finding.violation(format!("{place}, although its key was halted"));
+            finding.violation(format!("{context}, although its key was halted"));
         }
     }
 
-    fn check_fairness(&mut self, key: &'a str, place: &str, finding: &mut Finding) {
+    fn check_fairness(&mut self, key: &'a str, context: &str, finding: &mut Finding) {
         if key.starts_with(QUIET) {
             finding.checked(1);
             self.overtakes = None;
@@ -196,8 +196,9 @@ impl<'a> Gate<'a> {
             let starts = overtakes.entry(key).or_default();
             *starts += 1;
             if *starts > OVERTAKES_MAX {
-                finding
-                    .violation(format!("{place}, as start {starts} of key {key:?} while a quiet key waited"));
+                finding.violation(format!(
+                    "{context}, as start {starts} of key {key:?} while a quiet key waited"
+                ));
             }
         }
     }

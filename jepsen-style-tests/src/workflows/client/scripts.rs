@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use tonic::transport::Channel;
 
 use super::{POLL_INTERVAL, Phase, WorkflowClient, idempotency};
-use crate::generator::spec::{self, GROUP, JobBehavior, Kind, in_ms, ns_of, span_ms};
+use crate::generator::spec::{self, GROUP, JobBehavior, Kind, duration_ms, in_ms, ns_of};
 use crate::workflows::script::{Change, Limits, Mode, Rate, Script, request_id};
 
 /// Sends a request with `WorkflowClient::call`.
@@ -153,7 +153,7 @@ impl WorkflowClient {
             Change::Submit { key, ms, failures, is_doomed } => {
                 let (failures, retries_max) = if is_doomed { (u32::MAX, 0) } else { (failures, 100) };
                 let mut job = spec::job(id, Kind::Fail, JobBehavior { ms, failures });
-                let backoff = Some(pb::retry_policy::Backoff::Fixed(span_ms(50)));
+                let backoff = Some(pb::retry_policy::Backoff::Fixed(duration_ms(50)));
                 job.retry = Some(pb::RetryPolicy { retries_max, backoff });
                 job.gate = Some(pb::JobGate { name, key, ..Default::default() });
                 call!(self, JobServiceClient.submit_job(pb::SubmitJobRequest { job: Some(job), idempotency }))

@@ -4,20 +4,20 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftsman_jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader};
+use raftsman_jobtracker::session_messages::{FromClient, ToClient};
+use raftsman_jobtracker::{CallerContext, JobTracker, Subscription};
+use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_state_machine::schema::row::{FeedbackRow, FeedbackState};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::state::{ClientWindow, DeliveryState};
-use crate::api::common::handler_support::with_commit_timeout;
-use crate::api::forwarding::leader_location::not_leader;
-use crate::api::streams::feedback_messages::{FeedbackPoll, OUTBOX_MESSAGES_MAX, weight};
-use crate::api::streams::session_stream::HEARTBEATS_MISSED;
-use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader};
-use crate::jobtracker::session_messages::{FromClient, ToClient};
-use crate::jobtracker::{CallerContext, JobTracker, Subscription};
-use crate::protocol::{Reason, RpcError, pb};
-use crate::state_machine::schema::row::{FeedbackRow, FeedbackState};
+use crate::common::handler_support::with_commit_timeout;
+use crate::forwarding::leader_location::not_leader;
+use crate::streams::feedback_messages::{FeedbackPoll, OUTBOX_MESSAGES_MAX, weight};
+use crate::streams::session_stream::HEARTBEATS_MISSED;
 
 pub(super) struct FeedbackBridge {
     tracker: JobTracker,

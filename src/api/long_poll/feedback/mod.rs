@@ -13,15 +13,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use raftsman_domain::{Identity, NodeGroup};
+use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::leader::LeaderHandle;
+use raftsman_protocol::{Reason, RpcError, pb};
 use tonic::Status;
 
 use self::bridge::FeedbackBridge;
-use crate::api::forwarding::leader_location::not_leader;
-use crate::api::streams::feedback_messages::FeedbackPoll;
-use crate::domain::{Identity, NodeGroup};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::leader::LeaderHandle;
-use crate::protocol::{Reason, RpcError, pb};
+use crate::forwarding::leader_location::not_leader;
+use crate::streams::feedback_messages::FeedbackPoll;
 
 /// The maximum number of polling JobClients. It matches the number that may be connected, because most poll
 /// continuously.

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
+use raftsman_domain::RunId;
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::row::FeedbackRow;
 
-use crate::api::streams::feedback_messages::feedback;
-use crate::domain::RunId;
-use crate::protocol::pb;
-use crate::state_machine::schema::row::FeedbackRow;
+use crate::streams::feedback_messages::feedback;
 
 /// The maximum size of one response. A response always holds at least one record, whatever its size.
 const RESPONSE_BYTES_MAX: usize = 2 << 20;

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, Kind, NodeGroup, RunId, TaskId, Timestamp};
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::row::{FeedbackRow, FeedbackState, FinalState};
+
 use super::state::{ClientWindow, DeliveryState};
-use crate::domain::{JobId, Kind, NodeGroup, RunId, TaskId, Timestamp};
-use crate::protocol::pb;
-use crate::state_machine::schema::row::{FeedbackRow, FeedbackState, FinalState};
 
 fn run(number: u64) -> RunId {
     RunId { job: JobId::from_u64(7), number }

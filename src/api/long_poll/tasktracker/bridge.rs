@@ -6,19 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use raftsman_domain::{Labels, Scope};
+use raftsman_jobtracker::leader::LeaderHandle;
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb::session_request::Message;
+use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::state::{PollState, SessionEnd};
-use crate::api::forwarding::leader_location::not_leader;
-use crate::api::streams::session_stream::{self, HEARTBEATS_MISSED, Responses};
-use crate::domain::{Labels, Scope};
-use crate::jobtracker::leader::LeaderHandle;
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::pb::session_request::Message;
-use crate::protocol::{Reason, RpcError, pb};
+use crate::forwarding::leader_location::not_leader;
+use crate::streams::session_stream::{self, HEARTBEATS_MISSED, Responses};
 
 /// The capacity of the channel to the session.
 const QUEUED_MESSAGES_MAX: usize = 64;

@@ -14,19 +14,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use raftsman_domain::{ExecutionId, FieldError, Identity, NodeGroup};
+use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::leader::LeaderHandle;
+use raftsman_jobtracker::session_messages::FromTracker;
+use raftsman_protocol::pb::session_request::Message;
+use raftsman_protocol::{Reason, RpcError, pb};
 use tonic::Status;
 
 use self::bridge::SessionBridge;
 use self::state::{EXECUTIONS_PER_CALL_MAX, SessionEnd};
-use crate::api::auth::tasktracker_scope::TrackerScope;
-use crate::api::common::handler_support::{invalid_argument, with_commit_timeout};
-use crate::api::streams::session_messages::from_tracker;
-use crate::domain::{ExecutionId, FieldError, Identity, NodeGroup};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::leader::LeaderHandle;
-use crate::jobtracker::session_messages::FromTracker;
-use crate::protocol::pb::session_request::Message;
-use crate::protocol::{Reason, RpcError, pb};
+use crate::auth::tasktracker_scope::TrackerScope;
+use crate::common::handler_support::{invalid_argument, with_commit_timeout};
+use crate::streams::session_messages::from_tracker;
 
 /// The maximum number of polling TaskTrackers. It matches the number that may be connected, because most poll
 /// continuously.

@@ -4,20 +4,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::ExecutionId;
+use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::session_messages::{ExecutionResult, FromTracker, LogLines};
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::session_request::Message;
+use raftsman_state_machine::schema::command::{BizLog, Complete, Completion, ExecutionLines, Return};
+use raftsman_state_machine::schema::reply::CompleteReply;
+use raftsman_state_machine::{Command, Reply};
 use tonic::Status;
 
 use super::TaskTrackerKey;
 use super::bridge::ack_all_lines;
-use crate::api::common::handler_support::{invalid_argument, mismatch_status, propose_command};
-use crate::api::streams::session_messages::{from_tracker, result_ack};
-use crate::domain::ExecutionId;
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::session_messages::{ExecutionResult, FromTracker, LogLines};
-use crate::protocol::pb;
-use crate::protocol::pb::session_request::Message;
-use crate::state_machine::schema::command::{BizLog, Complete, Completion, ExecutionLines, Return};
-use crate::state_machine::schema::reply::CompleteReply;
-use crate::state_machine::{Command, Reply};
+use crate::common::handler_support::{invalid_argument, mismatch_status, propose_command};
+use crate::streams::session_messages::{from_tracker, result_ack};
 
 pub(super) async fn complete(
     tracker: &JobTracker,

@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost::Message as _;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::session_request::Message as ToSession;
+use raftsman_protocol::pb::session_response::Message as FromSession;
+use raftsman_protocol::{Reason, RpcError};
+use raftsman_state_machine::schema::limits::CAPACITY_MAX;
 use tonic::Status;
 
-use crate::api::forwarding::leader_location::not_leader;
-use crate::protocol::pb;
-use crate::protocol::pb::session_request::Message as ToSession;
-use crate::protocol::pb::session_response::Message as FromSession;
-use crate::protocol::{Reason, RpcError};
-use crate::state_machine::schema::limits::CAPACITY_MAX;
+use crate::forwarding::leader_location::not_leader;
 
 /// The maximum size of the jobs in one response, as in one `Push`. One job is always sent, whatever its size.
 const JOBS_BYTES_MAX: usize = 2 << 20;

@@ -1,9 +1,10 @@
 //! Tests the responses to TaskTracker polls, and the session messages that the polls produce.
 
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::session_request::Message as ToSession;
+use raftsman_protocol::pb::session_response::Message as FromSession;
+
 use super::state::{PollState, SessionEnd};
-use crate::protocol::pb;
-use crate::protocol::pb::session_request::Message as ToSession;
-use crate::protocol::pb::session_response::Message as FromSession;
 
 fn poll(poll_number: u64, running: &[u64]) -> pb::PollRequest {
     pb::PollRequest { poll_number, running: running.to_vec(), capacity: 4, ..pb::PollRequest::default() }

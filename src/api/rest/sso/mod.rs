@@ -19,20 +19,20 @@ use axum::response::{AppendHeaders, IntoResponse as _, Response};
 use axum::routing::get;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use serde_json::json;
-
-use crate::api::auth::cookies::{self, CookieWriter, SameSite};
-use crate::api::auth::login_limit::LoginLimit;
-use crate::api::common::http_errors;
-use crate::api::console;
-use crate::domain::Millis;
-use crate::jobtracker::sso::{
+use raftsman_domain::Millis;
+use raftsman_jobtracker::sso::{
     CALLBACK_PATH, ConsoleUrl, OPTIONS_PATH, OidcOptions, Person, SessionError, SessionRequest, SsoOptions,
     no_access, to_name,
 };
-use crate::jobtracker::{AuthError, Caller, JobTracker, TokenText};
-use crate::net::listener::ConnectionInfo;
-use crate::net::oidc::{AuthorizationResponse, Cause, Claims, OidcError, Prompt, Provider};
+use raftsman_jobtracker::{AuthError, Caller, JobTracker, TokenText};
+use raftsman_net::listener::ConnectionInfo;
+use raftsman_net::oidc::{AuthorizationResponse, Cause, Claims, OidcError, Prompt, Provider};
+use serde_json::json;
+
+use crate::auth::cookies::{self, CookieWriter, SameSite};
+use crate::auth::login_limit::LoginLimit;
+use crate::common::http_errors;
+use crate::console;
 use pending_login::PendingLogin;
 
 const LOGIN_PATH: &str = "/sso/login";

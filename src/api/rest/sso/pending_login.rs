@@ -4,12 +4,12 @@
 use axum::http::{HeaderMap, HeaderValue};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use raftsman_domain::{Millis, TokenId};
+use raftsman_jobtracker::sso::ConsoleUrl;
+use raftsman_net::oidc::Attempt;
 use reqwest::Url;
 
-use crate::api::auth::cookies::{self, CookieWriter, SameSite};
-use crate::domain::{Millis, TokenId};
-use crate::jobtracker::sso::ConsoleUrl;
-use crate::net::oidc::Attempt;
+use crate::auth::cookies::{self, CookieWriter, SameSite};
 
 const COOKIE_PREFIX: &str = "raftsman-login-";
 /// Browsers do not let other hosts of the domain set a cookie with this prefix. It requires TLS.

@@ -8,9 +8,8 @@ use axum::Router;
 use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{Html, IntoResponse};
 use axum::routing::get;
+use raftsman_protocol::Reason;
 use serde_json::Value;
-
-use crate::protocol::Reason;
 
 const DOCUMENT: &str = include_str!("../../../../docs/openapi.json");
 const STYLE: &str = include_str!("page.css");

@@ -12,11 +12,11 @@ use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, Method, Request
 use axum::response::Response;
 use futures_util::{TryFutureExt as _, stream};
 use prost_reflect::{DynamicMessage, MessageDescriptor};
+use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 use tonic::codec::{DecodeBuf, Decoder};
 use tonic::{Code, Status, Streaming};
 
 use super::requests::PendingRequest;
-use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 
 /// The W3C trace context headers.
 static TRACE_CONTEXT: [HeaderName; 2] =

@@ -22,14 +22,14 @@ use axum::extract::Request;
 use axum::http::header::{ALLOW, CACHE_CONTROL, CONTENT_LENGTH, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderValue, Method};
 use axum::response::{IntoResponse, Response};
+use raftsman_protocol::{Reason, RpcError};
 
-pub(crate) use grpc_call::GrpcServices;
+use crate::common::http_errors::{ErrorResponse, error_response};
 use preconditions::Handling;
 use requests::PendingRequest;
 use routes::{RULES, RouteMatch};
 
-use crate::api::common::http_errors::{ErrorResponse, error_response};
-use crate::protocol::{Reason, RpcError};
+pub(crate) use grpc_call::GrpcServices;
 
 /// Whether the path belongs to the HTTP API.
 pub(crate) fn serves(path: &str) -> bool {

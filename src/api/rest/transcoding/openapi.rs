@@ -1,18 +1,18 @@
 //! Generates `docs/openapi.json` from the same HTTP rules, descriptors and comments that the server uses.
 //!
-//! `UPDATE_EXPECT=1 cargo test --features server --lib http::openapi` regenerates it.
+//! `UPDATE_EXPECT=1 cargo test --lib openapi` regenerates it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::{
     EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, MethodDescriptor,
 };
+use raftsman_protocol::json::{BASE64, PROTOCOL, enum_name, is_id};
 use serde_json::{Value, json};
 
 use super::preconditions::REVISION_FIELD;
 use super::routes::{RULES, Rule, Segment, rules_of};
 use super::sse::RESUME_FIELDS;
-use crate::protocol::json::{BASE64, PROTOCOL, enum_name, is_id};
 
 const JOB_ID: &str = "^[0-9]+\\.[0-9]+$";
 /// These parameters are mutually exclusive.

@@ -7,13 +7,13 @@ use axum::http::header::{ETAG, IF_MATCH};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _};
+use raftsman_domain::FieldError;
+use raftsman_protocol::json::enum_name;
+use raftsman_protocol::{Reason, RpcError};
 
 use super::responses;
 use super::routes::Rule;
-use crate::api::common::http_errors::{self, ErrorResponse, error_response_with_status};
-use crate::domain::FieldError;
-use crate::protocol::json::enum_name;
-use crate::protocol::{Reason, RpcError};
+use crate::common::http_errors::{self, ErrorResponse, error_response_with_status};
 
 pub(super) const REVISION_FIELD: &str = "expected_revision";
 const STRICT: &str = "handling=strict";

@@ -7,19 +7,19 @@ use futures_util::StreamExt as _;
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage as _, Value};
 use prost_types::FieldMask;
+use raftsman_domain::FieldError;
+use raftsman_protocol::json::direct::put_delimited;
+use raftsman_protocol::json::{
+    Members, PROTOCOL, present_field_paths, read_request, read_text_at, request_members,
+};
+use raftsman_protocol::limits::{bytes_max, too_many_bytes};
+use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 use serde_json::value::RawValue;
 use tokio::sync::Semaphore;
 
 use super::preconditions;
 use super::routes::{DirectBody, PathValues, Rule};
 use super::sse::RESUME_FIELDS;
-use crate::domain::FieldError;
-use crate::protocol::json::direct::put_delimited;
-use crate::protocol::json::{
-    Members, PROTOCOL, present_field_paths, read_request, read_text_at, request_members,
-};
-use crate::protocol::limits::{bytes_max, too_many_bytes};
-use crate::protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
 
 /// Enough for the JSON form of a 4 MiB request, which is the limit of a call.
 const BODY_BYTES_MAX: usize = 12 << 20;

@@ -5,12 +5,12 @@ use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use prost_reflect::DynamicMessage;
+use raftsman_protocol::json::write;
+use raftsman_protocol::{NOT_APPLIED, OUTCOME_TRAILER};
 
 use super::preconditions::Unmet;
 use super::routes::Rule;
-use crate::api::common::http_errors::{JSON, error, error_info};
-use crate::protocol::json::write;
-use crate::protocol::{NOT_APPLIED, OUTCOME_TRAILER};
+use crate::common::http_errors::{JSON, error, error_info};
 
 /// Decodes the response of the rule's call.
 pub(super) fn decode(rule: &Rule, reply: &[u8]) -> DynamicMessage {

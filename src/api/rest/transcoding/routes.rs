@@ -8,10 +8,10 @@ use std::sync::LazyLock;
 use axum::http::{Method, Uri};
 use percent_encoding::percent_decode_str;
 use prost_reflect::{DynamicMessage, MethodDescriptor, Value};
+use raftsman_protocol::json::PROTOCOL;
+use raftsman_protocol::json::direct::Layout;
 
 use super::preconditions;
-use crate::protocol::json::PROTOCOL;
-use crate::protocol::json::direct::Layout;
 
 /// All rules of the protocol.
 pub(super) static RULES: LazyLock<Rules> = LazyLock::new(|| {

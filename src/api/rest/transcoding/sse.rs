@@ -10,10 +10,10 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt as _, stream};
 use prost_reflect::{DynamicMessage, Value};
+use raftsman_protocol::json::{Json, write};
 use tonic::{Status, Streaming};
 
-use crate::api::common::http_errors::error_json;
-use crate::protocol::json::{Json, write};
+use crate::common::http_errors::error_json;
 
 /// The interval of keepalive comments. Proxies close connections that are idle for long.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
@@ -73,7 +73,7 @@ fn id(reply: &DynamicMessage) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::rest::transcoding::routes::RULES;
+    use crate::rest::transcoding::routes::RULES;
 
     #[test]
     fn every_stream_is_resumable_or_listed_as_an_exception() {

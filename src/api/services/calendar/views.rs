@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::civil::Date;
-
-use crate::calendar::PreparedCron;
-use crate::domain::{CalendarDay, CalendarName, Day, FieldError, JobId, Schedule, Timestamp, WorkCalendar};
-use crate::protocol::{pb, timestamp};
-use crate::state_machine::schema::calendar::CalendarRow;
-use crate::state_machine::schema::row::JobRow;
+use raftsman_calendar::PreparedCron;
+use raftsman_domain::{CalendarDay, CalendarName, Day, FieldError, JobId, Schedule, Timestamp, WorkCalendar};
+use raftsman_protocol::{pb, timestamp};
+use raftsman_state_machine::schema::calendar::CalendarRow;
+use raftsman_state_machine::schema::row::JobRow;
 
 /// Returns the calendar that a request describes.
 pub(super) fn parse_calendar(request: &pb::SetCalendarRequest) -> Result<WorkCalendar, Vec<FieldError>> {

@@ -5,15 +5,15 @@
 
 use std::time::Duration;
 
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman_state_machine::StateMachine;
+use raftsman_state_machine::schema::level;
 use tokio::time::{sleep, timeout};
 
 use super::init::{cluster_id_for, current_cluster};
-use crate::api::forwarding::peer_calls;
-use crate::jobtracker::JobTracker;
-use crate::protocol::pb;
-use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
-use crate::state_machine::StateMachine;
-use crate::state_machine::schema::level;
+use crate::forwarding::peer_calls;
 
 /// How long a member waits for the founder before it serves calls at the level that it has.
 const FOUNDER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -4,17 +4,17 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use raftsman_jobtracker::{JobTracker, queue_of};
+use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_raft::{HandshakeInfo, Member, PeerStatus};
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::audit::NoteKind;
+use raftsman_state_machine::schema::command::RaiseLevel;
+use raftsman_state_machine::schema::level;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
-use crate::api::common::handler_support::{command_error, propose_command};
-use crate::jobtracker::{JobTracker, queue_of};
-use crate::protocol::{Reason, RpcError, pb};
-use crate::raft::{HandshakeInfo, Member, PeerStatus};
-use crate::state_machine::Command;
-use crate::state_machine::schema::audit::NoteKind;
-use crate::state_machine::schema::command::RaiseLevel;
-use crate::state_machine::schema::level;
+use crate::common::handler_support::{command_error, propose_command};
 
 /// How long each member may take to report its highest feature level.
 const PEER_STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,7 +33,11 @@ pub(crate) async fn finish(tracker: &JobTracker) -> Result<pb::FinishUpgradeResp
     }
     let to = highest_supported(tracker, current).await?;
     let raised = propose_command(tracker, Command::RaiseLevel(RaiseLevel { to })).await?;
-    tracing::info!(from = current, to, "raised the feature level; older releases are rejected from now on");
+    raftsman_log::info!(
+        from = current,
+        to,
+        "raised the feature level; older releases are rejected from now on"
+    );
     tracker.record_audit_event(NoteKind::UpgradeFinished, "", format!("feature level {to}")).await;
     wait_for_members(tracker, raised.index).await;
     Ok(pb::FinishUpgradeResponse { feature_level: to, already: false })
@@ -59,12 +63,12 @@ pub(super) async fn set_initial(tracker: &JobTracker, to: u32) -> Result<(), Sta
                      cluster status`, then run `raftsman cluster finish-upgrade`",
                     command_error(error).message
                 );
-                tracing::warn!("{text}");
+                raftsman_log::warn!("{text}");
                 return Err(RpcError::unknown(Reason::NodeBehind, text).into());
             }
         }
     };
-    tracing::info!(
+    raftsman_log::info!(
         from = level::FIRST,
         to,
         "raised the feature level; older releases are rejected from now on"
@@ -82,7 +86,7 @@ async fn wait_for_members(tracker: &JobTracker, index: u64) {
         waits.push(wait_for_member(tracker, member, index));
     }
     if timeout(APPLY_TIMEOUT, join_all(waits)).await.is_err() {
-        tracing::warn!(index, "some members have not applied the new feature level yet");
+        raftsman_log::warn!(index, "some members have not applied the new feature level yet");
     }
 }
 

@@ -14,21 +14,21 @@ use std::time::Duration;
 use axum::http::Extensions;
 use axum::response::Response;
 use futures_util::future::try_join_all;
+use raftsman_domain::{FieldError, Right};
+use raftsman_jobtracker::{Caller, JobTracker};
+use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_raft::{HandshakeInfo, Member, MembershipError};
+use raftsman_state_machine::schema::level;
+use raftsman_storage::NodeId;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Request, Status};
 
 use super::{creation_wait, feature_level};
-use crate::api::common::handler_support::invalid_argument;
-use crate::api::common::request_limits::DirectLoopback;
-use crate::api::forwarding::peer_calls;
-use crate::api::services::access;
-use crate::domain::{FieldError, Right};
-use crate::jobtracker::{Caller, JobTracker};
-use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
-use crate::protocol::{Reason, RpcError, pb};
-use crate::raft::{HandshakeInfo, Member, MembershipError};
-use crate::state_machine::schema::level;
-use crate::storage::NodeId;
+use crate::common::handler_support::invalid_argument;
+use crate::common::request_limits::DirectLoopback;
+use crate::forwarding::peer_calls;
+use crate::services::access;
 
 /// The time limit for reaching all initial members.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -63,7 +63,7 @@ pub(crate) async fn guard<F: Future<Output = Response>>(
 
 /// Serves a call that [`guard`] has admitted. It returns when the cluster has its initial feature level, even
 /// if another call creates the cluster.
-pub(crate) async fn init(
+pub async fn init(
     tracker: &JobTracker,
     request: Request<pb::InitRequest>,
 ) -> Result<pb::InitResponse, Status> {
@@ -325,8 +325,9 @@ async fn forward_to_founder(
 
 #[cfg(test)]
 mod tests {
+    use raftsman_storage::Node;
+
     use super::*;
-    use crate::storage::Node;
 
     fn node(id: NodeId, cluster: Option<NodeId>) -> HandshakeInfo {
         let node = Node { name: format!("n{id}"), peer_addr: format!("n{id}:5871"), ..Node::default() };

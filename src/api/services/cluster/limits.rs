@@ -1,16 +1,16 @@
 //! Reads the replicated cluster limits and changes them by name.
 
+use raftsman_domain::FieldError;
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::{RpcError, is_limit_name, limit_display_name, pb};
+use raftsman_state_machine::schema::command::SetLimits;
+use raftsman_state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
+use raftsman_state_machine::schema::reply::Rejection;
+use raftsman_state_machine::{Command, Reply, StateMachine};
 use tonic::Status;
 
-use crate::api::common::handler_support::{commit_info, read, rejection_status, require_level};
-use crate::api::common::idempotency::IdempotencyKey;
-use crate::domain::FieldError;
-use crate::jobtracker::JobTracker;
-use crate::protocol::{RpcError, is_limit_name, limit_display_name, pb};
-use crate::state_machine::schema::command::SetLimits;
-use crate::state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::{Command, Reply, StateMachine};
+use crate::common::handler_support::{commit_info, read, rejection_status, require_level};
+use crate::common::idempotency::IdempotencyKey;
 
 /// The maximum number of attempts when concurrent changes to the limits cause conflicts.
 const ATTEMPTS_MAX: u32 = 5;
@@ -132,8 +132,9 @@ fn unit(unit: LimitUnit) -> pb::LimitUnit {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_protocol::display_limit_meaning;
+
     use super::*;
-    use crate::protocol::display_limit_meaning;
 
     fn change(name: &str, value: u64) -> Result<Limits, Vec<FieldError>> {
         apply_changes(Limits::default(), &[pb::LimitChange { name: name.into(), value }])

@@ -5,27 +5,28 @@
 //! Timestamps are RFC 3339, durations are milliseconds, and `null` means absent. Payloads and results are
 //! replaced by their sizes.
 
-use serde_json::{Map, Value, json};
-
-use super::log_reply_json::reply;
-use super::{log_gate_json, log_job_set_json, log_workflow_json};
-use crate::domain::{
+use raftsman_domain::{
     Action, Actor, ExecutionId, JobPatch, JobSpec, JobType, Kind, Millis, MisfirePolicy, Principal, RunId,
     Schedule, SchedulePatch,
 };
-use crate::domain::{Backoff, DstRule, OnConflict, RepeatSchedule};
-use crate::protocol::{pb, timestamp};
-use crate::state_machine::Command;
-use crate::state_machine::schema::alarm::AlarmTransition;
-use crate::state_machine::schema::command::RunClass;
-use crate::state_machine::schema::command::{
+use raftsman_domain::{Backoff, DstRule, OnConflict, RepeatSchedule};
+use raftsman_protocol::{pb, timestamp};
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::alarm::AlarmTransition;
+use raftsman_state_machine::schema::command::RunClass;
+use raftsman_state_machine::schema::command::{
     AlarmChange, AlarmDelivery, AlarmState, Completion, ExecutionLines, FeedbackFailure, FeedbackSelector,
     JobOperation, JobPlan, JobRef, OfflineReason, ReclaimReason, RequestKey, Retry, RetryTarget, RunRef,
     SkippedRange, TrackerOnline,
 };
-use crate::state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
-use crate::state_machine::schema::token::SetToken;
-use crate::storage::AppliedEntry;
+use raftsman_state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
+use raftsman_state_machine::schema::token::SetToken;
+use raftsman_storage::AppliedEntry;
+use serde_json::{Map, Value, json};
+
+use super::log_job_fields_json::{job_fields, patch_fields};
+use super::log_reply_json::reply;
+use super::{log_gate_json, log_job_set_json, log_workflow_json};
 
 /// Converts an applied entry into a message of the export stream.
 pub(crate) fn record(applied: &AppliedEntry) -> pb::ExportLogResponse {
@@ -308,9 +309,7 @@ pub(super) fn job(spec: &JobSpec) -> Value {
     });
     let Value::Object(schedule) = schedule(&spec.schedule) else { return fields };
     let add = |fields: &mut Map<String, Value>| {
-        fields.extend(schedule.into_iter().chain(log_job_set_json::job_details(spec)));
-        fields.extend(log_workflow_json::job_fields(spec));
-        fields.extend(log_gate_json::job_fields(spec));
+        fields.extend(schedule.into_iter().chain(job_fields(spec)));
     };
     fields.as_object_mut().map(add);
     fields
@@ -408,13 +407,7 @@ fn patch(patch: &JobPatch) -> Value {
     add("misfire_after_ms", patch.misfire_after.map(|duration| duration.get().into()));
     add("need_feedback", patch.need_feedback.map(Value::from));
     add("submit_node_group", patch.submit_node_group.as_ref().map(|group| json!(group.as_ref().map(text))));
-    let details = &patch.extension;
-    add("description", details.description.as_ref().map(|description| json!(description)));
-    add("owner", details.owner.as_ref().map(|owner| json!(owner)));
-    add("tags", details.tags.as_ref().map(|tags| json!(tags)));
-    add("notify", details.notify.map(log_job_set_json::notify_policy));
-    fields.extend(log_workflow_json::patch_fields(patch));
-    fields.extend(log_gate_json::patch_fields(patch));
+    fields.extend(patch_fields(patch));
     Value::Object(fields)
 }
 

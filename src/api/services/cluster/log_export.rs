@@ -1,13 +1,13 @@
 //! `ClusterService.ExportLog` and `ClusterService.Digest`: the entries that this node has applied. These
 //! calls are never forwarded, because their purpose is to compare nodes.
 
+use raftsman_jobtracker::{JobTracker, LogTail};
+use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::log_entry_json::{digest, record};
-use crate::api::common::handler_support::DEADLINE;
-use crate::jobtracker::{JobTracker, LogTail};
-use crate::protocol::{Reason, RpcError, pb, timestamp};
+use crate::common::handler_support::DEADLINE;
 
 /// The number of records buffered for the reader.
 const RECORDS_MAX: usize = 16;

@@ -1,39 +1,11 @@
 //! Converts the commands and fields of feature level 10 to the JSON of the log export.
 
-use serde_json::{Map, Value, json};
+use raftsman_domain::{Debounce, GateHold, GateLimits, JobGate, Rate, WorkCalendar};
+use raftsman_state_machine::schema::calendar::SetCalendar;
+use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
+use serde_json::{Value, json};
 
 use super::log_entry_json::text;
-use super::log_workflow_json::present;
-use crate::domain::{Debounce, GateHold, GateLimits, JobGate, JobPatch, JobSpec, Millis, Rate, WorkCalendar};
-use crate::state_machine::schema::calendar::SetCalendar;
-use crate::state_machine::schema::gate::{ChangeGate, GateChange};
-
-/// Returns those of the job's gate, debounce, calendar, shift, start, end and spread that are set.
-pub(super) fn job_fields(spec: &JobSpec) -> Map<String, Value> {
-    let fields = &spec.extension;
-    present([
-        ("gate", fields.gate.as_deref().map(job_gate)),
-        ("debounce", fields.debounce.map(debounce)),
-        ("calendar", fields.calendar.as_ref().map(|name| json!(name))),
-        ("shift", (fields.shift != 0).then(|| json!(fields.shift))),
-        ("start", fields.start.map(|at| json!(text(at)))),
-        ("end", fields.end.map(|at| json!(text(at)))),
-        ("spread_ms", fields.spread.map(|spread| json!(spread.get()))),
-    ])
-}
-
-/// Returns the fields of feature level 10 that the patch changes. A removed field is null.
-pub(super) fn patch_fields(patch: &JobPatch) -> Map<String, Value> {
-    let fields = &patch.extension;
-    present([
-        ("gate", fields.gate.as_ref().map(|gate| gate.as_deref().map_or(Value::Null, job_gate))),
-        ("calendar", fields.calendar.as_ref().map(|name| json!(name))),
-        ("shift", fields.shift.map(Value::from)),
-        ("start", fields.start.map(|at| json!(at.map(text)))),
-        ("end", fields.end.map(|at| json!(at.map(text)))),
-        ("spread_ms", fields.spread.map(|spread| json!(spread.map(Millis::get)))),
-    ])
-}
 
 pub(super) fn job_gate(gate: &JobGate) -> Value {
     json!({
@@ -68,7 +40,7 @@ pub(super) fn set_calendar(command: &SetCalendar) -> Value {
     }})
 }
 
-fn debounce(debounce: Debounce) -> Value {
+pub(super) fn debounce(debounce: Debounce) -> Value {
     json!({"delay_ms": debounce.delay.get(), "max_wait_ms": debounce.max_wait.get()})
 }
 
@@ -101,15 +73,17 @@ fn calendar(calendar: &WorkCalendar) -> Value {
 mod tests {
     use std::sync::Arc;
 
+    use raftsman_domain::{CalendarDay, JobSpec};
+
     use super::super::log_entry_json::job;
+    use super::super::log_job_fields_json::job_fields;
     use super::*;
-    use crate::domain::CalendarDay;
 
     #[test]
     fn job_is_exported_with_its_gate_and_the_effective_burst() {
         let mut spec =
             JobSpec::new("reports".parse().unwrap(), "export".parse().unwrap(), "shell".parse().unwrap());
-        assert_eq!(job_fields(&spec), Map::new());
+        assert_eq!(job_fields(&spec), serde_json::Map::new());
         let limits = Some(GateLimits { rate: Some("500/s".parse().unwrap()), ..GateLimits::default() });
         let gate = JobGate::new("exports".parse().unwrap(), "acme".parse().unwrap());
         spec.extension.gate = Some(Box::new(JobGate { limits, ..gate }));

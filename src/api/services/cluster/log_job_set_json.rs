@@ -2,28 +2,16 @@
 //!
 //! The export never contains the values of secret params, or the URL, secret or recipients of a target.
 
-use serde_json::{Map, Value, json};
-
-use super::log_entry_json::{alarm_change, job, on_job, request, text};
-use crate::domain::{JobSpec, Millis, NotifyPolicy};
-use crate::state_machine::schema::command::{AlarmChange, TriggerWith};
-use crate::state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
-use crate::state_machine::schema::job_set::{
+use raftsman_domain::{Millis, NotifyPolicy};
+use raftsman_state_machine::schema::command::{AlarmChange, TriggerWith};
+use raftsman_state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
+use raftsman_state_machine::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs,
 };
-use crate::state_machine::schema::target::{SetTarget, TargetFormat, TargetRow};
+use raftsman_state_machine::schema::target::{SetTarget, TargetFormat, TargetRow};
+use serde_json::{Value, json};
 
-/// Returns those of the job's description, owner, tags and notification policy that are set.
-pub(super) fn job_details(spec: &JobSpec) -> Map<String, Value> {
-    let details = &spec.extension;
-    let fields = [
-        ("description", (!details.description.is_empty()).then(|| json!(details.description))),
-        ("owner", details.owner.as_ref().map(|owner| json!(owner))),
-        ("tags", (!details.tags.is_empty()).then(|| json!(details.tags))),
-        ("notify", (details.notify != NotifyPolicy::default()).then(|| notify_policy(details.notify))),
-    ];
-    fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
-}
+use super::log_entry_json::{alarm_change, job, on_job, request, text};
 
 pub(super) fn notify_policy(policy: NotifyPolicy) -> Value {
     json!({
@@ -128,10 +116,12 @@ fn alarm_job(job: &AlarmJob) -> Value {
 mod tests {
     use std::sync::Arc;
 
+    use raftsman_domain::{AlarmRule, JobSpec, SecretParams};
+    use raftsman_state_machine::schema::command::RequestKey;
+    use raftsman_state_machine::schema::target::{TargetRoute, WriteOnly};
+
+    use super::super::log_job_fields_json::job_fields;
     use super::*;
-    use crate::domain::{AlarmRule, SecretParams};
-    use crate::state_machine::schema::command::RequestKey;
-    use crate::state_machine::schema::target::{TargetRoute, WriteOnly};
 
     #[test]
     fn target_is_exported_without_its_url_and_secret() {
@@ -153,7 +143,7 @@ mod tests {
     fn applied_job_is_exported_with_its_details_and_without_secret_values() {
         let mut spec =
             JobSpec::new("reports".parse().unwrap(), "nightly".parse().unwrap(), "shell".parse().unwrap());
-        assert_eq!(job_details(&spec), Map::new());
+        assert_eq!(job_fields(&spec), serde_json::Map::new());
         spec.secret_params = SecretParams::new([("password".to_owned(), "hunter2".to_owned())].into());
         spec.extension.owner = Some("finance".parse().unwrap());
         spec.extension.notify.on_recovery = false;

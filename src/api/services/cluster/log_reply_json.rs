@@ -1,15 +1,15 @@
 //! Converts the replies of applied commands to JSON, by the rules of [`super::log_entry_json`].
 
+use raftsman_domain::RunId;
+use raftsman_state_machine::Reply;
+use raftsman_state_machine::schema::reply::{
+    CancelReply, CompleteReply, OperationReply, Push, Rejection, SubmitReply, UpdateReply,
+};
+use raftsman_state_machine::schema::row::{FinalState, SkipReason};
 use serde_json::{Value, json};
 
 use super::log_entry_json::{execution, text};
 use super::{log_job_set_json, log_workflow_json};
-use crate::domain::RunId;
-use crate::state_machine::Reply;
-use crate::state_machine::schema::reply::{
-    CancelReply, CompleteReply, OperationReply, Push, Rejection, SubmitReply, UpdateReply,
-};
-use crate::state_machine::schema::row::{FinalState, SkipReason};
 
 pub(super) fn reply(reply: &Reply) -> Value {
     match reply {

@@ -1,9 +1,8 @@
 //! Converts the samples of a `Stats` command to JSON for the log export. `log_entry_json` describes the format.
 
+use raftsman_state_machine::schema::command::{GroupSample, JobTrackerSample, Stats, TrackerSample};
+use raftsman_state_machine::schema::stats::{Histogram, ProcessStats};
 use serde_json::{Value, json};
-
-use crate::state_machine::schema::command::{GroupSample, JobTrackerSample, Stats, TrackerSample};
-use crate::state_machine::schema::stats::{Histogram, ProcessStats};
 
 pub(crate) fn stats(reported: &Stats) -> Value {
     json!({"stats": {

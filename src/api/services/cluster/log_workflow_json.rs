@@ -2,43 +2,15 @@
 //!
 //! The payloads of steps and items are replaced by their sizes.
 
-use serde_json::{Map, Value, json};
+use raftsman_domain::{
+    Children, FanOut, Item, Millis, OnFailure, Parent, Route, SpawnTarget, Step, When, Workflow,
+};
+use raftsman_state_machine::schema::command::TrackerOnlineWith;
+use raftsman_state_machine::schema::workflow::{Emit, RetrySteps};
+use serde_json::{Value, json};
 
 use super::log_entry_json::{backoff, execution, retry, text, tracker_online};
 use super::log_gate_json::job_gate;
-use crate::domain::{
-    Children, FanOut, Item, JobPatch, JobSpec, Millis, OnFailure, Parent, Route, SpawnTarget, Step, When,
-    Workflow,
-};
-use crate::state_machine::schema::command::TrackerOnlineWith;
-use crate::state_machine::schema::workflow::{Emit, RetrySteps};
-
-/// Returns those of the job's steps, sharding, route and spawn targets that are set.
-pub(super) fn job_fields(spec: &JobSpec) -> Map<String, Value> {
-    let fields = &spec.extension;
-    present([
-        ("workflow", fields.workflow.as_deref().map(workflow)),
-        ("sharding", fields.sharding.as_deref().map(fan_out)),
-        ("route", fields.route.as_deref().map(route)),
-        ("may_spawn", (!fields.may_spawn.is_empty()).then(|| spawn_targets(&fields.may_spawn))),
-    ])
-}
-
-/// Returns the fields of feature level 9 that the patch changes. A removed field is null.
-pub(super) fn patch_fields(patch: &JobPatch) -> Map<String, Value> {
-    let fields = &patch.extension;
-    present([
-        ("workflow", fields.workflow.as_ref().map(|steps| steps.as_deref().map_or(Value::Null, workflow))),
-        ("sharding", fields.sharding.as_ref().map(|shards| shards.as_deref().map_or(Value::Null, fan_out))),
-        ("labels", fields.labels.as_ref().map(|labels| json!(labels))),
-        ("sticky_key", fields.sticky_key.as_ref().map(|key| json!(key))),
-        ("may_spawn", fields.may_spawn.as_deref().map(spawn_targets)),
-    ])
-}
-
-pub(super) fn present(fields: impl IntoIterator<Item = (&'static str, Option<Value>)>) -> Map<String, Value> {
-    fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
-}
 
 pub(super) fn emit(emit: &Emit) -> Value {
     let item = |item: &Item| json!({"key": item.key, "payload": {"bytes": item.payload.len()}});
@@ -66,7 +38,7 @@ pub(super) fn parent(parent: &Parent) -> Value {
     json!({"root": text(parent.root), "run": text(parent.run), "step": parent.step, "index": parent.index})
 }
 
-fn workflow(workflow: &Workflow) -> Value {
+pub(super) fn workflow(workflow: &Workflow) -> Value {
     let on_failure = match workflow.on_failure {
         OnFailure::Continue => "continue",
         OnFailure::Stop => "stop",
@@ -100,7 +72,7 @@ fn step(step: &Step) -> Value {
     fields
 }
 
-fn fan_out(fan_out: &FanOut) -> Value {
+pub(super) fn fan_out(fan_out: &FanOut) -> Value {
     let children = match &fan_out.children {
         Children::One => json!("one"),
         Children::ItemsFrom(source) => json!({"items_from": source}),
@@ -113,11 +85,11 @@ fn fan_out(fan_out: &FanOut) -> Value {
     json!({"children": children, "parallel": fan_out.parallel, "tolerate": fan_out.tolerate})
 }
 
-fn route(route: &Route) -> Value {
+pub(super) fn route(route: &Route) -> Value {
     json!({"labels": route.labels, "sticky_key": route.sticky_key, "pin": route.pin})
 }
 
-fn spawn_targets(targets: &[SpawnTarget]) -> Value {
+pub(super) fn spawn_targets(targets: &[SpawnTarget]) -> Value {
     targets.iter().map(|target| json!({"kind": target.kind, "node_group": target.node_group})).collect()
 }
 
@@ -126,10 +98,11 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
+    use raftsman_domain::{ExecutionId, JobSpec, Position, SecretParams};
 
     use super::super::log_entry_json::job;
+    use super::super::log_job_fields_json::job_fields;
     use super::*;
-    use crate::domain::{ExecutionId, Position, SecretParams};
 
     fn nested_steps() -> Arc<Workflow> {
         let of = |step| Arc::new(Workflow { steps: vec![step], on_failure: OnFailure::Stop });
@@ -145,7 +118,7 @@ mod tests {
     fn job_is_exported_with_its_steps_and_route_and_without_secrets_or_payloads() {
         let mut spec =
             JobSpec::new("reports".parse().unwrap(), "nightly".parse().unwrap(), "shell".parse().unwrap());
-        assert_eq!(job_fields(&spec), Map::new());
+        assert_eq!(job_fields(&spec), serde_json::Map::new());
         spec.secret_params = SecretParams::new([("password".to_owned(), "hunter2".to_owned())].into());
         spec.extension.workflow = Some(nested_steps());
         spec.extension.route = Route { sticky_key: Some("eu".into()), ..Route::default() }.unless_empty();

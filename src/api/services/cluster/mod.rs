@@ -2,11 +2,12 @@
 
 mod creation_wait;
 pub(crate) mod feature_level;
-pub(crate) mod init;
+pub mod init;
 pub(crate) mod limits;
 pub(crate) mod log_entry_json;
 pub(crate) mod log_export;
 pub(crate) mod log_gate_json;
+mod log_job_fields_json;
 pub(crate) mod log_job_set_json;
 mod log_reply_json;
 pub(crate) mod log_stats_json;

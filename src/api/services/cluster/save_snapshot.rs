@@ -4,13 +4,13 @@
 use std::pin::Pin;
 
 use futures_util::stream::{self, Stream};
+use raftsman_jobtracker::backup::SaveError;
+use raftsman_jobtracker::{JobTracker, with_current_caller};
+use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_state_machine::schema::audit::NoteKind;
 use tonic::Status;
 
-use crate::api::common::handler_support::linearize;
-use crate::jobtracker::backup::SaveError;
-use crate::jobtracker::{JobTracker, with_current_caller};
-use crate::protocol::{Reason, RpcError, pb};
-use crate::state_machine::schema::audit::NoteKind;
+use crate::common::handler_support::linearize;
 
 pub(crate) type ChunkStream = Pin<Box<dyn Stream<Item = Result<pb::SaveSnapshotResponse, Status>> + Send>>;
 

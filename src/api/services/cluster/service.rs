@@ -6,24 +6,24 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use raftsman_domain::{Millis, build_commit};
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman_protocol::pb::cluster_service_server::ClusterService;
+use raftsman_protocol::{Reason, RpcError, duration, pb, timestamp};
+use raftsman_raft::{Leader, Member, MembershipError, NodeMetrics, PeerStatus, Role};
+use raftsman_state_machine::StateMachine;
+use raftsman_state_machine::schema::audit::NoteKind;
+use raftsman_state_machine::schema::level;
+use raftsman_storage::NodeId;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::{feature_level, init, limits, log_export, save_snapshot};
-use crate::api::common::idempotency::IdempotencyKey;
-use crate::api::common::local_operations;
-use crate::api::forwarding::peer_calls::{self, forwarded_request};
-use crate::api::services::leadership::address;
-use crate::domain::{Millis, build_commit};
-use crate::jobtracker::JobTracker;
-use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
-use crate::protocol::pb::cluster_service_server::ClusterService;
-use crate::protocol::{Reason, RpcError, duration, pb, timestamp};
-use crate::raft::{Leader, Member, MembershipError, NodeMetrics, PeerStatus, Role};
-use crate::state_machine::StateMachine;
-use crate::state_machine::schema::audit::NoteKind;
-use crate::state_machine::schema::level;
-use crate::storage::NodeId;
+use crate::common::idempotency::IdempotencyKey;
+use crate::common::local_operations;
+use crate::forwarding::peer_calls::{self, forwarded_request};
+use crate::services::leadership::address;
 
 /// The timeout for a status request to another JobTracker.
 const PEER_STATUS_TIMEOUT: Duration = Duration::from_millis(800);
@@ -37,7 +37,6 @@ const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct ClusterHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl ClusterService for ClusterHandler {
     async fn status(
         &self,

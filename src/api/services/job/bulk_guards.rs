@@ -1,17 +1,17 @@
 //! Keeps a bulk action from doing more than its caller selected: it does not repeat a retry, grant an approval,
 //! or delete an active job through one of its runs. The guards are reads, so they hold at every feature level.
 
+use raftsman_domain::{JobId, RunId};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::command::{JobRef, RequestKey, RetryTarget};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::reply::Rejection;
+use raftsman_state_machine::{BaseError, Command, JobState, Reply, Resolution, Rows, RunState, StateMachine};
 use tonic::Status;
 
 use super::operations;
-use crate::api::common::handler_support::{propose_command, read};
-use crate::domain::{JobId, RunId};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::pb;
-use crate::state_machine::schema::command::{JobRef, RequestKey, RetryTarget};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::{BaseError, Command, JobState, Reply, Resolution, Rows, RunState, StateMachine};
+use crate::common::handler_support::{propose_command, read};
 
 /// The outcome of a bulk action on one object, if the action was not applied.
 pub(crate) type Skipped = Option<&'static str>;

@@ -1,20 +1,20 @@
 //! `JobService.ListJobs` and `JobService.CountJobs`, and the validation of list filters.
 
+use raftsman_domain::limits::{DESCRIPTION_BYTES_MAX, TAGS_MAX};
+use raftsman_domain::{FieldError, Identity, Kind, NodeGroup, Owner, Tag, TaskId};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::{parse_id, pb, read_timestamp};
+use raftsman_state_machine::{
+    GroupView, JobFilter, JobListRequest, ListCursor, ListEntry, Queue, StateMachine, TimeRange,
+};
 use tonic::{Request, Response, Status};
 
 use super::run_progress;
 use super::views;
 use super::wait_reasons::WaitExplainer;
-use crate::api::auth::middleware;
-use crate::api::common::handler_support::{invalid_argument, read_rows};
-use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::domain::limits::{DESCRIPTION_BYTES_MAX, TAGS_MAX};
-use crate::domain::{FieldError, Identity, Kind, NodeGroup, Owner, Tag, TaskId};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::{parse_id, pb, read_timestamp};
-use crate::state_machine::{
-    GroupView, JobFilter, JobListRequest, ListCursor, ListEntry, Queue, StateMachine, TimeRange,
-};
+use crate::auth::middleware;
+use crate::common::handler_support::{invalid_argument, read_rows};
+use crate::common::pagination::{self, FilterFingerprint};
 
 /// The maximum number of job ids in one request.
 const IDS_MAX: usize = 1_000;
@@ -76,7 +76,7 @@ async fn one_page(
 fn job(
     reasons: &WaitExplainer<'_>,
     entry: &ListEntry,
-) -> Result<pb::StoredJob, crate::state_machine::BaseError> {
+) -> Result<pb::StoredJob, raftsman_state_machine::BaseError> {
     let mut job = views::job(reasons, &entry.view)?;
     views::omit_payload(&mut job);
     Ok(job)

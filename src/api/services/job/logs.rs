@@ -2,23 +2,23 @@
 
 use std::time::Duration;
 
+use raftsman_domain::{FieldError, Identity, JobId, NodeGroup, RunId, Scope, TaskId};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::{Reason, RpcError, parse_id, pb, timestamp};
+use raftsman_state_machine::schema::command::JobRef;
+use raftsman_state_machine::schema::row::AttemptEnd;
+use raftsman_state_machine::{
+    BaseError, Cursor, FeedBatch, LineNumber, LogCursor, LogEvent, LogFilter, LogLine, LogScope, LogView,
+    Order, Rows, StateMachine,
+};
 use tokio::sync::mpsc;
 use tonic::{Response, Status};
 
 use super::listing::FilterErrors;
 use super::logs_newest_first;
 use super::views;
-use crate::api::common::handler_support::{invalid_argument, linearize, read_rows, storage_error};
-use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::domain::{FieldError, Identity, JobId, NodeGroup, RunId, Scope, TaskId};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::{Reason, RpcError, parse_id, pb, timestamp};
-use crate::state_machine::schema::command::JobRef;
-use crate::state_machine::schema::row::AttemptEnd;
-use crate::state_machine::{
-    BaseError, Cursor, FeedBatch, LineNumber, LogCursor, LogEvent, LogFilter, LogLine, LogScope, LogView,
-    Order, Rows, StateMachine,
-};
+use crate::common::handler_support::{invalid_argument, linearize, read_rows, storage_error};
+use crate::common::pagination::{self, FilterFingerprint};
 
 /// The number of lines that are scanned for one message of a tail.
 const TAIL_LINES: usize = 256;
@@ -216,12 +216,14 @@ fn is_success(event: &LogEvent) -> bool {
         | LogEvent::Biz(..)
         | LogEvent::Resent
         | LogEvent::Operation(..) => true,
-        LogEvent::Ended(AttemptEnd::Completed(action), _) => *action == crate::domain::Action::ExecuteSuccess,
+        LogEvent::Ended(AttemptEnd::Completed(action), _) => {
+            *action == raftsman_domain::Action::ExecuteSuccess
+        }
         LogEvent::FinalState(state, _) => {
             matches!(
                 state,
-                crate::state_machine::schema::row::FinalState::Succeeded
-                    | crate::state_machine::schema::row::FinalState::Cancelled
+                raftsman_state_machine::schema::row::FinalState::Succeeded
+                    | raftsman_state_machine::schema::row::FinalState::Cancelled
             )
         }
         LogEvent::Ended(AttemptEnd::Reclaimed(_) | AttemptEnd::Interrupted, _)

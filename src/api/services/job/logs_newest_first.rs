@@ -9,8 +9,8 @@ use std::cmp::Reverse;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::domain::Timestamp;
-use crate::state_machine::{BaseError, LogCursor, LogLine, Page};
+use raftsman_domain::Timestamp;
+use raftsman_state_machine::{BaseError, LogCursor, LogLine, Page};
 
 /// A larger block would slow down every page. Runs that overlap by more than one block are returned out of
 /// order.
@@ -79,9 +79,10 @@ impl FromStr for NewestFirstCursor {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{NodeGroup, TaskId};
+    use raftsman_state_machine::{LogEvent, LogView};
+
     use super::*;
-    use crate::domain::{NodeGroup, TaskId};
-    use crate::state_machine::{LogEvent, LogView};
 
     fn line(at: u64) -> LogLine {
         let view = LogView {

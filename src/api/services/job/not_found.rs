@@ -1,11 +1,10 @@
 //! The errors for an unknown job or run. They name the retention limits that may have removed it.
 
+use raftsman_domain::{Millis, NodeGroup, RunId};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::{Reason, RpcError};
+use raftsman_state_machine::schema::command::JobRef;
 use tonic::Status;
-
-use crate::domain::{Millis, NodeGroup, RunId};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::{Reason, RpcError};
-use crate::state_machine::schema::command::JobRef;
 
 pub(crate) fn job(tracker: &JobTracker, job: &JobRef) -> Status {
     let text = match job {

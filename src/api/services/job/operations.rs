@@ -3,26 +3,26 @@
 
 use std::sync::Arc;
 
+use raftsman_calendar::PreparedCron;
+use raftsman_domain::{FieldError, JobId, RunId, RunOverrides, Schedule, Timestamp};
+use raftsman_jobtracker::{Committed, JobTracker};
+use raftsman_protocol::{parse_id, pb, timestamp};
+use raftsman_state_machine::schema::command::{
+    Dismiss, JobOperation, JobRef, Retry, RetryTarget, RunRef, Terminate, TriggerWith,
+};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::reply::{OperationReply, Rejection};
+use raftsman_state_machine::schema::row::Recurrence;
+use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
+use raftsman_state_machine::{BaseError, Command, Reply, RunState, RunView, StateMachine};
 use tonic::Status;
 
 use super::service::{parse_reason, reply_error};
 use super::{views, workflow_retry};
-use crate::api::common::handler_support::{
+use crate::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_after_entry,
     rejection_status, request_key, require_level,
 };
-use crate::calendar::PreparedCron;
-use crate::domain::{FieldError, JobId, RunId, RunOverrides, Schedule, Timestamp};
-use crate::jobtracker::{Committed, JobTracker};
-use crate::protocol::{parse_id, pb, timestamp};
-use crate::state_machine::schema::command::{
-    Dismiss, JobOperation, JobRef, Retry, RetryTarget, RunRef, Terminate, TriggerWith,
-};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::reply::{OperationReply, Rejection};
-use crate::state_machine::schema::row::Recurrence;
-use crate::state_machine::schema::workflow::{RetrySteps, StepChoices};
-use crate::state_machine::{BaseError, Command, Reply, RunState, RunView, StateMachine};
 
 pub(crate) async fn terminate(
     tracker: &JobTracker,

@@ -1,8 +1,8 @@
 //! Adds the reported progress to a run. Progress is held in memory and not stored in any table.
 
-use crate::domain::{ExecutionId, Identity};
-use crate::jobtracker::JobTracker;
-use crate::protocol::pb;
+use raftsman_domain::{ExecutionId, Identity};
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::pb;
 
 /// Sets the progress of an executing run, if its TaskTracker's stream is connected to this node.
 pub(crate) fn add(tracker: &JobTracker, run: Option<&mut pb::Run>) {

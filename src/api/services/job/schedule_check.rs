@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use crate::calendar::check_schedule;
-use crate::domain::{FieldError, JobSpec, Timestamp, WorkCalendar};
-use crate::jobtracker::JobTracker;
-use crate::state_machine::{BaseError, Rows};
+use raftsman_calendar::check_schedule;
+use raftsman_domain::{FieldError, JobSpec, Timestamp, WorkCalendar};
+use raftsman_jobtracker::JobTracker;
+use raftsman_state_machine::{BaseError, Rows};
 
 /// Returns the calendar that the job names, if it exists.
 pub(crate) fn calendar_of(rows: &Rows<'_>, spec: &JobSpec) -> Result<Option<Arc<WorkCalendar>>, BaseError> {

@@ -8,19 +8,19 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use raftsman_domain::{FieldError, JobId, RunId};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb::job_service_server::JobService as _;
+use raftsman_protocol::pb::selection_service_server::SelectionService;
+use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_state_machine::{JobListRequest, ListEntry, Order, Rows, StateMachine};
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use super::service::{JobHandler, parse_reason};
 use super::{bulk_guards, listing, operations};
-use crate::api::common::handler_support::{DEADLINE, invalid_argument, linearize, read_rows};
-use crate::api::common::idempotency::{IdempotencyKey, StepKey};
-use crate::domain::{FieldError, JobId, RunId};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::pb::job_service_server::JobService as _;
-use crate::protocol::pb::selection_service_server::SelectionService;
-use crate::protocol::{Reason, RpcError, pb};
-use crate::state_machine::{JobListRequest, ListEntry, Order, Rows, StateMachine};
+use crate::common::handler_support::{DEADLINE, invalid_argument, linearize, read_rows};
+use crate::common::idempotency::{IdempotencyKey, StepKey};
 
 /// The maximum number of ids in a selection: about 1.5 MB, within the 4 MiB that gRPC clients accept.
 const SELECTED_MAX: usize = 100_000;
@@ -36,7 +36,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 pub(crate) struct SelectionHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl SelectionService for SelectionHandler {
     async fn select_jobs(
         &self,

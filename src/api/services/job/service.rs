@@ -4,36 +4,35 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftsman_calendar::{PreparedCron, normalize_expression, normalize_zone};
+use raftsman_domain::{
+    CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, OnConflict, Principal, RunId, Schedule,
+    Scope, TaskId, Timestamp,
+};
+use raftsman_jobtracker::{CallerContext, Committed, JobTracker};
+use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
+use raftsman_protocol::pb::job_service_server::JobService;
+use raftsman_protocol::workflow::{step_payload_bytes, uses_workflow_fields};
+use raftsman_protocol::{Reason, RpcError, parse_id, parse_job, pb, read_duration, uses_level_8_fields};
+use raftsman_state_machine::query::references;
+use raftsman_state_machine::schema::command::{Cancel, ClientOpen, JobRef, RequestKey, Submit};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX, SUBMIT_JOBS_MAX};
+use raftsman_state_machine::schema::reply::{CancelReply, SubmitReply};
+use raftsman_state_machine::{
+    BaseError, Command, JobState, JobView, LoadSnapshot, Reply, Rows, RunState, StateMachine,
+};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::views;
 use super::wait_reasons::{GateLookup, WaitExplainer, gate_lookup};
 use super::{listing, logs, not_found, operations, run_progress, schedule_check, trace_context, update};
-use crate::api::common::handler_support::{
+use crate::common::handler_support::{
     commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command, read,
     read_rows, rejection_error, rejection_status, request_key, require_level,
 };
-use crate::api::common::pagination;
-use crate::calendar::{PreparedCron, normalize_expression, normalize_zone};
-use crate::domain::{
-    CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, OnConflict, Principal, RunId, Schedule,
-    Scope, TaskId, Timestamp,
-};
-use crate::fault_injection::planted::{self, Bug};
-use crate::jobtracker::{CallerContext, Committed, JobTracker};
-use crate::protocol::gate::{GATE_FIELDS, uses_gate_fields};
-use crate::protocol::pb::job_service_server::JobService;
-use crate::protocol::workflow::{step_payload_bytes, uses_workflow_fields};
-use crate::protocol::{Reason, RpcError, parse_id, parse_job, pb, read_duration, uses_level_8_fields};
-use crate::state_machine::query::references;
-use crate::state_machine::schema::command::{Cancel, ClientOpen, JobRef, RequestKey, Submit};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX, SUBMIT_JOBS_MAX};
-use crate::state_machine::schema::reply::{CancelReply, SubmitReply};
-use crate::state_machine::{
-    BaseError, Command, JobState, JobView, LoadSnapshot, Reply, Rows, RunState, StateMachine,
-};
+use crate::common::pagination;
 
 /// The maximum duration of one `Wait` call. The caller then calls again.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -42,7 +41,6 @@ const FEW_RUNS: u64 = 8;
 
 pub(crate) struct JobHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl JobService for JobHandler {
     async fn open_client(
         &self,
@@ -505,10 +503,7 @@ pub(crate) fn normalize_cron(
 }
 
 pub(crate) fn check_cron(cron: pb::CronSchedule, now: Timestamp) -> Result<(), Vec<FieldError>> {
-    let calendar = PreparedCron::new(&crate::api::services::calendar::schedule(cron))?.anchored_at(now);
-    if planted::is(Bug::HopelessCronAccepted) {
-        return Ok(());
-    }
+    let calendar = PreparedCron::new(&crate::services::calendar::schedule(cron))?.anchored_at(now);
     calendar.check_fires(now).map_err(|violations| vec![violations])
 }
 

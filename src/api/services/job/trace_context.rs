@@ -1,10 +1,9 @@
 //! Reads the W3C trace context of a call from its gRPC metadata or HTTP headers. A job's own trace context
 //! takes precedence.
 
+use raftsman_jobtracker::traces::TraceParent;
+use raftsman_protocol::pb;
 use tonic::metadata::MetadataMap;
-
-use crate::jobtracker::traces::TraceParent;
-use crate::protocol::pb;
 
 const PARENT: &str = "traceparent";
 const STATE: &str = "tracestate";

@@ -6,24 +6,24 @@
 
 use std::collections::BTreeSet;
 
+use raftsman_domain::{FieldError, JobId, JobPatch, JobSpec};
+use raftsman_jobtracker::{CallerContext, Committed, JobTracker};
+use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
+use raftsman_protocol::pb;
+use raftsman_protocol::workflow::uses_workflow_fields;
+use raftsman_state_machine::schema::command::{RequestKey, Update};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::reply::UpdateReply;
+use raftsman_state_machine::{Command, Reply};
 use tonic::Status;
 
 use super::service::{parse_reason, reply_error, resolve};
 use super::update_mask::{TYPE_ADVICE, WORKFLOW_PATHS, patch, paths};
 use super::{schedule_check, views};
-use crate::api::common::handler_support::{
+use crate::common::handler_support::{
     commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command,
     rejection_status, request_key, require_level, storage_error,
 };
-use crate::domain::{FieldError, JobId, JobPatch, JobSpec};
-use crate::jobtracker::{CallerContext, Committed, JobTracker};
-use crate::protocol::gate::{GATE_FIELDS, uses_gate_fields};
-use crate::protocol::pb;
-use crate::protocol::workflow::uses_workflow_fields;
-use crate::state_machine::schema::command::{RequestKey, Update};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::reply::UpdateReply;
-use crate::state_machine::{Command, Reply};
 
 pub(crate) async fn update(
     tracker: &JobTracker,

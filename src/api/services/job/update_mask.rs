@@ -2,95 +2,122 @@
 
 use std::collections::BTreeSet;
 
+use raftsman_domain::extension::PatchExtension;
+use raftsman_domain::{
+    FieldError, JobPatch, JobSpec, JobType, PatchError, Schedule, SchedulePatch, Timestamp,
+};
+use raftsman_protocol::{parse_job, pb};
 use tonic::Status;
 
 use super::service::{check_cron, normalize_cron};
-use crate::api::common::handler_support::invalid_argument;
-use crate::domain::extension::PatchExtension;
-use crate::domain::{FieldError, JobPatch, JobSpec, JobType, PatchError, Schedule, SchedulePatch, Timestamp};
-use crate::protocol::{parse_job, pb};
+use crate::common::handler_support::invalid_argument;
 
-/// The paths that a mask may name.
-const PATHS: &[&str] = &[
-    "node_group",
-    "kind",
-    "content_type",
-    "payload",
-    "params",
-    "secret_params",
-    "priority",
-    "trigger_time",
-    "trigger_delay",
-    "cron",
-    "cron.expression",
-    "cron.time_zone",
-    "cron.dst",
-    "repeat",
-    "repeat.interval",
-    "repeat.count",
-    "repeat.first_time",
-    "retry",
-    "retry.retries_max",
-    "retry.fixed",
-    "retry.exponential",
-    "run_timeout",
-    "start_deadline",
-    "rely_on_previous_cycle",
-    "misfire",
-    "misfire_after",
-    "need_feedback",
-    "submit_node_group",
-    "description",
-    "owner",
-    "tags",
-    "notify",
-    "notify.on_failure",
-    "notify.failures_in_a_row",
-    "notify.on_recovery",
-    "notify.running_longer_than",
-    "notify.no_success_for",
-];
+/// Declares the lists of paths, and `with_field`. An identifier is a whole field of the `Job` message, and each field must
+/// be in exactly one list. A string is a nested field or a member of a oneof, which [`overlay`] handles.
+macro_rules! mask_paths {
+    ($(
+        $(#[doc = $doc:literal])*
+        $visibility:vis const $list:ident = [$($($field:ident)? $($path:literal)?,)*];
+    )*) => {
+        $(
+            $(#[doc = $doc])*
+            $visibility const $list: &[&str] = &[$($(stringify!($field))? $($path)?,)*];
+        )*
 
-/// The paths that need feature level 9. Each of `shards`, `auto_shards` and `broadcast` replaces the job's sharding.
-pub(super) const WORKFLOW_PATHS: &[&str] = &[
-    "steps",
-    "on_failure",
-    "shards",
-    "auto_shards",
-    "broadcast",
-    "parallel",
-    "tolerate",
-    "labels",
-    "sticky_key",
-    "may_spawn",
-];
+        /// Returns the job with the whole field `path` taken from `values`.
+        fn with_field(job: pb::Job, values: &pb::Job, path: &str) -> pb::Job {
+            pb::Job {
+                $($($($field: if path == stringify!($field) { Clone::clone(&values.$field) } else { job.$field },)?)*)*
+                schedule: job.schedule,
+                sharding: job.sharding,
+            }
+        }
+    };
+}
 
-/// The paths that need feature level 10. The path `cron` also covers the calendar and the shift.
-const GATE_PATHS: &[&str] = &[
-    "gate",
-    "gate.name",
-    "gate.key",
-    "gate.limits",
-    "gate.key_from_item",
-    "cron.calendar",
-    "cron.shift",
-    "start_time",
-    "end_time",
-    "spread",
-];
+mask_paths! {
+    /// The paths that a mask may name.
+    const PATHS = [
+        node_group,
+        kind,
+        content_type,
+        payload,
+        params,
+        secret_params,
+        priority,
+        "trigger_time",
+        "trigger_delay",
+        "cron",
+        "cron.expression",
+        "cron.time_zone",
+        "cron.dst",
+        "repeat",
+        "repeat.interval",
+        "repeat.count",
+        "repeat.first_time",
+        retry,
+        "retry.retries_max",
+        "retry.fixed",
+        "retry.exponential",
+        run_timeout,
+        start_deadline,
+        rely_on_previous_cycle,
+        misfire,
+        misfire_after,
+        need_feedback,
+        submit_node_group,
+        description,
+        owner,
+        tags,
+        notify,
+        "notify.on_failure",
+        "notify.failures_in_a_row",
+        "notify.on_recovery",
+        "notify.running_longer_than",
+        "notify.no_success_for",
+    ];
 
-/// Paths that cannot change. A mask may name them with their current value, so that a job can be read and sent back.
-const FIXED_PATHS: &[&str] = &[
-    "task_id",
-    "on_conflict",
-    "real_time",
-    "trace",
-    "trace.traceparent",
-    "trace.tracestate",
-    "debounce",
-    "debounce.delay",
-    "debounce.max_wait",
-];
+    /// The paths that need feature level 9. Each of `shards`, `auto_shards` and `broadcast` replaces the job's sharding.
+    pub(super) const WORKFLOW_PATHS = [
+        steps,
+        on_failure,
+        "shards",
+        "auto_shards",
+        "broadcast",
+        parallel,
+        tolerate,
+        labels,
+        sticky_key,
+        may_spawn,
+    ];
+
+    /// The paths that need feature level 10. The path `cron` also covers the calendar and the shift.
+    const GATE_PATHS = [
+        gate,
+        "gate.name",
+        "gate.key",
+        "gate.limits",
+        "gate.key_from_item",
+        "cron.calendar",
+        "cron.shift",
+        start_time,
+        end_time,
+        spread,
+    ];
+
+    /// Paths that cannot change. A mask may name them with their current value, so that a job can be read and sent back.
+    const FIXED_PATHS = [
+        task_id,
+        on_conflict,
+        "real_time",
+        trace,
+        "trace.traceparent",
+        "trace.tracestate",
+        debounce,
+        "debounce.delay",
+        "debounce.max_wait",
+    ];
+}
 
 pub(super) const TYPE_ADVICE: &str = "to change a job's type, submit it again with on_conflict REPLACE";
 
@@ -181,14 +208,6 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -
     let notify = values.notify.unwrap_or_default();
     let gate = values.gate.clone().unwrap_or_default();
     match path {
-        "node_group" => job.node_group.clone_from(&values.node_group),
-        "kind" => job.kind.clone_from(&values.kind),
-        "content_type" => job.content_type.clone_from(&values.content_type),
-        "payload" => job.payload = values.payload.clone(),
-        "params" => job.params.clone_from(&values.params),
-        "secret_params" => job.secret_params.clone_from(&values.secret_params),
-        "priority" => job.priority = values.priority,
-        "retry" => job.retry.clone_from(&values.retry),
         "retry.retries_max" => {
             job.retry.get_or_insert_default().retries_max =
                 values.retry.as_ref().map_or(0, |retry| retry.retries_max);
@@ -196,17 +215,6 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -
         "retry.fixed" | "retry.exponential" => {
             job.retry.get_or_insert_default().backoff = values.retry.as_ref().and_then(|it| it.backoff);
         }
-        "run_timeout" => job.run_timeout = values.run_timeout,
-        "start_deadline" => job.start_deadline = values.start_deadline,
-        "rely_on_previous_cycle" => job.rely_on_previous_cycle = values.rely_on_previous_cycle,
-        "misfire" => job.misfire = values.misfire,
-        "misfire_after" => job.misfire_after = values.misfire_after,
-        "need_feedback" => job.need_feedback = values.need_feedback,
-        "submit_node_group" => job.submit_node_group.clone_from(&values.submit_node_group),
-        "description" => job.description.clone_from(&values.description),
-        "owner" => job.owner.clone_from(&values.owner),
-        "tags" => job.tags.clone_from(&values.tags),
-        "notify" => job.notify = values.notify,
         "notify.on_failure" => job.notify.get_or_insert_default().on_failure = notify.on_failure,
         "notify.failures_in_a_row" => {
             job.notify.get_or_insert_default().failures_in_a_row = notify.failures_in_a_row
@@ -216,23 +224,13 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -
             job.notify.get_or_insert_default().running_longer_than = notify.running_longer_than
         }
         "notify.no_success_for" => job.notify.get_or_insert_default().no_success_for = notify.no_success_for,
-        "steps" => job.steps.clone_from(&values.steps),
-        "on_failure" => job.on_failure = values.on_failure,
         "shards" | "auto_shards" | "broadcast" => job.sharding = values.sharding,
-        "parallel" => job.parallel = values.parallel,
-        "tolerate" => job.tolerate = values.tolerate,
-        "labels" => job.labels.clone_from(&values.labels),
-        "sticky_key" => job.sticky_key.clone_from(&values.sticky_key),
-        "may_spawn" => job.may_spawn.clone_from(&values.may_spawn),
-        "gate" => job.gate.clone_from(&values.gate),
         "gate.name" => job.gate.get_or_insert_default().name = gate.name,
         "gate.key" => job.gate.get_or_insert_default().key = gate.key,
         "gate.limits" => job.gate.get_or_insert_default().limits = gate.limits,
         "gate.key_from_item" => job.gate.get_or_insert_default().key_from_item = gate.key_from_item,
-        "start_time" => job.start_time = values.start_time,
-        "end_time" => job.end_time = values.end_time,
-        "spread" => job.spread = values.spread,
-        _ => return overlay_schedule(job, values, path).ok_or_else(missing),
+        _ if wanted.is_some() => return overlay_schedule(job, values, path).ok_or_else(missing),
+        _ => *job = with_field(std::mem::take(job), values, path),
     }
     Ok(())
 }
@@ -251,7 +249,8 @@ fn check_unchanged(job: &pb::Job, values: &pb::Job, path: &str) -> Result<(), Fi
             values.debounce == job.debounce,
             "cannot be updated; submit the job again with the new value".into(),
         ),
-        _ => (values.trace == job.trace, submit_only.into()),
+        "trace" | "trace.traceparent" | "trace.tracestate" => (values.trace == job.trace, submit_only.into()),
+        _ => (with_field(job.clone(), values, path) == *job, submit_only.into()),
     };
     if is_unchanged { Ok(()) } else { Err(FieldError::new(format!("update_mask.{path}"), problem)) }
 }
@@ -345,11 +344,12 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
 mod tests {
     use std::sync::Arc;
 
-    use super::*;
-    use crate::domain::{
+    use raftsman_domain::{
         Children, CronSchedule, DstRule, FanOut, Kind, Millis, NodeGroup, NotifyPolicy, Owner, Step,
         StepName, TaskId, Workflow,
     };
+
+    use super::*;
 
     const NOW: Timestamp = Timestamp::from_millis(1_900_000_000_000);
 

@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-
-use super::wait_reasons::WaitExplainer;
-use crate::domain::{ExecutionId, JobId, JobSpec, RunId, Timestamp};
-use crate::protocol::workflow::omit_step_payloads;
-use crate::protocol::{duration, pb, timestamp};
-use crate::state_machine::schema::command::ReclaimReason;
-use crate::state_machine::schema::row::{
+use raftsman_domain::{ExecutionId, JobId, JobSpec, RunId, Timestamp};
+use raftsman_protocol::workflow::omit_step_payloads;
+use raftsman_protocol::{duration, pb, timestamp};
+use raftsman_state_machine::schema::command::ReclaimReason;
+use raftsman_state_machine::schema::row::{
     ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, HistoryRow, LoggedOperation, Requester,
     SkipReason, StopReason,
 };
-use crate::state_machine::schema::run_summary::{RecentRun, RunSummaryRow};
-use crate::state_machine::{BaseError, JobState, JobView, LogEvent, LogView, Rows, RunState, RunView};
+use raftsman_state_machine::schema::run_summary::{RecentRun, RunSummaryRow};
+use raftsman_state_machine::{BaseError, JobState, JobView, LogEvent, LogView, Rows, RunState, RunView};
+
+use super::wait_reasons::WaitExplainer;
 
 pub(crate) fn final_job_state(final_state: FinalState) -> pb::JobState {
     match final_state {
@@ -432,14 +432,15 @@ fn reclaim_text(reason: ReclaimReason) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::AlarmRule;
+    use raftsman_protocol::Reason;
+    use raftsman_state_machine::schema::limits::FIELDS;
+
     use super::*;
-    use crate::domain::AlarmRule;
-    use crate::protocol::Reason;
-    use crate::state_machine::schema::limits::FIELDS;
 
     /// The console's Chinese translations of the English texts that the API returns.
     const CHINESE: &str =
-        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/console/locales/zh-server-messages.js"));
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../console/locales/zh-server-messages.js"));
 
     #[test]
     fn named_values_have_chinese_translations() {

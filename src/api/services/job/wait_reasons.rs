@@ -6,11 +6,11 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use crate::domain::{Identity, Kind, Labels, NodeGroup, RunId, Timestamp};
-use crate::jobtracker::JobTracker;
-use crate::protocol::{pb, timestamp};
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, Hold};
-use crate::state_machine::{
+use raftsman_domain::{Identity, Kind, Labels, NodeGroup, RunId, Timestamp};
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::{pb, timestamp};
+use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, Hold};
+use raftsman_state_machine::{
     BaseError, GateCause, GateWait, JobView, LoadSnapshot, Rows, RunState, RunView, TrackerView,
 };
 

@@ -1,18 +1,18 @@
 //! The parts of `JobService.Retry` that concern workflows: the steps to rerun or skip, and the run that a job
 //! stands for.
 
+use raftsman_domain::workflow::limits::STEPS_MAX;
+use raftsman_domain::{FieldError, RunId, Scope, StepName};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::command::{JobRef, RetryTarget};
+use raftsman_state_machine::schema::row::FinalState;
+use raftsman_state_machine::schema::workflow::StepChoices;
+use raftsman_state_machine::{BaseError, Rows, RunState, StateMachine};
 use tonic::Status;
 
 use super::service::resolve;
-use crate::api::common::handler_support::{invalid_argument, read};
-use crate::domain::workflow::limits::STEPS_MAX;
-use crate::domain::{FieldError, RunId, Scope, StepName};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::pb;
-use crate::state_machine::schema::command::{JobRef, RetryTarget};
-use crate::state_machine::schema::row::FinalState;
-use crate::state_machine::schema::workflow::StepChoices;
-use crate::state_machine::{BaseError, Rows, RunState, StateMachine};
+use crate::common::handler_support::{invalid_argument, read};
 
 pub(crate) fn parse_choices(request: &pb::RetryRequest) -> Result<StepChoices, Status> {
     match (parse_names("rerun_steps", &request.rerun_steps), parse_names("skip_steps", &request.skip_steps)) {

@@ -3,24 +3,24 @@
 
 use std::collections::BTreeMap;
 
+use raftsman_domain::{JobId, Right};
+use raftsman_jobtracker::{CallerContext, Committed, JobTracker};
+use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
+use raftsman_protocol::workflow::uses_workflow_fields;
+use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_state_machine::schema::command::RequestKey;
+use raftsman_state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::{Command, Reply, Rows};
 use tonic::{Request, Status};
 
 use super::apply_plan::{Plan, Planned, Planner};
 use super::{apply_results, check_job_count, parse_set};
-use crate::api::auth::middleware;
-use crate::api::common::handler_support::{
+use crate::auth::middleware;
+use crate::common::handler_support::{
     commit_info, mismatch_status, propose_command, read_rows, request_key, require_level,
 };
-use crate::api::services::job::service::{parse_reason, reply_error, submitter};
-use crate::domain::{JobId, Right};
-use crate::jobtracker::{CallerContext, Committed, JobTracker};
-use crate::protocol::gate::{GATE_FIELDS, uses_gate_fields};
-use crate::protocol::workflow::uses_workflow_fields;
-use crate::protocol::{Reason, RpcError, pb};
-use crate::state_machine::schema::command::RequestKey;
-use crate::state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome};
-use crate::state_machine::schema::level;
-use crate::state_machine::{Command, Reply, Rows};
+use crate::services::job::service::{parse_reason, reply_error, submitter};
 
 pub(super) async fn apply_jobs(
     tracker: &JobTracker,

@@ -4,22 +4,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use raftsman_calendar::check_schedule;
+use raftsman_domain::limits::PARAMS_MAX;
+use raftsman_domain::{FieldError, JobId, JobSet, JobSpec, NodeGroup, SecretParams, TaskId, Timestamp};
+use raftsman_protocol::{RpcError, parse_job, pb};
+use raftsman_state_machine::query::job_set::{JobPlan, plan_job_among};
+use raftsman_state_machine::query::references;
+use raftsman_state_machine::schema::command::{RequestKey, Submit};
+use raftsman_state_machine::schema::guard::Guard;
+use raftsman_state_machine::schema::job_set::{ApplyOutcome, ApplyRefusal, JobDefinition};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::{BaseError, Command, Rows};
+
 use super::field_changes::{changed_secrets, field_changes};
 use super::{apply_results, list_revisions, task_key};
-use crate::api::common::handler_support::rejection_error;
-use crate::api::services::job::schedule_check::calendar_of;
-use crate::api::services::job::service::{normalize_cron, parse, stored_cron};
-use crate::calendar::check_schedule;
-use crate::domain::limits::PARAMS_MAX;
-use crate::domain::{FieldError, JobId, JobSet, JobSpec, NodeGroup, SecretParams, TaskId, Timestamp};
-use crate::protocol::{RpcError, parse_job, pb};
-use crate::state_machine::query::job_set::{JobPlan, plan_job_among};
-use crate::state_machine::query::references;
-use crate::state_machine::schema::command::{RequestKey, Submit};
-use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::job_set::{ApplyOutcome, ApplyRefusal, JobDefinition};
-use crate::state_machine::schema::level;
-use crate::state_machine::{BaseError, Command, Rows};
+use crate::common::handler_support::rejection_error;
+use crate::services::job::schedule_check::calendar_of;
+use crate::services::job::service::{normalize_cron, parse, stored_cron};
 
 /// A request and the facts about its caller.
 pub(super) struct Planner<'a> {

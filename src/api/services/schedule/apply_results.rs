@@ -1,10 +1,9 @@
 //! Converts the results of an apply to their wire form, and keeps the response within the message size limit.
 
 use prost::Message as _;
-
-use crate::domain::FieldError;
-use crate::protocol::{Reason, RpcError, pb, truncate_utf8};
-use crate::state_machine::schema::job_set::{AppliedJob, ApplyOutcome, ApplyRefusal};
+use raftsman_domain::FieldError;
+use raftsman_protocol::{Reason, RpcError, pb, truncate_utf8};
+use raftsman_state_machine::schema::job_set::{AppliedJob, ApplyOutcome, ApplyRefusal};
 
 /// The maximum size of all results. By default, gRPC clients accept responses of up to 4 MiB.
 const RESULTS_BYTES_MAX: usize = 3 << 20;

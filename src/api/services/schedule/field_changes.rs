@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use prost_reflect::DynamicMessage;
-
-use crate::domain::{JobSpec, Workflow};
-use crate::protocol::json::{self, Json, PROTOCOL};
-use crate::protocol::{pb, truncate_utf8};
+use raftsman_domain::{JobSpec, Workflow};
+use raftsman_protocol::json::{self, Json, PROTOCOL};
+use raftsman_protocol::{pb, truncate_utf8};
 
 /// The length to which paths and values are truncated.
 const TEXT_BYTES_MAX: usize = 1024;
@@ -189,8 +188,9 @@ fn flatten(path: String, value: Json, values: &mut BTreeMap<String, String>) {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{Kind, NodeGroup, SecretParams, Step, StepName, TaskId};
+
     use super::*;
-    use crate::domain::{Kind, NodeGroup, SecretParams, Step, StepName, TaskId};
 
     #[test]
     fn changes_name_nested_fields_and_hide_secret_values() {

@@ -1,14 +1,14 @@
 //! `ScheduleService.ListJobSet`: lists the members of a job set that are within the caller's scope.
 
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb;
+use raftsman_state_machine::Rows;
+use raftsman_state_machine::query::listing::set_members::{MemberKey, MemberView};
 use tonic::Status;
 
 use super::{parse_set, task_key};
-use crate::api::common::handler_support::read_rows;
-use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::pb;
-use crate::state_machine::Rows;
-use crate::state_machine::query::listing::set_members::{MemberKey, MemberView};
+use crate::common::handler_support::read_rows;
+use crate::common::pagination::{self, FilterFingerprint};
 
 pub(super) async fn list_job_set(
     tracker: &JobTracker,

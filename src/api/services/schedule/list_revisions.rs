@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{FieldError, JobId, JobSpec, Scope};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::{pb, timestamp};
+use raftsman_state_machine::query::revisions::RevisionView;
+use raftsman_state_machine::schema::command::JobRef;
+use raftsman_state_machine::schema::row::JobRow;
+use raftsman_state_machine::{BaseError, Rows};
 use tonic::Status;
 
 use super::field_changes::field_changes;
-use crate::api::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
-use crate::api::services::job::not_found;
-use crate::api::services::job::service::resolve;
-use crate::domain::{FieldError, JobId, JobSpec, Scope};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::{pb, timestamp};
-use crate::state_machine::query::revisions::RevisionView;
-use crate::state_machine::schema::command::JobRef;
-use crate::state_machine::schema::row::JobRow;
-use crate::state_machine::{BaseError, Rows};
+use crate::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
+use crate::services::job::not_found;
+use crate::services::job::service::resolve;
 
 pub(super) async fn list_revisions(
     tracker: &JobTracker,

@@ -1,18 +1,18 @@
 //! `ScheduleService.ListSchedules`: lists the active periodic jobs with their health and recent results.
 
+use raftsman_domain::{NodeGroup, Owner};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::{pb, read_timestamp};
+use raftsman_state_machine::query::listing::schedules::{Health, ScheduleCursor, ScheduleListRequest};
+use raftsman_state_machine::{JobFilter, LoadSnapshot, Rows, StateMachine};
 use tonic::{Request, Status};
 
-use crate::api::auth::middleware;
-use crate::api::common::handler_support::read_rows;
-use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::api::services::job::listing::FilterErrors;
-use crate::api::services::job::wait_reasons::{WaitExplainer, gate_lookup};
-use crate::api::services::job::{run_progress, views};
-use crate::domain::{NodeGroup, Owner};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::{pb, read_timestamp};
-use crate::state_machine::query::listing::schedules::{Health, ScheduleCursor, ScheduleListRequest};
-use crate::state_machine::{JobFilter, LoadSnapshot, Rows, StateMachine};
+use crate::auth::middleware;
+use crate::common::handler_support::read_rows;
+use crate::common::pagination::{self, FilterFingerprint};
+use crate::services::job::listing::FilterErrors;
+use crate::services::job::wait_reasons::{WaitExplainer, gate_lookup};
+use crate::services::job::{run_progress, views};
 
 pub(super) async fn list_schedules(
     tracker: &JobTracker,

@@ -11,18 +11,17 @@ mod list_schedules;
 mod prune_jobs;
 mod rollback_job;
 
+use raftsman_domain::{FieldError, JobSet, NodeGroup, TaskId};
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::schedule_service_server::ScheduleService;
+use raftsman_state_machine::schema::job_set::JOBS_PER_COMMAND_MAX;
 use tonic::{Request, Response, Status};
 
-use crate::api::common::handler_support::invalid_argument;
-use crate::domain::{FieldError, JobSet, NodeGroup, TaskId};
-use crate::jobtracker::JobTracker;
-use crate::protocol::pb;
-use crate::protocol::pb::schedule_service_server::ScheduleService;
-use crate::state_machine::schema::job_set::JOBS_PER_COMMAND_MAX;
+use crate::common::handler_support::invalid_argument;
 
 pub(crate) struct ScheduleHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl ScheduleService for ScheduleHandler {
     async fn apply_jobs(
         &self,

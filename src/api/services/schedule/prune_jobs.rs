@@ -1,18 +1,18 @@
 //! `ScheduleService.PruneJobs`: removes jobs from a job set and ends their schedules.
 
+use raftsman_domain::{FieldError, NodeGroup, TaskId};
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::job_set::PruneJobs;
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::{Command, Reply};
 use tonic::Status;
 
 use super::{check_job_count, parse_set, task_key};
-use crate::api::common::handler_support::{
+use crate::common::handler_support::{
     commit_info, invalid_argument, propose_command, request_key, require_level,
 };
-use crate::api::services::job::service::{parse_reason, reply_error};
-use crate::domain::{FieldError, NodeGroup, TaskId};
-use crate::jobtracker::JobTracker;
-use crate::protocol::pb;
-use crate::state_machine::schema::job_set::PruneJobs;
-use crate::state_machine::schema::level;
-use crate::state_machine::{Command, Reply};
+use crate::services::job::service::{parse_reason, reply_error};
 
 pub(super) async fn prune_jobs(
     tracker: &JobTracker,

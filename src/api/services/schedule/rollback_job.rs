@@ -1,19 +1,19 @@
 //! `ScheduleService.RollbackJob`: an ordinary update whose patch restores an earlier revision.
 
+use raftsman_domain::{FieldError, JobPatch};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::command::{JobRef, Update};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::{Command, Reply, Rows};
 use tonic::Status;
 
 use super::list_revisions::History;
-use crate::api::common::handler_support::{
+use crate::common::handler_support::{
     invalid_argument, parse_job_ref, propose_command, read_rows, request_key, require_level,
 };
-use crate::api::services::job::service::{check_cron, parse_reason, reply_error};
-use crate::api::services::job::{schedule_check, update};
-use crate::domain::{FieldError, JobPatch};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::pb;
-use crate::state_machine::schema::command::{JobRef, Update};
-use crate::state_machine::schema::level;
-use crate::state_machine::{Command, Reply, Rows};
+use crate::services::job::service::{check_cron, parse_reason, reply_error};
+use crate::services::job::{schedule_check, update};
 
 /// Leaves room for the words that the rollback adds to the reason.
 const REASON_CHARS_MAX: usize = 200;
@@ -90,11 +90,11 @@ fn patch(tracker: &JobTracker, history: &History, number: u64) -> Result<JobPatc
     if schedule_check::changes_timing(current, restored) {
         schedule_check::check(tracker, restored, now)?;
     }
-    let patch = JobPatch::restoring(restored);
     // Even clearing a field needs its feature level, which the cluster may not have.
-    if current.level().max(restored.level()) >= level::GATES {
-        return Ok(patch);
-    }
-    let needs_workflow_fields = current.uses_workflow_fields() || restored.uses_workflow_fields();
-    Ok(if needs_workflow_fields { patch.without_gate_fields() } else { patch.without_workflow_fields() })
+    let needed = match current.level().max(restored.level()) {
+        used if used >= level::GATES => used,
+        _ if current.uses_workflow_fields() || restored.uses_workflow_fields() => level::WORKFLOWS,
+        _ => level::JOB_SETS,
+    };
+    Ok(JobPatch::restoring(restored).limited_to_level(needed))
 }

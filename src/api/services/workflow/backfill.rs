@@ -5,28 +5,28 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use tonic::Status;
-
-use super::backfill_times::scheduled_times;
-use crate::api::common::handler_support::{
-    commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_rows,
-    rejection_error, rejection_status, request_key, require_level,
-};
-use crate::api::services::job::not_found;
-use crate::api::services::job::service::{reply_error, resolve, submitter};
-use crate::domain::workflow::limits::{BACKFILL_TIMES_MAX, PARALLEL_MAX};
-use crate::domain::{
+use raftsman_domain::workflow::limits::{BACKFILL_TIMES_MAX, PARALLEL_MAX};
+use raftsman_domain::{
     Children, FanOut, FieldError, JobGate, JobId, JobSpec, Millis, OnFailure, Step, StepName, TaskId,
     Timestamp, WorkCalendar, Workflow,
 };
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::{Reason, RpcError, pb, read_timestamp};
-use crate::state_machine::query::backfills;
-use crate::state_machine::schema::command::Submit;
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::reply::{Rejection, SubmitReply};
-use crate::state_machine::schema::row::JobRow;
-use crate::state_machine::{BaseError, Command, Reply, Rows};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
+use raftsman_state_machine::query::backfills;
+use raftsman_state_machine::schema::command::Submit;
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::reply::{Rejection, SubmitReply};
+use raftsman_state_machine::schema::row::JobRow;
+use raftsman_state_machine::{BaseError, Command, Reply, Rows};
+use tonic::Status;
+
+use super::backfill_times::scheduled_times;
+use crate::common::handler_support::{
+    commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_rows,
+    rejection_error, rejection_status, request_key, require_level,
+};
+use crate::services::job::not_found;
+use crate::services::job::service::{reply_error, resolve, submitter};
 
 const STEP: &str = "backfill";
 /// Added to the job's priority, so that its scheduled runs go first.
@@ -197,12 +197,9 @@ pub(super) fn backfill_job(job: &JobSpec, task_id: TaskId, fan_out: FanOut) -> J
         priority: job.priority.saturating_add(PRIORITY_OFFSET),
         // Nested steps can produce feedback.
         submit_node_group: job.submit_node_group.clone().filter(|_| job.is_workflow()),
+        extension: job.extension.inherited_by_backfill().into(),
         ..JobSpec::new(job.node_group.clone(), task_id, job.kind.clone())
     };
-    spec.extension.owner = job.extension.owner.clone();
-    spec.extension.tags = job.extension.tags.clone();
-    spec.extension.route = job.extension.route.clone();
-    spec.extension.may_spawn = job.extension.may_spawn.clone();
     spec.extension.workflow = Some(Arc::new(Workflow { steps: vec![step], on_failure: OnFailure::Continue }));
     spec
 }

@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::calendar::PreparedCron;
-use crate::domain::{FieldError, JobSpec, Millis, Schedule, Timestamp, WorkCalendar};
+use raftsman_calendar::PreparedCron;
+use raftsman_domain::{FieldError, JobSpec, Millis, Schedule, Timestamp, WorkCalendar};
 
 /// Returns the first `limit` scheduled times in `range`. `since` is the time at which the job got this schedule. An
 /// interval continues backwards from there, as a cron expression does. The job's current calendar, shift, start and end
@@ -54,8 +54,9 @@ fn grid(anchor: Timestamp, interval: Millis, range: &Range<Timestamp>, limit: us
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{CronSchedule, DstRule, Kind, NodeGroup, RepeatSchedule, TaskId};
+
     use super::*;
-    use crate::domain::{CronSchedule, DstRule, Kind, NodeGroup, RepeatSchedule, TaskId};
 
     fn at(secs: u64) -> Timestamp {
         Timestamp::from_millis(secs * 1000)

@@ -3,28 +3,28 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::workflow::limits::{
+    DEFINITION_BYTES_MAX, DEPTH_MAX, EMIT_BYTES_MAX, EMIT_ITEMS_MAX, KEY_BYTES_MAX, STEPS_MAX,
+};
+use raftsman_domain::{ExecutionId, FieldError, Identity, Item, NodeGroup, RunId, Scope, StepName, Workflow};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb;
+use raftsman_protocol::workflow::workflow_from_pb;
+use raftsman_state_machine::query::steps::{ChildView, InputCursor};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::reply::Rejection;
+use raftsman_state_machine::schema::row::ActiveRun;
+use raftsman_state_machine::schema::workflow::Emit;
+use raftsman_state_machine::{BaseError, Command, Reply, Rows, StateMachine, Tables};
 use tonic::Status;
 
 use super::steps::child_state;
-use crate::api::auth::tasktracker_scope::TrackerScope;
-use crate::api::common::handler_support::{
+use crate::auth::tasktracker_scope::TrackerScope;
+use crate::common::handler_support::{
     invalid_argument, linearize, propose_command, read_rows, rejection_error, require_level, storage_error,
 };
-use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::api::services::job::service::reply_error;
-use crate::domain::workflow::limits::{
-    DEFINITION_BYTES_MAX, DEPTH_MAX, EMIT_BYTES_MAX, EMIT_ITEMS_MAX, KEY_BYTES_MAX, STEPS_MAX,
-};
-use crate::domain::{ExecutionId, FieldError, Identity, Item, NodeGroup, RunId, Scope, StepName, Workflow};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::pb;
-use crate::protocol::workflow::workflow_from_pb;
-use crate::state_machine::query::steps::{ChildView, InputCursor};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::ActiveRun;
-use crate::state_machine::schema::workflow::Emit;
-use crate::state_machine::{BaseError, Command, Reply, Rows, StateMachine, Tables};
+use crate::common::pagination::{self, FilterFingerprint};
+use crate::services::job::service::reply_error;
 
 /// A reducer reads all of its inputs, so a page is as large as possible by default.
 const INPUTS_PER_PAGE: usize = 1_000;
@@ -127,7 +127,7 @@ pub(super) fn parse_emit(request: pb::EmitRequest) -> Result<Emit, Vec<FieldErro
     Ok(Emit { execution, first: request.first, items, steps: steps.map(Arc::new) })
 }
 
-const _: () = assert!(EMIT_BYTES_MAX <= crate::domain::limits::PAYLOAD_BYTES_MAX);
+const _: () = assert!(EMIT_BYTES_MAX <= raftsman_domain::limits::PAYLOAD_BYTES_MAX);
 
 fn count_steps(workflow: &Workflow) -> usize {
     workflow.steps.iter().map(|step| 1 + step.workflow.as_deref().map_or(0, count_steps)).sum()

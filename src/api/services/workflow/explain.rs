@@ -1,19 +1,19 @@
 //! `WorkflowService.Explain`: the summary of a run, and the causes of its state in the order of their importance.
 
+use raftsman_domain::{FieldError, RunId, Timestamp};
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::row::{
+    ActiveRun, ActiveState, FinalState, HistoryRow, LoggedOperation, SkipReason,
+};
+use raftsman_state_machine::schema::workflow::StepState;
+use raftsman_state_machine::{BaseError, JobView, RunState, RunView};
 use tonic::Status;
 
 use super::explainer::{Explainer, cause, pin_of, related_to, with_detail};
 use super::step_causes::StepsContext;
 use super::subject::{Subject, Target, step_position};
-use crate::api::common::handler_support::invalid_argument;
-use crate::domain::{FieldError, RunId, Timestamp};
-use crate::jobtracker::JobTracker;
-use crate::protocol::pb;
-use crate::state_machine::schema::row::{
-    ActiveRun, ActiveState, FinalState, HistoryRow, LoggedOperation, SkipReason,
-};
-use crate::state_machine::schema::workflow::StepState;
-use crate::state_machine::{BaseError, JobView, RunState, RunView};
+use crate::common::handler_support::invalid_argument;
 
 pub(super) async fn explain(
     tracker: &JobTracker,

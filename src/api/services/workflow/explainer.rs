@@ -1,14 +1,17 @@
 //! Explains why an active run or a job is waiting. The facts come from `job::wait_reasons`, and this file adds the
 //! stable names and the remedies.
 
+use raftsman_domain::{Debounce, Identity, JobId, Millis, Principal, RunId, Timestamp};
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::row::{ActiveRun, LoggedOperation};
+use raftsman_state_machine::{
+    AuditFilter, BaseError, JobView, LoadSnapshot, Order, Rows, RunState, TimeRange,
+};
+
 use super::gate_causes::gate_cause;
-use crate::api::services::job::wait_reasons::{
+use crate::services::job::wait_reasons::{
     GateLookup, WaitDetail, WaitExplainer, WaitExplanation, label_list,
 };
-use crate::domain::{Debounce, Identity, JobId, Millis, Principal, RunId, Timestamp};
-use crate::protocol::pb;
-use crate::state_machine::schema::row::{ActiveRun, LoggedOperation};
-use crate::state_machine::{AuditFilter, BaseError, JobView, LoadSnapshot, Order, Rows, RunState, TimeRange};
 
 pub(super) const AWAITING_APPROVAL: &str = "awaiting_approval";
 

@@ -1,9 +1,10 @@
 //! Adds the remedy to the reason for which a gate holds a run back.
 
+use raftsman_domain::NodeGroup;
+use raftsman_protocol::pb;
+use raftsman_state_machine::{GateCause, GateWait};
+
 use super::explainer::{cause, related_to};
-use crate::domain::NodeGroup;
-use crate::protocol::pb;
-use crate::state_machine::{GateCause, GateWait};
 
 pub(super) fn gate_cause(group: &NodeGroup, wait: &GateWait, sentence: String) -> pb::Cause {
     let gate = format!("{} -g {group}", shell_word(wait.name.as_str()));

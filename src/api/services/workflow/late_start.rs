@@ -1,11 +1,12 @@
 //! Explains a late start. The cause of a past wait is not stored, so it is inferred from what else happened between
 //! the run's due time and its start.
 
+use raftsman_domain::{Identity, Millis, RunId, Timestamp};
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::row::{ActiveState, LoggedOperation};
+use raftsman_state_machine::{BaseError, JobView, Order, RunState, RunView};
+
 use super::explainer::{Explainer, cause, related_to};
-use crate::domain::{Identity, Millis, RunId, Timestamp};
-use crate::protocol::pb;
-use crate::state_machine::schema::row::{ActiveState, LoggedOperation};
-use crate::state_machine::{BaseError, JobView, Order, RunState, RunView};
 
 /// A shorter delay is not worth an explanation.
 const LATE_AFTER: Millis = Millis::from_secs(5);

@@ -15,15 +15,13 @@ mod subject;
 #[cfg(test)]
 mod tests;
 
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::pb;
+use raftsman_protocol::pb::workflow_service_server::WorkflowService;
 use tonic::{Request, Response, Status};
-
-use crate::jobtracker::JobTracker;
-use crate::protocol::pb;
-use crate::protocol::pb::workflow_service_server::WorkflowService;
 
 pub(crate) struct WorkflowHandler(pub(crate) JobTracker);
 
-#[tonic::async_trait]
 impl WorkflowService for WorkflowHandler {
     async fn get_steps(
         &self,

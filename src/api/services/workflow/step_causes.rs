@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use raftsman_domain::{Children, RunId, Step, When};
+use raftsman_protocol::pb;
+use raftsman_state_machine::BaseError;
+use raftsman_state_machine::query::steps::{ChildOutcome, ChildView, StepsView};
+use raftsman_state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowRow};
+
 use super::explainer::{AWAITING_APPROVAL, Explainer, cause, pin_of, related_to, with_detail};
 use super::steps::distinct_predecessors;
 use super::subject::Subject;
-use crate::domain::{Children, RunId, Step, When};
-use crate::protocol::pb;
-use crate::state_machine::BaseError;
-use crate::state_machine::query::steps::{ChildOutcome, ChildView, StepsView};
-use crate::state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowRow};
 
 /// The maximum number of steps that one sentence names.
 const NAMES_MAX: usize = 5;

@@ -1,20 +1,20 @@
 //! `WorkflowService.GetSteps` and `WorkflowService.ListChildren`.
 
+use raftsman_domain::{Children, Step, StepName};
+use raftsman_jobtracker::JobTracker;
+use raftsman_protocol::{pb, timestamp};
+use raftsman_state_machine::BaseError;
+use raftsman_state_machine::query::steps::{ChildOutcome, ChildView};
+use raftsman_state_machine::schema::workflow::StepState;
 use tonic::Status;
 
 use super::explainer::{AWAITING_APPROVAL, Explainer};
 use super::nested_path::NestedChild;
 use super::step_causes::StepsContext;
 use super::subject::{Subject, Target, step_position};
-use crate::api::common::handler_support::invalid_argument;
-use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::api::services::job::views;
-use crate::domain::{Children, Step, StepName};
-use crate::jobtracker::JobTracker;
-use crate::protocol::{pb, timestamp};
-use crate::state_machine::BaseError;
-use crate::state_machine::query::steps::{ChildOutcome, ChildView};
-use crate::state_machine::schema::workflow::StepState;
+use crate::common::handler_support::invalid_argument;
+use crate::common::pagination::{self, FilterFingerprint};
+use crate::services::job::views;
 
 /// The part of a child's result that a listing shows.
 const RESULT_BYTES_MAX: usize = 4 << 10;

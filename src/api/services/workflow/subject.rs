@@ -1,20 +1,20 @@
 //! Finds the job and run that a read is about, within the caller's scope.
 
+use raftsman_domain::{FieldError, Parent, Principal, Right, RunId, Scope, Workflow};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::{Reason, RpcError, parse_id, pb};
+use raftsman_state_machine::query::steps::StepsView;
+use raftsman_state_machine::schema::command::JobRef;
+use raftsman_state_machine::schema::row::ActiveRun;
+use raftsman_state_machine::{BaseError, JobView, Order, Rows, RunView, StateMachine, Tables};
 use tonic::Status;
 
 use super::explainer::Explainer;
 use super::nested_path::{NestedChild, NestedPath};
-use crate::api::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
-use crate::api::services::job::not_found;
-use crate::api::services::job::service::resolve;
-use crate::api::services::job::wait_reasons::gate_lookup;
-use crate::domain::{FieldError, Parent, Principal, Right, RunId, Scope, Workflow};
-use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::{Reason, RpcError, parse_id, pb};
-use crate::state_machine::query::steps::StepsView;
-use crate::state_machine::schema::command::JobRef;
-use crate::state_machine::schema::row::ActiveRun;
-use crate::state_machine::{BaseError, JobView, Order, Rows, RunView, StateMachine, Tables};
+use crate::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
+use crate::services::job::not_found;
+use crate::services::job::service::resolve;
+use crate::services::job::wait_reasons::gate_lookup;
 
 /// The maximum number of active children that are copied from the index.
 const OLDEST_CHILDREN_MAX: usize = 2_000;

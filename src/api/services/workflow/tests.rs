@@ -3,28 +3,28 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use super::explainer::Explainer;
-use super::subject::{Subject, Target, oldest_children};
-use super::{backfill, execution, steps};
-use crate::domain::{
+use raftsman_domain::{
     Action, Children, Debounce, FanOut, GateKey, GateLimits, GateName, Identity, JobGate, JobId, JobSpec,
     Kind, Millis, NodeGroup, Outcome, Route, RunId, Schedule, Scope, Step, StepName, TaskId, Timestamp, When,
     Workflow,
 };
-use crate::protocol::pb;
-use crate::state_machine::query::backfills;
-use crate::state_machine::query::steps::ChildOutcome;
-use crate::state_machine::schema::command::{
+use raftsman_protocol::pb;
+use raftsman_state_machine::query::backfills;
+use raftsman_state_machine::query::steps::ChildOutcome;
+use raftsman_state_machine::schema::command::{
     Cancel, Complete, Completion, Dispatch, Drain, JobOperation, JobRef, RaiseLevel, RequestKey, Submit,
     TrackerOnline,
 };
-use crate::state_machine::schema::level::{GATES, WORKFLOWS};
-use crate::state_machine::schema::reply::SubmitReply;
-use crate::state_machine::schema::row::ActiveRun;
-use crate::state_machine::{
+use raftsman_state_machine::schema::level::{GATES, WORKFLOWS};
+use raftsman_state_machine::schema::reply::SubmitReply;
+use raftsman_state_machine::schema::row::ActiveRun;
+use raftsman_state_machine::{
     Command, EmptyBaseStore, JobFilter, JobListRequest, LogEntry, Order, Queue, Reply, StateMachine,
 };
+
+use super::explainer::Explainer;
+use super::subject::{Subject, Target, oldest_children};
+use super::{backfill, execution, steps};
 
 struct Fixture {
     machine: StateMachine,

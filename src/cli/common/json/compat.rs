@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
+use raftsman_protocol::json::{BASE64, Json, Object, base64};
 
 use super::JsonObject;
-use crate::protocol::json::{BASE64, Json, Object, base64};
 
 /// One difference from the HTTP API. Field names are the protobuf names unless noted.
 #[derive(Clone, Copy, Debug)]

@@ -3,16 +3,16 @@
 use std::path::PathBuf;
 
 use clap::ValueEnum;
+use raftsman_domain::Millis;
+use raftsman_protocol::pb;
 
-use crate::cli::common::time_args::TypedTime;
-use crate::cli::cron::Dst;
-use crate::cli::job::NODE_GROUP_DEFAULT;
-use crate::cli::job::gate_flags::{GateFlags, debounce};
-use crate::cli::job::metadata_flags::MetadataFlags;
-use crate::cli::job::timing_flags::TimingFlags;
-use crate::cli::job::workflow_flags::WorkflowFlags;
-use crate::domain::Millis;
-use crate::protocol::pb;
+use crate::common::time_args::TypedTime;
+use crate::cron::Dst;
+use crate::job::NODE_GROUP_DEFAULT;
+use crate::job::gate_flags::{GateFlags, debounce};
+use crate::job::metadata_flags::MetadataFlags;
+use crate::job::timing_flags::TimingFlags;
+use crate::job::workflow_flags::WorkflowFlags;
 
 /// The arguments and groups of arguments that cannot be combined with `--file`.
 const SET_BY_FILE: [&str; 22] = [
@@ -65,7 +65,7 @@ const SET_BY_FILE: [&str; 22] = [
 ///   raftsman job submit report --task-id daily --fail-store /var/lib/report/failstore
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
-pub(in crate::cli::job) struct Submit {
+pub(in crate::job) struct Submit {
     /// Job kind, which selects the runner on the TaskTracker
     #[arg(required_unless_present = "file")]
     pub(super) kind: Option<String>,
@@ -96,7 +96,7 @@ pub(in crate::cli::job) struct Submit {
     #[arg(long = "secret-param", value_name = "NAME[=@FILE]", value_parser = secret_param)]
     pub(super) secret_params: Vec<(String, String)>,
     /// Priority; lower numbers run first
-    #[arg(long, allow_negative_numbers = true, default_value_t = crate::domain::PRIORITY_DEFAULT)]
+    #[arg(long, allow_negative_numbers = true, default_value_t = raftsman_domain::PRIORITY_DEFAULT)]
     pub(super) priority: i32,
 
     /// Run on this cron schedule; see `raftsman cron preview`
@@ -203,21 +203,21 @@ pub(super) enum OnConflict {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cli::job) enum Misfire {
+pub(in crate::job) enum Misfire {
     RunOnceLate,
     Skip,
     CatchUp(i32),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cli::job) enum Backoff {
+pub(in crate::job) enum Backoff {
     Fixed(Millis),
     Exponential(Millis, Millis),
 }
 
 /// Parses `NAME=@FILE`, or `NAME` to read an environment variable. A literal value is rejected because it
 /// would be visible in the process list.
-pub(in crate::cli::job) fn secret_param(text: &str) -> Result<(String, String), String> {
+pub(in crate::job) fn secret_param(text: &str) -> Result<(String, String), String> {
     let Some((name, from)) = text.split_once('=') else {
         let value = std::env::var(text).map_err(|_| {
             "no environment variable has this name; use NAME=@FILE to read the value from a file".to_owned()
@@ -233,12 +233,12 @@ pub(in crate::cli::job) fn secret_param(text: &str) -> Result<(String, String), 
     Ok((name.into(), value.strip_suffix('\r').unwrap_or(value).into()))
 }
 
-pub(in crate::cli::job) fn name_and_value(text: &str) -> Result<(String, String), String> {
+pub(in crate::job) fn name_and_value(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.into(), value.into()))
 }
 
-pub(in crate::cli::job) fn misfire(text: &str) -> Result<Misfire, String> {
+pub(in crate::job) fn misfire(text: &str) -> Result<Misfire, String> {
     let text = text.to_ascii_lowercase().replace('_', "-");
     match text.split_once('=') {
         None if text == "run-once-late" => Ok(Misfire::RunOnceLate),
@@ -250,7 +250,7 @@ pub(in crate::cli::job) fn misfire(text: &str) -> Result<Misfire, String> {
     }
 }
 
-pub(in crate::cli::job) fn backoff(text: &str) -> Result<Backoff, String> {
+pub(in crate::job) fn backoff(text: &str) -> Result<Backoff, String> {
     match text.split_once("..") {
         Some((initial, max)) => Ok(Backoff::Exponential(initial.parse()?, max.parse()?)),
         None => text.parse().map(Backoff::Fixed),

@@ -8,19 +8,20 @@ mod tests;
 
 use std::path::Path;
 
-pub(super) use flags::{Backoff, Misfire, Submit, backoff, misfire, name_and_value, secret_param};
-use output::{Submitted, explain_schedule};
-pub(super) use request::read_payload;
+use raftsman_client::SubmitOutcome;
+use raftsman_protocol::pb;
 
 use super::wait::Waiter;
 use super::workflow_flags::require_support;
-use crate::cli::GlobalOptions;
-use crate::cli::common::connect::{jobs, random_request_id};
-use crate::cli::common::failure::{CommandResult, Failure};
-use crate::cli::common::json::enum_name;
-use crate::cli::common::output::print_stderr;
-use crate::client::SubmitOutcome;
-use crate::protocol::pb;
+use crate::GlobalOptions;
+use crate::common::connect::{jobs, random_request_id};
+use crate::common::failure::{CommandResult, Failure};
+use crate::common::json::enum_name;
+use crate::common::output::print_stderr;
+use output::{Submitted, explain_schedule};
+
+pub(super) use flags::{Backoff, Misfire, Submit, backoff, misfire, name_and_value, secret_param};
+pub(super) use request::read_payload;
 
 impl Submit {
     pub(super) async fn run(mut self, global: &GlobalOptions) -> CommandResult {
@@ -110,9 +111,9 @@ async fn submit_or_save(
 
 /// Converts the rejection of the batch's only job into the command's failure.
 fn parse_error(rejection: pb::Refusal) -> Failure {
-    use crate::client::ClientError;
-    use crate::domain::FieldError;
-    use crate::protocol::{Reason, RpcError};
+    use raftsman_client::ClientError;
+    use raftsman_domain::FieldError;
+    use raftsman_protocol::{Reason, RpcError};
     let reason = Reason::from_wire(&rejection.reason).unwrap_or(Reason::Internal);
     let violations =
         rejection.violations.into_iter().map(|violation| FieldError::new(violation.field, violation.problem));

@@ -1,12 +1,12 @@
 //! Prints the outcome of a submission.
 
+use raftsman_protocol::pb;
 use serde_json::json;
 
-use crate::cli::GlobalOptions;
-use crate::cli::common::failure::CommandResult;
-use crate::cli::common::output::{Row, Shape, column, print_stderr};
-use crate::cli::cron::explain;
-use crate::protocol::pb;
+use crate::GlobalOptions;
+use crate::common::failure::CommandResult;
+use crate::common::output::{Row, Shape, column, print_stderr};
+use crate::cron::explain;
 
 /// Prints a cron schedule in words, unless an existing job kept its own.
 pub(super) fn explain_schedule(schedule: Option<&pb::job::Schedule>, outcome: &str) {

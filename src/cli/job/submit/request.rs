@@ -4,15 +4,15 @@ use std::io::Read as _;
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use raftsman_domain::{DstRule, limits};
+use raftsman_protocol::{duration, pb, timestamp};
 
 use super::flags::{Backoff, Misfire, OnConflict, Submit};
-use crate::cli::common::connect::random_request_id;
-use crate::cli::common::failure::Failure;
-use crate::cli::common::time_args::TypedTime;
-use crate::cli::cron::ZONE_DEFAULT;
-use crate::cli::job_files::read_job_file;
-use crate::domain::{DstRule, limits};
-use crate::protocol::{duration, pb, timestamp};
+use crate::common::connect::random_request_id;
+use crate::common::failure::Failure;
+use crate::common::time_args::TypedTime;
+use crate::cron::ZONE_DEFAULT;
+use crate::job_files::read_job_file;
 
 impl Submit {
     pub(super) fn take_payload(&mut self) -> Result<Option<Bytes>, Failure> {
@@ -121,7 +121,7 @@ impl Submit {
 }
 
 /// Returns the payload of `--payload` or `--payload-file`, or `None` if neither was given.
-pub(in crate::cli::job) fn read_payload(
+pub(in crate::job) fn read_payload(
     text: Option<String>,
     file: Option<PathBuf>,
 ) -> Result<Option<Bytes>, Failure> {

@@ -1,11 +1,11 @@
 //! Tests that the flags of `raftsman job submit` are parsed and reach the fields of the job.
 
 use clap::Parser;
+use raftsman_domain::{Timestamp, limits};
+use raftsman_protocol::pb;
 
 use super::Submit;
-use crate::cli::job::NODE_GROUP_DEFAULT;
-use crate::domain::{Timestamp, limits};
-use crate::protocol::pb;
+use crate::job::NODE_GROUP_DEFAULT;
 
 #[derive(Parser)]
 struct TestCli {
@@ -30,10 +30,11 @@ fn parse_error(line: &[&str]) -> String {
 fn omitted_flags_use_the_domain_defaults() {
     let received = Timestamp::from_millis(1_000);
     let spec =
-        crate::protocol::parse_job(job(&["echo", "--task-id", "t"]), received).expect("the job is valid");
-    let group = crate::domain::NodeGroup::new(NODE_GROUP_DEFAULT).unwrap();
-    let (task, kind) = (crate::domain::TaskId::new("t").unwrap(), crate::domain::Kind::new("echo").unwrap());
-    assert_eq!(spec, crate::domain::JobSpec::new(group, task, kind));
+        raftsman_protocol::parse_job(job(&["echo", "--task-id", "t"]), received).expect("the job is valid");
+    let group = raftsman_domain::NodeGroup::new(NODE_GROUP_DEFAULT).unwrap();
+    let (task, kind) =
+        (raftsman_domain::TaskId::new("t").unwrap(), raftsman_domain::Kind::new("echo").unwrap());
+    assert_eq!(spec, raftsman_domain::JobSpec::new(group, task, kind));
 }
 
 #[test]
@@ -79,7 +80,7 @@ fn every_flag_reaches_its_field() {
         "shop",
     ];
     let received = Timestamp::from_millis(1_000);
-    let spec = crate::protocol::parse_job(job(&line), received).expect("the job is valid");
+    let spec = raftsman_protocol::parse_job(job(&line), received).expect("the job is valid");
     expect_test::expect![[r#"
         JobSpec {
             task_id: t1,

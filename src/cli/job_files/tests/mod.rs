@@ -1,4 +1,4 @@
-//! Tests of reading and writing job files. `tests/job_files` covers the commands.
+//! Tests of reading and writing job files. `tests/cli/job_files` covers the commands.
 
 mod reading;
 mod round_trip;
@@ -15,6 +15,6 @@ fn read(name: &str, content: impl AsRef<[u8]>) -> Result<JobFiles, Vec<String>> 
 
 #[test]
 fn checked_in_schema_is_current() {
-    expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/docs/job-file.schema.json")]
+    expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/job-file.schema.json")]
         .assert_eq(&super::schema::json_schema());
 }

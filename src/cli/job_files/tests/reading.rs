@@ -2,11 +2,12 @@
 
 use std::fs;
 
+use raftsman_domain::{Millis, Timestamp};
+use raftsman_protocol::{duration, pb};
+
 use super::read;
-use crate::cli::job_files::read::read_paths;
-use crate::cli::job_files::source::FILE_BYTES_MAX;
-use crate::domain::{Millis, Timestamp};
-use crate::protocol::{duration, pb};
+use crate::job_files::read::read_paths;
+use crate::job_files::source::FILE_BYTES_MAX;
 
 /// Four lines that define a job. More fields can follow, indented by four spaces.
 const JOB: &str = "jobs:\n  - task_id: a\n    node_group: g\n    kind: sh\n";

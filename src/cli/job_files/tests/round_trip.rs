@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, Value};
+use raftsman_domain::{Millis, Timestamp};
+use raftsman_protocol::json::{entry_value, from_text};
+use raftsman_protocol::{parse_job, pb};
 
 use super::read;
-use crate::cli::job_files::convert::{job_descriptor, object_type, to_job};
-use crate::cli::job_files::tree::{Budget, Builder};
-use crate::cli::job_files::write::write_exactly;
-use crate::cli::job_files::{FileFormat, json, source, write_jobs, yaml};
-use crate::domain::{Millis, Timestamp};
-use crate::protocol::json::{entry_value, from_text};
-use crate::protocol::{parse_job, pb};
+use crate::job_files::convert::{job_descriptor, object_type, to_job};
+use crate::job_files::tree::{Budget, Builder};
+use crate::job_files::write::write_exactly;
+use crate::job_files::{FileFormat, json, source, write_jobs, yaml};
 
 const CASES: usize = 500;
 /// Only messages up to this depth get steps, which keeps the cases small.

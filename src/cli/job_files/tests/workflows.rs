@@ -1,11 +1,12 @@
 //! Steps and sharding in job files, in the file of a submit, and in the output of a script.
 
+use raftsman_domain::Timestamp;
+use raftsman_protocol::{parse_job, pb};
+
 use super::read;
-use crate::cli::job_files::fragment::read_job;
-use crate::cli::job_files::source::Source;
-use crate::cli::job_files::{FileFormat, parse_steps, write_jobs};
-use crate::domain::Timestamp;
-use crate::protocol::{parse_job, pb};
+use crate::job_files::fragment::read_job;
+use crate::job_files::source::Source;
+use crate::job_files::{FileFormat, parse_steps, write_jobs};
 
 const WORKFLOW: &str = "jobs:
   - task_id: close

@@ -84,7 +84,7 @@ fn unapplied_key_can_be_dropped() {
 }
 
 #[test]
-pub(in crate::client::fail_store) fn submissions_with_the_same_task_id_are_all_saved() {
+fn submissions_with_the_same_task_id_are_all_saved() {
     let directory = tempfile::tempdir().unwrap();
     let mut spool = open(directory.path());
     for node_group in ["trade", "mail", "trade"] {
@@ -109,7 +109,7 @@ fn rejected_job_is_a_dead_letter_until_discarded_or_resent() {
     spool.save(vec![job("a")], None, at(1)).unwrap();
     spool.save(vec![job("b"), job("c"), job("d")], None, at(2)).unwrap();
     let batch = spool.oldest_batch().unwrap().unwrap();
-    let rpc_error = RpcError::not_applied(crate::protocol::Reason::InvalidArgument, "x".repeat(1000));
+    let rpc_error = RpcError::not_applied(raftsman_protocol::Reason::InvalidArgument, "x".repeat(1000));
     let rejected = [(1, rpc_error.clone()), (3, rpc_error)].into();
     let letters = spool.settle(&batch, &rejected, false, at(9)).unwrap();
     let ids = |letters: &[DeadLetter]| letters.iter().map(DeadLetter::id).collect::<Vec<_>>();
@@ -140,7 +140,7 @@ fn job_and_byte_limits_include_dead_letters() {
     let large = pb::Job { payload: vec![0; 300].into(), ..job("c") };
     assert!(matches!(spool.save(vec![large], None, at(1)), Err(SpoolError::Full { bytes_max: 200, .. })));
     let batch = spool.oldest_batch().unwrap().unwrap();
-    let rpc_error = RpcError::not_applied(crate::protocol::Reason::InvalidArgument, "no");
+    let rpc_error = RpcError::not_applied(raftsman_protocol::Reason::InvalidArgument, "no");
     spool.settle(&batch, &[(0, rpc_error.clone()), (1, rpc_error)].into(), false, at(2)).unwrap();
     assert!(matches!(spool.save(vec![job("c"), job("d")], None, at(1)), Err(SpoolError::Full { .. })));
     spool.save(vec![job("c")], None, at(1)).unwrap();
@@ -153,7 +153,7 @@ fn contents_are_readable_while_the_store_is_open() {
     let mut spool = open(directory.path());
     spool.save(vec![job("z")], None, at(1)).unwrap();
     let batch = spool.oldest_batch().unwrap().unwrap();
-    let rpc_error = RpcError::not_applied(crate::protocol::Reason::JobExists, "it lives");
+    let rpc_error = RpcError::not_applied(raftsman_protocol::Reason::JobExists, "it lives");
     spool.settle(&batch, &[(0, rpc_error)].into(), true, at(2)).unwrap();
     spool.save(vec![job("a")], None, at(3)).unwrap();
     let mut batch = spool.oldest_batch().unwrap().unwrap();

@@ -4,10 +4,11 @@ mod samples;
 #[cfg(unix)]
 mod scripts;
 
+use raftsman_domain::{Millis, MisfirePolicy, Timestamp};
+use raftsman_protocol::{duration, pb};
+
 use super::{BYTES_MAX, Crontab, Options, Table, needs_zone, plan};
-use crate::domain::{Millis, MisfirePolicy, Timestamp};
-use crate::import::{Disposition, Entry, format_plan};
-use crate::protocol::{duration, pb};
+use crate::{Disposition, Entry, format_plan};
 
 /// 2026-12-24T00:00:00Z.
 const NOW: Timestamp = Timestamp::from_millis(1_798_070_400_000);

@@ -4,7 +4,7 @@
 //! its cause.
 
 use super::{Table, USER, entries, job, schedule};
-use crate::import::{Disposition, Entry};
+use crate::{Disposition, Entry};
 
 #[rustfmt::skip]
 const SAMPLES: &[(&str, Table, &str, &[&str])] = &[

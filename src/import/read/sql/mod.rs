@@ -15,7 +15,7 @@ use self::statements::{Batch, Table};
 use self::value::Value;
 use super::columns::{build_table, is_header};
 use super::{FileError, QuoteStyle, TableData, TableSchema};
-use crate::import::SourceTable;
+use crate::SourceTable;
 
 /// A line that begins with one of these makes the file a dump.
 const STATEMENTS: [&str; 8] = [

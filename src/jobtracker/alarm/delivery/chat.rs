@@ -7,6 +7,8 @@ use std::time::Duration;
 use anyhow::anyhow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use raftsman_domain::Timestamp;
+use raftsman_protocol::truncate_utf8;
 use reqwest::Url;
 use serde_json::{Value, json};
 
@@ -14,8 +16,6 @@ use super::SendError;
 use super::notification::{Notification, NotificationSource};
 use super::run_log::LOG_LINES_MAX;
 use super::webhook::hmac;
-use crate::domain::Timestamp;
-use crate::protocol::truncate_utf8;
 
 /// The maximum number of alarms in one message. Few services fit more.
 pub(super) const ALARMS_MAX: usize = 50;

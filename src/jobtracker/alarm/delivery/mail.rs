@@ -10,10 +10,10 @@ use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, TlsParameters};
 use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
 use lettre::transport::smtp::extension::{ClientId, Extension, MailBodyParameter, MailParameter};
+use raftsman_platform::host;
 
 use super::run_log::one_line;
 use super::{MailOptions, MailSecurity, SendError};
-use crate::platform::host;
 
 /// How long the server may take to answer `QUIT`. The email is already accepted by then.
 const QUIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -132,7 +132,7 @@ fn mailbox(address: &str) -> anyhow::Result<Mailbox> {
 }
 
 /// Returns whether `text` is a valid sender or recipient address.
-pub(in crate::jobtracker) fn is_address(text: &str) -> bool {
+pub(crate) fn is_address(text: &str) -> bool {
     text.parse::<Mailbox>().is_ok()
 }
 

@@ -20,11 +20,11 @@ mod webhook;
 
 use std::time::Duration;
 
-pub(in crate::jobtracker) use mail::is_address;
+use super::{AlarmOptions, AlarmView, MailOptions, MailSecurity, TargetView};
+
+pub(crate) use mail::is_address;
 pub use send::TestError;
 pub(super) use targets::start;
-
-use super::{AlarmOptions, AlarmView, MailOptions, MailSecurity, TargetView};
 
 /// The reason why a message was not delivered.
 #[derive(Debug, thiserror::Error)]

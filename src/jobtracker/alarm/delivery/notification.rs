@@ -4,13 +4,13 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject};
+use raftsman_state_machine::schema::alarm::{AlarmTransition, PendingNotification};
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use serde::Serialize;
 
 use super::AlarmView;
 use super::run_log::one_line;
-use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject};
-use crate::state_machine::schema::alarm::{AlarmTransition, PendingNotification};
-use crate::state_machine::schema::job_alarm::AlarmJob;
 
 /// The maximum number of alarms that an email lists individually.
 pub(super) const MAIL_LINES_MAX: usize = 100;

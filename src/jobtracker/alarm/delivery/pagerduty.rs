@@ -4,12 +4,12 @@
 
 use std::time::Duration;
 
+use raftsman_protocol::truncate_utf8;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::notification::WebhookBody;
 use super::run_log::one_line;
-use crate::protocol::truncate_utf8;
 
 /// The URL of a target that names no other.
 pub(super) const DEFAULT_URL: &str = "https://events.pagerduty.com/v2/enqueue";
@@ -55,9 +55,10 @@ fn dedup_key(key: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_state_machine::schema::alarm::AlarmTransition;
+
     use super::super::notification::tests::{job_failure, source};
     use super::*;
-    use crate::state_machine::schema::alarm::AlarmTransition;
 
     #[test]
     fn recovery_resolves_the_incident_that_the_failure_triggered() {

@@ -3,17 +3,18 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::command::{AlarmDelivery, AlarmsNotified};
+use raftsman_state_machine::schema::limits::ALARM_TARGETS_MAX;
+use raftsman_state_machine::schema::target::TARGETS_MAX;
+
 use super::SendError;
 use super::notification::Notification;
 use super::schedule::Schedule;
 use super::send::{self, Sent};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::leader::AdmissionQueue;
-use crate::jobtracker::node_state::alarm_targets::Target;
-use crate::state_machine::Command;
-use crate::state_machine::schema::command::{AlarmDelivery, AlarmsNotified};
-use crate::state_machine::schema::limits::ALARM_TARGETS_MAX;
-use crate::state_machine::schema::target::TARGETS_MAX;
+use crate::JobTracker;
+use crate::leader::AdmissionQueue;
+use crate::node_state::alarm_targets::Target;
 
 /// A round starts no message after this time, because its view of the alarms and of the target gets old.
 const DURATION_MAX: Duration = Duration::from_secs(1);
@@ -64,7 +65,7 @@ impl Round {
         self.count_failure(&error.to_string());
         let given_up = self.schedule.record_failure(&batch, &error, self.now());
         if given_up > 0 {
-            tracing::error!(
+            raftsman_log::error!(
                 target_name = %self.target.name, %error, notifications = given_up,
                 "gave up notifications that an alarm target keeps rejecting"
             );
@@ -142,7 +143,7 @@ impl Round {
         statistics.failed += 1;
         // Log each distinct error once instead of on every attempt.
         if statistics.error.as_deref() != Some(error) {
-            tracing::warn!(target_name = %self.target.name, error, "failed to notify an alarm target; retrying");
+            raftsman_log::warn!(target_name = %self.target.name, error, "failed to notify an alarm target; retrying");
         }
         statistics.error = Some(error.to_owned());
     }

@@ -1,10 +1,11 @@
 //! Decides which notification about an alarm a target should receive. Pure: the time is an input.
 
+use raftsman_domain::{AlarmRule, Timestamp};
+use raftsman_state_machine::schema::alarm::PendingNotification;
+use raftsman_state_machine::schema::target::TargetRoute;
+
 use super::{AlarmOptions, AlarmView};
-use crate::domain::{AlarmRule, Timestamp};
-use crate::jobtracker::node_state::alarm_targets::{Origin, Target};
-use crate::state_machine::schema::alarm::PendingNotification;
-use crate::state_machine::schema::target::TargetRoute;
+use crate::node_state::alarm_targets::{Origin, Target};
 
 /// Returns the notification that is due. A stored target got its route after `since`.
 pub(super) fn pending(
@@ -47,11 +48,12 @@ fn is_selected(route: &TargetRoute, alarm: &AlarmView, options: &AlarmOptions) -
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::AlarmSeverity;
+    use raftsman_state_machine::schema::alarm::AlarmTransition;
+    use raftsman_state_machine::schema::target::{TargetFormat, TargetRow, WriteOnly};
+
     use super::super::notification::tests::{job_failure, notification};
     use super::*;
-    use crate::domain::AlarmSeverity;
-    use crate::state_machine::schema::alarm::AlarmTransition;
-    use crate::state_machine::schema::target::{TargetFormat, TargetRow, WriteOnly};
 
     fn route(group: &str, owner: &str, tag: &str, rule: &str) -> TargetRoute {
         TargetRoute {

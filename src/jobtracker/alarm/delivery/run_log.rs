@@ -1,12 +1,13 @@
 //! Reads the last log lines of a run for a notification, and makes a job's output safe to show.
 
+use raftsman_domain::{Position, RunId};
+use raftsman_protocol::truncate_utf8;
+use raftsman_state_machine::schema::alarm::AlarmTransition;
+use raftsman_state_machine::schema::row::{JobLogKind, Row};
+use raftsman_state_machine::{BaseError, Key, Rows};
+
 use super::notification::Notification;
-use crate::domain::{Position, RunId};
-use crate::jobtracker::JobTracker;
-use crate::protocol::truncate_utf8;
-use crate::state_machine::schema::alarm::AlarmTransition;
-use crate::state_machine::schema::row::{JobLogKind, Row};
-use crate::state_machine::{BaseError, Key, Rows};
+use crate::JobTracker;
 
 /// Enough lines for the end of a stack trace, and few enough for a chat message.
 pub(super) const LOG_LINES_MAX: usize = 10;

@@ -8,12 +8,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use raftsman_domain::{AlarmRule, AlarmSubject};
+use raftsman_state_machine::schema::alarm::AlarmTransition;
+use raftsman_state_machine::schema::limits::ALARM_CHANGES_MAX;
+
 use super::SendError;
 use super::mail::Email;
 use super::notification::Notification;
-use crate::domain::{AlarmRule, AlarmSubject};
-use crate::state_machine::schema::alarm::AlarmTransition;
-use crate::state_machine::schema::limits::ALARM_CHANGES_MAX;
 
 /// The first and the maximum retry delay after a failure.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
@@ -204,10 +205,10 @@ fn retry_delay(failures: u32) -> Duration {
 #[cfg(test)]
 mod tests {
     use anyhow::anyhow;
+    use raftsman_domain::{Clock as _, SystemClock};
 
     use super::super::notification::tests::job_failure;
     use super::*;
-    use crate::domain::{Clock as _, SystemClock};
 
     const SECOND: Duration = Duration::from_secs(1);
 

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
+use raftsman_net::tls;
+use raftsman_state_machine::schema::target::TargetFormat;
 
 use super::chat::{self, Chat};
 use super::mail::{self, Email, RejectedRecipients};
 use super::notification::{MAIL_LINES_MAX, Notification, NotificationSource};
 use super::webhook::{self, Message};
 use super::{SendError, pagerduty, run_log};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::node_state::alarm_targets::{self, Target};
-use crate::net::tls;
-use crate::state_machine::schema::target::TargetFormat;
+use crate::JobTracker;
+use crate::node_state::alarm_targets::{self, Target};
 
 /// How long a test waits for a target that was just stored through another node.
 const LINEARIZE_TIMEOUT: Duration = Duration::from_secs(2);

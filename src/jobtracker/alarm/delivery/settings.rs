@@ -3,14 +3,14 @@
 
 use std::str::FromStr;
 
+use raftsman_domain::{AlarmRule, AlarmTarget, FieldError};
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
 use reqwest::Url;
 
 use super::{TargetView, is_address, pagerduty, send};
-use crate::domain::{AlarmRule, AlarmTarget, FieldError};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::node_state::alarm_targets::{self, Origin, Target};
-use crate::protocol::pb;
-use crate::state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
+use crate::JobTracker;
+use crate::node_state::alarm_targets::{self, Origin, Target};
 
 const URL_BYTES_MAX: usize = 2048;
 const SECRET_BYTES_MAX: usize = 1024;
@@ -31,7 +31,7 @@ const FORMATS: [(TargetFormat, pb::TargetFormat); 7] = [
 
 impl JobTracker {
     /// Returns the settings that the request gives a target whose current settings are `stored`.
-    pub(crate) fn target_settings(
+    pub fn target_settings(
         &self,
         request: pb::SetTargetRequest,
         stored: Option<&TargetRow>,
@@ -45,7 +45,7 @@ impl JobTracker {
     }
 
     /// Describes the configured and the given stored targets for the API.
-    pub(crate) fn describe_targets(&self, stored: Vec<(AlarmTarget, TargetRow)>) -> Vec<pb::AlarmTarget> {
+    pub fn describe_targets(&self, stored: Vec<(AlarmTarget, TargetRow)>) -> Vec<pb::AlarmTarget> {
         let targets = alarm_targets::all(&self.options().alarms, stored);
         targets.iter().map(|target| self.describe_target(target)).collect()
     }

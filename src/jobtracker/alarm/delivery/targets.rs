@@ -10,17 +10,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use raftsman_domain::{AlarmTarget, Timestamp};
+use raftsman_state_machine::schema::target::TargetFormat;
+use raftsman_state_machine::{BaseError, Rows};
 use tokio::task::{self, JoinError, JoinSet};
 
 use super::notification::Notification;
 use super::round::Round;
 use super::schedule::Schedule;
 use super::{AlarmView, route};
-use crate::domain::{AlarmTarget, Timestamp};
-use crate::jobtracker::JobTracker;
-use crate::jobtracker::node_state::alarm_targets::{self, Target};
-use crate::state_machine::schema::target::TargetFormat;
-use crate::state_machine::{BaseError, Rows};
+use crate::JobTracker;
+use crate::node_state::alarm_targets::{self, Target};
 
 /// The maximum time between scans. Nothing wakes the loop when a silence expires, a reminder is due, or another
 /// node changes a target.
@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const SCAN_GAP: Duration = Duration::from_millis(100);
 
 /// Starts the delivery of notifications, which runs until the node stops.
-pub(in crate::jobtracker::alarm) fn start(tracker: &JobTracker) {
+pub(in crate::alarm) fn start(tracker: &JobTracker) {
     tokio::spawn(run(tracker.clone()));
 }
 
@@ -52,7 +52,7 @@ async fn run(tracker: JobTracker) {
         match due {
             Ok(due) => targets.start_rounds(&tracker, due, &mut rounds),
             // A disk failure here also fails the next log entry, which stops the node.
-            Err(error) => tracing::warn!(%error, "failed to read alarms for their notifications"),
+            Err(error) => raftsman_log::warn!(%error, "failed to read alarms for their notifications"),
         }
         let delay = targets.next_due(scan.now).map_or(poll_interval, |due| {
             poll_interval.min(due.saturating_duration_since(tracker.clock().monotonic()))
@@ -200,16 +200,17 @@ impl Targets {
 
 impl JobTracker {
     /// Makes this node apply a change to the stored targets now instead of at its next scan.
-    pub(crate) fn reload_targets(&self) {
+    pub fn reload_targets(&self) {
         self.alarms().wake_targets();
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use raftsman_state_machine::schema::target::{TargetRoute, TargetRow, WriteOnly};
+
     use super::*;
-    use crate::jobtracker::node_state::alarm_targets::Origin;
-    use crate::state_machine::schema::target::{TargetRoute, TargetRow, WriteOnly};
+    use crate::node_state::alarm_targets::Origin;
 
     fn stored(name: &str) -> Target {
         let settings = TargetRow {

@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use hmac::{Hmac, Mac as _};
+use raftsman_domain::{Clock as _, SystemClock};
+use raftsman_net::http_client::{self, ProxyPolicy, Trust, client};
+use raftsman_protocol::truncate_utf8;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 use reqwest::{Response, StatusCode, Url};
 use sha2::Sha256;
@@ -14,10 +17,7 @@ use super::chat::{self, Chat};
 use super::notification::WebhookBody;
 use super::run_log::one_line;
 use super::{SendError, pagerduty};
-use crate::domain::{Clock as _, SystemClock};
-use crate::jobtracker::node_state::alarm_targets::{Origin, Target};
-use crate::net::http_client::{self, ProxyPolicy, Trust, client};
-use crate::protocol::truncate_utf8;
+use crate::node_state::alarm_targets::{Origin, Target};
 
 /// The header that holds `sha256=` followed by the hexadecimal HMAC of the body.
 const SIGNATURE_HEADER: &str = "x-raftsman-signature";

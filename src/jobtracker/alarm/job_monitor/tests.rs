@@ -3,17 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::*;
-use crate::domain::{
+use raftsman_domain::{
     Action, Children, FanOut, JobSpec, Millis, Outcome, RepeatSchedule, Schedule, Timestamp,
 };
-use crate::jobtracker::alarm::readings;
-use crate::state_machine::schema::command::{
+use raftsman_state_machine::schema::command::{
     Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, PauseQueue, RaiseLevel, RequestKey,
     ResumeQueue, Submit, TrackerOffline, TrackerOnline,
 };
-use crate::state_machine::schema::job_alarm::SetJobAlarms;
-use crate::state_machine::{Command, EmptyBaseStore, LogEntry, StateMachine};
+use raftsman_state_machine::schema::job_alarm::SetJobAlarms;
+use raftsman_state_machine::{Command, EmptyBaseStore, LogEntry, StateMachine};
+
+use super::*;
+use crate::alarm::readings;
 
 const NOTHING: [&str; 0] = [];
 

@@ -2,12 +2,13 @@
 
 use std::time::Instant;
 
+use raftsman_domain::{AlarmId, AlarmSeverity, Identity, RunId, Timestamp};
+use raftsman_state_machine::schema::alarm::AlarmRow;
+use raftsman_state_machine::schema::command::AlarmState;
+
 use super::*;
-use crate::domain::{AlarmId, AlarmSeverity, Identity, RunId, Timestamp};
-use crate::jobtracker::alarm::evaluate::{EvaluationTime, Evaluator};
-use crate::jobtracker::node_state::alarms::AlarmRows;
-use crate::state_machine::schema::alarm::AlarmRow;
-use crate::state_machine::schema::command::AlarmState;
+use crate::alarm::evaluate::{EvaluationTime, Evaluator};
+use crate::node_state::alarms::AlarmRows;
 
 /// An evaluator with a simulated clock, and the rows that the state machine would hold.
 struct Harness {
@@ -249,8 +250,9 @@ fn feedback_backlog_raises_before_feedback_is_dropped() {
 
 #[test]
 fn a_token_raises_an_alarm_from_a_week_before_it_expires_until_a_day_after() {
-    use crate::domain::TokenId;
-    use crate::jobtracker::alarm::token_expiry::ExpiringToken;
+    use raftsman_domain::TokenId;
+
+    use crate::alarm::token_expiry::ExpiringToken;
 
     let day = |days: u64| Timestamp::from_millis(days * 86_400_000);
     let text = |today: u64| {
@@ -268,7 +270,7 @@ fn a_token_raises_an_alarm_from_a_week_before_it_expires_until_a_day_after() {
 
 #[test]
 fn a_calendar_raises_an_alarm_from_thirty_days_before_it_runs_out() {
-    use crate::jobtracker::alarm::calendar_expiry::FiniteCalendar;
+    use crate::alarm::calendar_expiry::FiniteCalendar;
 
     let rule = |now: &str| {
         let (name, covered_until) = ("cn".parse().unwrap(), "2026-12-31".parse().unwrap());

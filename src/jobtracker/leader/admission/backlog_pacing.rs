@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::domain::NodeGroup;
+use raftsman_domain::NodeGroup;
 
 /// The average number of jobs per entry. Under overload, half this value performed no better and twice this
 /// value performed worse.

@@ -9,11 +9,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use raftsman_domain::NodeGroup;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::domain::NodeGroup;
-pub use crate::state_machine::schema::command_table::AdmissionQueue;
+pub use raftsman_state_machine::schema::command_table::AdmissionQueue;
 
 /// The number of hash buckets in which request bytes are counted per node group.
 const GROUP_BUCKETS: usize = 256;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::domain::NodeGroup;
+use raftsman_domain::NodeGroup;
 
 /// The bytes that a group may send per round. A group with a larger item accumulates its quantum over several
 /// rounds.

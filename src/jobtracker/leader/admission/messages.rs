@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use raftsman_domain::NodeGroup;
+
 use super::controller::AdmissionQueue;
-use crate::domain::NodeGroup;
 
 /// Describes a queue of `capacity` bytes that is full, or in which `group` has used up its share.
 pub(crate) fn queue_full(

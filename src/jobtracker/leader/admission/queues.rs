@@ -7,14 +7,15 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use raftsman_domain::{JobSpec, NodeGroup, Workflow};
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::codec::encoded_len;
+use raftsman_state_machine::schema::job_set::JobDefinition;
+
 use super::backlog_pacing::BacklogPacing;
 use super::controller::AdmissionQueue;
 use super::fair_queue::FairQueue;
-use crate::domain::{JobSpec, NodeGroup, Workflow};
-use crate::jobtracker::session_messages::{ExecutionResult, FromTracker};
-use crate::state_machine::Command;
-use crate::state_machine::schema::codec::encoded_len;
-use crate::state_machine::schema::job_set::JobDefinition;
+use crate::session_messages::{ExecutionResult, FromTracker};
 
 /// The maximum number of commands in one entry.
 const ENTRY_COMMANDS_MAX: usize = 4096;
@@ -198,11 +199,12 @@ pub(crate) fn jobs_of(command: &Command) -> impl Iterator<Item = &JobSpec> + Clo
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{ExecutionId, Item, Kind, Position, Step, TaskId};
+    use raftsman_state_machine::schema::command::{BizLog, RequestKey, Return, Submit};
+    use raftsman_state_machine::schema::job_set::ApplyJobs;
+    use raftsman_state_machine::schema::workflow::Emit;
+
     use super::*;
-    use crate::domain::{ExecutionId, Item, Kind, Position, Step, TaskId};
-    use crate::state_machine::schema::command::{BizLog, RequestKey, Return, Submit};
-    use crate::state_machine::schema::job_set::ApplyJobs;
-    use crate::state_machine::schema::workflow::Emit;
 
     fn command(n: usize) -> Command {
         match n % 2 {

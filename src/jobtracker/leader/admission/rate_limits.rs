@@ -9,11 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftsman_domain::{JobSpec, NodeGroup};
+use raftsman_state_machine::StateMachine;
+use raftsman_state_machine::schema::limits::Limits;
 use tokio::time::Instant;
-
-use crate::domain::{JobSpec, NodeGroup};
-use crate::state_machine::StateMachine;
-use crate::state_machine::schema::limits::Limits;
 
 /// An idle submitter may send this much time's worth of jobs at once. A single request may be of any size.
 const BURST: Duration = Duration::from_secs(1);
@@ -153,8 +152,9 @@ fn has_any_quota(limits: &Limits) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{Kind, TaskId};
+
     use super::*;
-    use crate::domain::{Kind, TaskId};
 
     fn jobs(group: &str, by: &str, count: usize) -> Vec<JobSpec> {
         let one = || {

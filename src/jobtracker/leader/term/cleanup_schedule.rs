@@ -5,7 +5,7 @@
 //! about a thousand runs: larger ones would block all other commands for longer, and smaller ones would have
 //! fewer adjacent rows, which are cheap to delete. Cleanup is postponed while a backlog is being processed.
 //!
-//! Another thread [searches](crate::state_machine::find_purge) for old runs. Only one search runs at a time,
+//! Another thread [searches](raftsman_state_machine::find_purge) for old runs. Only one search runs at a time,
 //! because a second one would find the same runs.
 
 use std::time::{Duration, Instant};
@@ -138,8 +138,9 @@ impl CleanupSchedule {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::{Clock as _, SystemClock};
+
     use super::*;
-    use crate::domain::{Clock as _, SystemClock};
 
     /// Simulates `per_second` expiring rows. Returns the peak number of unpurged rows and the number of
     /// cleanups.

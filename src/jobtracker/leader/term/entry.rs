@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
+use raftsman_dispatch::{Event, Intent, Load, RoutedDemand};
+use raftsman_domain::{Action, ExecutionId, JobSpec, Kind, NodeGroup, SessionId, Timestamp};
+use raftsman_state_machine::query::next_children::NextChildren;
+use raftsman_state_machine::schema::command::{Complete, Dispatch, DispatchOnly, Reclaim, Return, RunClass};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::row::JobRow;
+use raftsman_state_machine::{BaseError, Command, Indexes, LogEntry, StateMachine};
+
 use super::LeaderState;
 use super::proposal::{BuiltEntry, InFlightEntry, Origin};
-use crate::domain::{Action, ExecutionId, JobSpec, Kind, NodeGroup, SessionId, Timestamp};
-use crate::jobtracker::dispatch::{Event, Intent, Load, ReadyCounts, RoutedDemand};
-use crate::jobtracker::leader::admission::controller::AdmissionQueue;
-use crate::state_machine::query::next_children::NextChildren;
-use crate::state_machine::schema::command::{Complete, Dispatch, DispatchOnly, Reclaim, Return, RunClass};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::row::JobRow;
-use crate::state_machine::{BaseError, Command, Indexes, LogEntry, StateMachine};
+use crate::leader::admission::controller::AdmissionQueue;
 
 /// When many runs become due together, only this many are dispatched in the same entry as the tick, and the
 /// rest in the next entry. Each one may need a disk read, which blocks the leader's loop.
@@ -24,11 +25,7 @@ const PREDICTED_RESULTS_MAX: usize = 8;
 
 impl LeaderState {
     /// Builds the next entry with the timestamp `at`, or returns `None` if there is nothing to propose.
-    pub(in crate::jobtracker::leader) fn build_entry(
-        &mut self,
-        now: Instant,
-        at: Timestamp,
-    ) -> Option<BuiltEntry> {
+    pub(in crate::leader) fn build_entry(&mut self, now: Instant, at: Timestamp) -> Option<BuiltEntry> {
         if self.is_backing_off(now) {
             return None;
         }
@@ -92,7 +89,9 @@ impl LeaderState {
                 });
             }
             // A disk failure here also fails the next entry, which stops the node.
-            Err(error) => tracing::error!(%error, "failed to collect node group statistics for this minute"),
+            Err(error) => {
+                raftsman_log::error!(%error, "failed to collect node group statistics for this minute")
+            }
         }
     }
 
@@ -139,7 +138,7 @@ impl LeaderState {
         let expected: Vec<_> =
             expected.into_iter().map(|((group, kind), count)| (group, kind, count)).collect();
         for (group, kind, count) in &expected {
-            *self.expected.entry(group.clone()).or_default().entry(kind.clone()).or_default() += count;
+            self.expected.add(group, kind, *count);
             self.dirty.insert(group.clone());
         }
         expected
@@ -193,7 +192,8 @@ impl LeaderState {
                     }
                 }
                 let demand = RoutedDemand::of(self.dispatcher.roster(), indexes, &group);
-                let mut ready = self.estimate_ready(&machine, &group, &demand);
+                let mut ready =
+                    self.expected.estimate_ready(self.dispatcher.roster(), indexes, &group, &demand);
                 if let Some(queue) = with_suspect {
                     if machine.feature_level() < level::EXTENSIONS {
                         suspects.extend(self.dispatch_around_suspects(&machine, &group, queue));
@@ -242,42 +242,6 @@ impl LeaderState {
             let Load { executing, slots } =
                 load(machine.tables().indexes(), session, self.quarantining.get(group).copied());
             self.dispatcher.step(now, Event::Synced { session, executing, slots });
-        }
-    }
-
-    /// Estimates a group's plain ready runs, including those that in-flight entries make ready and excluding those
-    /// that in-flight dispatches will take.
-    fn estimate_ready(
-        &self,
-        machine: &StateMachine,
-        group: &NodeGroup,
-        routed: &RoutedDemand,
-    ) -> ReadyCounts {
-        let mut ready: ReadyCounts = self.expected.get(group).cloned().unwrap_or_default();
-        if let Some(kinds) = machine.tables().indexes().ready(group) {
-            for (kind, count) in kinds.plain_counts() {
-                *ready.entry(kind.clone()).or_default() += count;
-            }
-        }
-        let mut requested = self.dispatcher.roster().reserved(group) as usize - routed.in_flight;
-        for count in ready.values_mut() {
-            let taken = requested.min(*count);
-            *count -= taken;
-            requested -= taken;
-        }
-        ready
-    }
-
-    pub(super) fn reduce_expected(&mut self, group: &NodeGroup, kind: &Kind, count: usize) {
-        let Some(ready) = self.expected.get_mut(group) else { return };
-        if let Some(expected) = ready.get_mut(kind) {
-            *expected = expected.saturating_sub(count);
-            if *expected == 0 {
-                ready.remove(kind);
-            }
-        }
-        if ready.is_empty() {
-            self.expected.remove(group);
         }
     }
 }

@@ -8,18 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use raftsman_dispatch::client_notifier::{ClientNotifier, Subscription};
+use raftsman_domain::{NodeGroup, RunId, Scope, Timestamp};
+use raftsman_state_machine::schema::command::{AckFeedback, FeedbackFailed, FeedbackFailure};
+use raftsman_state_machine::schema::limits::FEEDBACK_BATCH_MAX;
+use raftsman_state_machine::schema::row::FeedbackRow;
+use raftsman_state_machine::{BaseError, Command, StateMachine};
 use tokio::sync::oneshot;
 
 use super::LeaderState;
 use super::proposal::Origin;
-use crate::domain::{NodeGroup, RunId, Scope, Timestamp};
-use crate::jobtracker::dispatch::client_notifier::{ClientNotifier, Subscription};
-use crate::jobtracker::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
-use crate::jobtracker::session_messages::{ClientOutbox, FromClient, ToClient};
-use crate::state_machine::schema::command::{AckFeedback, FeedbackFailed, FeedbackFailure};
-use crate::state_machine::schema::limits::FEEDBACK_BATCH_MAX;
-use crate::state_machine::schema::row::FeedbackRow;
-use crate::state_machine::{BaseError, Command, StateMachine};
+use crate::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
+use crate::session_messages::{ClientOutbox, FromClient, ToClient};
 
 /// The polling interval for feedback whose retry is due. The first attempt is delivered immediately.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -150,7 +150,7 @@ impl LeaderState {
 
     /// Delivers the feedback that is due at `at` to listeners with free capacity. Each call delivers a
     /// bounded number of items, and later calls deliver the rest.
-    pub(in crate::jobtracker::leader) fn deliver_feedback(
+    pub(in crate::leader) fn deliver_feedback(
         &mut self,
         now: Instant,
         at: Timestamp,

@@ -19,27 +19,27 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
+use raftsman_dispatch::cron_planner::UnplannedJob;
+use raftsman_dispatch::{DispatchConfig, Dispatcher, Event, ExpectedRuns, Intent};
+use raftsman_domain::{JobId, Millis, NodeGroup, RunId, SessionId, Timestamp};
+use raftsman_fault_injection::failpoint::failpoint;
+use raftsman_state_machine::schema::command::{OfflineReason, Plan, Reclaim, ReclaimReason};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::limits::PLAN_JOBS_MAX;
+use raftsman_state_machine::schema::reply::Rejection;
+use raftsman_state_machine::{Applied, BaseError, Command, Effect, Reply, StateMachine};
 
 use super::admission::controller::AdmissionQueue;
 use super::admission::queues::CommandQueues;
-use crate::domain::{JobId, Millis, NodeGroup, RunId, SessionId, Timestamp};
-use crate::fault_injection::failpoint::failpoint;
-use crate::fault_injection::planted::{self, Bug};
-use crate::jobtracker::dispatch::cron_planner::UnplannedJob;
-use crate::jobtracker::dispatch::{DispatchConfig, Dispatcher, Event, Intent, ReadyCounts};
-use crate::jobtracker::session_messages::{SessionRejection, ToTracker};
-use crate::state_machine::schema::command::{OfflineReason, Plan, Reclaim, ReclaimReason};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::limits::PLAN_JOBS_MAX;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::{Applied, BaseError, Command, Effect, Reply, StateMachine};
+use crate::session_messages::{SessionRejection, ToTracker};
 use cleanup_schedule::CleanupSchedule;
 use feedback::FeedbackDelivery;
-pub(super) use proposal::InFlightEntry;
 use proposal::Origin;
-pub use proposal::{ProposalOutcome, ToLeader};
-use sessions::{OpenStream, executions_of, send};
+use sessions::{OpenStream, send};
 use stats_collector::StatsCollector;
+
+pub(super) use proposal::InFlightEntry;
+pub use proposal::{ProposalOutcome, ToLeader};
 
 /// How long to stop proposing after Raft rejects an entry, as it does when the leader has lost contact with
 /// the majority.
@@ -59,7 +59,7 @@ pub(super) struct LeaderState {
     /// The groups that may have runs to dispatch.
     dirty: BTreeSet<NodeGroup>,
     /// The runs that in-flight entries will make ready.
-    expected: BTreeMap<NodeGroup, ReadyCounts>,
+    expected: ExpectedRuns,
     /// For each group, the session to which the dispatch of a suspected poison job is in flight.
     quarantining: BTreeMap<NodeGroup, SessionId>,
     ticking: bool,
@@ -90,16 +90,17 @@ impl LeaderState {
         disk_low: Arc<AtomicBool>,
         now: Instant,
     ) -> Result<LeaderState, BaseError> {
+        let dispatcher = Dispatcher::recover(timeouts, &machine.read(), now)?;
         let mut state = LeaderState {
             term,
             machine: Arc::clone(&machine),
-            dispatcher: Dispatcher::new(timeouts),
+            dispatcher,
             queues: CommandQueues::new(),
             streams: BTreeMap::new(),
             by_stream: BTreeMap::new(),
             stalled: Vec::new(),
             dirty: BTreeSet::new(),
-            expected: BTreeMap::new(),
+            expected: ExpectedRuns::default(),
             quarantining: BTreeMap::new(),
             ticking: false,
             next_due: None,
@@ -114,15 +115,6 @@ impl LeaderState {
             backoff_until: now,
         };
         let machine = machine.read();
-        for (session, (group, identity)) in machine.tables().indexes().sessions() {
-            let online = machine.tables().tracker_row(group, identity)?.is_some_and(|row| row.is_online());
-            if online {
-                state.dispatcher.step(now, Event::Recovered { session, node_group: group.clone() });
-                let pushes = executions_of(&machine, session, |_| true)?.into_iter().map(|(push, _)| push);
-                let pushes = pushes.collect();
-                state.dispatcher.step(now, Event::Started { session, reserved: 0, pushes });
-            }
-        }
         state.dirty = machine.tables().indexes().ready_groups().map(|(group, _)| group.clone()).collect();
         state.next_due = machine.tables().indexes().next_due();
         Ok(state)
@@ -172,9 +164,6 @@ impl LeaderState {
 
     /// Handles timeouts: silent sessions, overdue runs and feedback, and retention cleanup.
     pub(super) fn tick(&mut self, now: Instant) {
-        if planted::is(Bug::LaterTermsKeepNoTime) && self.term > 1 {
-            return;
-        }
         for intent in self.dispatcher.step(now, Event::Tick) {
             match intent {
                 Intent::Offline { session } if !self.ending.contains(&session) => {
@@ -253,7 +242,7 @@ impl LeaderState {
         result: Result<Applied, ProposalOutcome>,
     ) -> Result<(), BaseError> {
         for (group, kind, count) in &proposed.expected {
-            self.reduce_expected(group, kind, *count);
+            self.expected.remove(group, kind, *count);
         }
         let Applied { index, replies, effects } = match result {
             Ok(applied) => applied,
@@ -307,13 +296,13 @@ impl LeaderState {
     ) -> Result<(), BaseError> {
         match (origin, reply) {
             (Origin::Caller { reply: caller, .. }, reply) => {
-                failpoint!("leader::before_reply");
+                failpoint("leader::before_reply");
                 // The caller may have gone away.
                 let _ = caller.send(ProposalOutcome::Applied { index, reply });
             }
             (Origin::Hello(attaching), Reply::Online(session)) => self.attach(now, session, *attaching)?,
             (Origin::Completed { session, executions, .. }, Reply::Completed(results)) => {
-                failpoint!("leader::before_completed_ack");
+                failpoint("leader::before_completed_ack");
                 self.send_to(session, ToTracker::CompletedAck(executions.into_iter().zip(results).collect()));
             }
             (Origin::BizLogs { session, up_to, .. }, _) => {
@@ -339,15 +328,15 @@ impl LeaderState {
                 self.end_session(now, session);
             }
             (Origin::Offline { session, reason }, _) => {
-                failpoint!("leader::before_redispatch");
+                failpoint("leader::before_redispatch");
                 if reason == OfflineReason::Silent {
-                    tracing::warn!(%session, "TaskTracker heartbeat timed out; its executions were reclaimed");
+                    raftsman_log::warn!(%session, "TaskTracker heartbeat timed out; its executions were reclaimed");
                 }
                 self.ending.remove(&session);
                 self.end_session(now, session);
             }
             (Origin::Plan, _) => {
-                failpoint!("leader::before_plan_goes_on");
+                failpoint("leader::before_plan_goes_on");
                 (self.needs_plan, self.planning) = (true, false);
             }
             (Origin::Tick, _) => self.ticking = false,
@@ -369,7 +358,7 @@ impl LeaderState {
                 self.dirty.insert(group);
             }
             Effect::Terminate { session, execution, run } => {
-                failpoint!("leader::before_terminate");
+                failpoint("leader::before_terminate");
                 let reason = self.machine.read().tables().stop_reason(run, execution)?;
                 self.send_to(session, ToTracker::Terminate { execution, why: reason });
             }

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeSet;
 
+use raftsman_dispatch::client_notifier::Subscription;
+use raftsman_domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
+use raftsman_state_machine::schema::command::{JobPlan, OfflineReason, Purge};
+use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
-use crate::jobtracker::dispatch::client_notifier::Subscription;
-use crate::jobtracker::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
-use crate::jobtracker::session_messages::{ClientOutbox, FromClient, FromTracker, Hello, Outbox};
-use crate::state_machine::schema::command::{JobPlan, OfflineReason, Purge};
-use crate::state_machine::{Applied, Command, LogEntry, Reply};
+use crate::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
+use crate::session_messages::{ClientOutbox, FromClient, FromTracker, Hello, Outbox};
 
 /// The result of a caller's command.
 #[derive(Debug)]
@@ -145,14 +145,14 @@ pub(super) struct PendingSession {
 }
 
 /// An entry to propose, with its bookkeeping.
-pub(in crate::jobtracker::leader) type BuiltEntry = (LogEntry, InFlightEntry);
+pub(in crate::leader) type BuiltEntry = (LogEntry, InFlightEntry);
 
 /// The bookkeeping for an entry that is in flight.
 #[derive(Debug)]
-pub(in crate::jobtracker::leader) struct InFlightEntry {
+pub(in crate::leader) struct InFlightEntry {
     pub(super) origins: Vec<Origin>,
     /// When the entry's earliest command was admitted.
-    pub(in crate::jobtracker::leader) received: Instant,
+    pub(in crate::leader) received: Instant,
     /// The runs that the entry will make ready, so that later entries take them into account.
     pub(super) expected: Vec<(NodeGroup, Kind, usize)>,
     /// The groups that need a dispatch after the entry, because it frees slots that no origin accounts for.
@@ -162,7 +162,7 @@ pub(in crate::jobtracker::leader) struct InFlightEntry {
 impl InFlightEntry {
     /// Reports the results to the callers after the term has ended. Sessions need none, because they have
     /// moved to the next leader.
-    pub(in crate::jobtracker::leader) fn reply_to_callers(self, result: Result<Applied, ProposalOutcome>) {
+    pub(in crate::leader) fn reply_to_callers(self, result: Result<Applied, ProposalOutcome>) {
         let callers = self.origins.into_iter().map(|origin| match origin {
             Origin::Caller { reply, .. } => Some(reply),
             Origin::Hello(_)

@@ -10,11 +10,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::{Kind, NodeGroup, SessionId};
+use raftsman_state_machine::schema::command::{Dispatch, DispatchOnly, RunClass};
+use raftsman_state_machine::{Command, ReadyGroup, ReadyRank, StateMachine};
+
 use super::LeaderState;
 use super::proposal::Origin;
-use crate::domain::{Kind, NodeGroup, SessionId};
-use crate::state_machine::schema::command::{Dispatch, DispatchOnly, RunClass};
-use crate::state_machine::{Command, ReadyGroup, ReadyRank, StateMachine};
 
 /// One in this many TaskTrackers may be quarantined.
 const QUARANTINE_SHARE: usize = 4;

@@ -6,27 +6,27 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use raftsman_dispatch::recovery::{executions_of, is_stopped};
+use raftsman_dispatch::{Attachment, Event};
+use raftsman_domain::{ExecutionId, Labels, Millis, SessionId};
+use raftsman_fault_injection::failpoint::failpoint;
+use raftsman_state_machine::schema::command::{
+    BizLog, Complete, Completion, ExecutionLines, OfflineReason, Reclaim, ReclaimReason, Return, Stats,
+    TrackerOffline, TrackerOnline, TrackerOnlineWith, TrackerSample,
+};
+use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::reply::{CompleteReply, Push};
+use raftsman_state_machine::schema::row::{ActiveState, TrackerRow};
+use raftsman_state_machine::{BaseError, Command};
 use tokio::sync::mpsc;
 
 use super::LeaderState;
 use super::cleanup_schedule::{BACKLOG_RUNS, RETENTION_OVERSHOOT_MAX};
 use super::proposal::{Origin, PendingSession};
-use crate::domain::{ExecutionId, Labels, Millis, RunId, SessionId};
-use crate::fault_injection::failpoint::failpoint;
-use crate::fault_injection::planted::{self, Bug};
-use crate::jobtracker::dispatch::{Attachment, Event};
-use crate::jobtracker::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
-use crate::jobtracker::session_messages::{
+use crate::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
+use crate::session_messages::{
     ExecutionResult, FromTracker, Hello, LogLines, Outbox, Sample, SessionRejection, ToTracker,
 };
-use crate::state_machine::schema::command::{
-    BizLog, Complete, Completion, ExecutionLines, OfflineReason, Reclaim, ReclaimReason, Return, Stats,
-    TrackerOffline, TrackerOnline, TrackerOnlineWith, TrackerSample,
-};
-use crate::state_machine::schema::level;
-use crate::state_machine::schema::reply::{CompleteReply, Push};
-use crate::state_machine::schema::row::{ActiveState, TrackerRow};
-use crate::state_machine::{BaseError, Command, StateMachine};
 
 /// The number of heartbeats between comparisons of a session's executions with the ones that its TaskTracker
 /// reports as running.
@@ -191,7 +191,7 @@ impl LeaderState {
     ) -> Vec<ExecutionResult> {
         let foreign = self.foreign_executions(session, results.iter().map(|result| result.execution));
         if !foreign.is_empty() {
-            tracing::warn!(%session, strangers = ?foreign, "a TaskTracker sent results for executions that belong to another TaskTracker");
+            raftsman_log::warn!(%session, strangers = ?foreign, "a TaskTracker sent results for executions that belong to another TaskTracker");
             results.retain(|result| !foreign.contains(&result.execution));
             let stale = foreign.into_iter().map(|execution| (execution, CompleteReply::Stale)).collect();
             self.send_to(session, ToTracker::CompletedAck(stale));
@@ -282,7 +282,7 @@ impl LeaderState {
             }
         }
         drop(machine);
-        if !missing.is_empty() && !planted::is(Bug::LostPushStaysLost) {
+        if !missing.is_empty() {
             self.send_to(session, ToTracker::Ask(missing));
         }
         Ok(())
@@ -339,7 +339,7 @@ impl LeaderState {
         session: SessionId,
         attaching: PendingSession,
     ) -> Result<(), BaseError> {
-        failpoint!("leader::before_welcome");
+        failpoint("leader::before_welcome");
         let PendingSession { hello, outbox, stream } = attaching;
         if self.streams.get(&session).is_some_and(|open| open.stream_number > hello.stream_number) {
             // The hello of a newer stream overtook this one while it was being relayed.
@@ -373,7 +373,7 @@ impl LeaderState {
                     .transpose()?,
                 Some(_) | None => Some("reclaimed".to_owned()),
             };
-            if let Some(reason) = reason.filter(|_| !planted::is(Bug::TerminateIsSentOnce)) {
+            if let Some(reason) = reason {
                 send(&outbox, ToTracker::Terminate { execution: *execution, why: reason });
             }
         }
@@ -386,7 +386,7 @@ impl LeaderState {
             let reclaim = Reclaim { executions, reason: ReclaimReason::Unknown };
             self.queues.push(AdmissionQueue::Completion, Command::Reclaim(reclaim), Origin::Internal);
         }
-        if !pushes.is_empty() && !planted::is(Bug::LostPushStaysLost) {
+        if !pushes.is_empty() {
             send(&outbox, ToTracker::Push { term: self.term, pushes });
         }
         let executing = machine.tables().indexes().executing_on(session);
@@ -427,7 +427,7 @@ impl LeaderState {
         if !pushes.is_empty() {
             self.stats.record_dispatches(self.machine.read().now(), &pushes);
             self.adjust_cleanup_schedule(now, session, pushes.len());
-            failpoint!("leader::before_push");
+            failpoint("leader::before_push");
             self.send_to(session, ToTracker::Push { term: self.term, pushes });
         }
     }
@@ -515,37 +515,4 @@ fn override_messages(row: &TrackerRow) -> [ToTracker; 2] {
         reason: drained.map(|drained| drained.hold.reason.clone()).unwrap_or_default(),
     };
     [drain, ToTracker::Resize(row.slots.unwrap_or(row.capacity))]
-}
-
-fn is_stopped(machine: &StateMachine, run: RunId) -> Result<bool, BaseError> {
-    Ok(machine.tables().active_run(run)?.is_none_or(|live| live.stop.is_some()))
-}
-
-/// Rebuilds the pushes for a session's executions from the tables. Each comes with whether the execution was
-/// asked to stop.
-pub(super) fn executions_of(
-    machine: &StateMachine,
-    session: SessionId,
-    wanted: impl Fn(ExecutionId) -> bool,
-) -> Result<Vec<(Push, bool)>, BaseError> {
-    let tables = machine.tables();
-    let mut found = Vec::new();
-    for execution in tables.indexes().executions_of(session).filter(|execution| wanted(*execution)) {
-        let Some((run, _)) = tables.indexes().execution(execution) else { continue };
-        let Some(live) = tables.active_run(run)? else { continue };
-        let Some(spec) = tables.spec_of(run, &live)? else { continue };
-        let push = Push {
-            execution,
-            run,
-            spec,
-            due: live.due,
-            planned: live.planned(),
-            start_by: live.start_by.filter(|_| live.executions == 1),
-            attempt: live.executions,
-            retries: live.retries,
-            reclaims: live.reclaims,
-        };
-        found.push((push, live.stop.is_some()));
-    }
-    Ok(found)
 }

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use crate::domain::{JobType, Millis, NodeGroup, Timestamp};
-use crate::state_machine::schema::command::{GroupSample, Stats};
-use crate::state_machine::schema::extension::GroupExtension;
-use crate::state_machine::schema::reply::Push;
-use crate::state_machine::schema::row::{GroupRow, Row};
-use crate::state_machine::schema::stats::{Histogram, SAMPLES_MAX};
-use crate::state_machine::{BaseError, Key, StateMachine};
+use raftsman_domain::{JobType, Millis, NodeGroup, Timestamp};
+use raftsman_state_machine::schema::command::{GroupSample, Stats};
+use raftsman_state_machine::schema::extension::GroupExtension;
+use raftsman_state_machine::schema::reply::Push;
+use raftsman_state_machine::schema::row::{GroupRow, Row};
+use raftsman_state_machine::schema::stats::{Histogram, SAMPLES_MAX};
+use raftsman_state_machine::{BaseError, Key, StateMachine};
 
 /// The maximum number of groups whose durations are collected per interval. Further groups report only their
 /// counters.

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{
+    Children, FanOut, Identity, JobSpec, Labels, NodeGroup, Route, Step, StepName, Workflow,
+};
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::command::{Drain, RaiseLevel, RequestKey, Submit, Undrain};
+use raftsman_state_machine::schema::level;
 use tokio::sync::mpsc::Receiver;
 use tokio::sync::oneshot;
 
 use super::{Term, job, pushed, success};
-use crate::domain::{
-    Children, FanOut, Identity, JobSpec, Labels, NodeGroup, Route, Step, StepName, Workflow,
-};
-use crate::jobtracker::leader::{AdmissionQueue, ToLeader};
-use crate::jobtracker::session_messages::{FromTracker, SessionRejection, ToTracker};
-use crate::state_machine::Command;
-use crate::state_machine::schema::command::{Drain, RaiseLevel, RequestKey, Submit, Undrain};
-use crate::state_machine::schema::level;
+use crate::leader::{AdmissionQueue, ToLeader};
+use crate::session_messages::{FromTracker, SessionRejection, ToTracker};
 
 fn begin() -> Term {
     let mut term = Term::begin();

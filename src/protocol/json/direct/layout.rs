@@ -5,9 +5,9 @@ use std::sync::LazyLock;
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::protocol::json::write::{SECRET_PARAMS_FIELD, WellKnownType, entry_value, is_always_written};
-use crate::protocol::json::{PROTOCOL, enum_name, is_id};
-use crate::protocol::limits::items_max;
+use crate::json::write::{SECRET_PARAMS_FIELD, WellKnownType, entry_value, is_always_written};
+use crate::json::{PROTOCOL, enum_name, is_id};
+use crate::limits::items_max;
 
 /// The position of each message type in [`LAYOUTS`], by its full name.
 static POSITIONS: LazyLock<BTreeMap<String, usize>> = LazyLock::new(|| {
@@ -22,7 +22,8 @@ static LAYOUTS: LazyLock<Vec<Layout>> = LazyLock::new(|| {
 
 /// The fields of a message type, in the order of their numbers.
 #[derive(Debug)]
-pub(crate) struct Layout {
+#[doc(hidden)]
+pub struct Layout {
     pub(super) fields: Vec<Field>,
 }
 
@@ -82,7 +83,8 @@ impl MessageType {
 }
 
 impl Layout {
-    pub(crate) fn of(message: &MessageDescriptor) -> &'static Layout {
+    #[doc(hidden)]
+    pub fn of(message: &MessageDescriptor) -> &'static Layout {
         MessageType::of(message).layout()
     }
 }

@@ -8,5 +8,7 @@ mod layout;
 mod read;
 mod write;
 
-pub(crate) use layout::Layout;
-pub(crate) use read::put_delimited;
+#[doc(hidden)]
+pub use layout::Layout;
+#[doc(hidden)]
+pub use read::put_delimited;

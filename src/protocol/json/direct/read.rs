@@ -10,16 +10,17 @@ use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visi
 use serde_json::value::RawValue;
 
 use super::layout::{Field, Layout, Shape, ValueType};
-use crate::protocol::json::read::SCALAR_BYTES_MAX;
-use crate::protocol::json::write::WellKnownType;
-use crate::protocol::json::{BASE64, bytes};
-use crate::protocol::limits::DEPTH_MAX;
-use crate::protocol::{duration, timestamp};
+use crate::json::read::SCALAR_BYTES_MAX;
+use crate::json::write::WellKnownType;
+use crate::json::{BASE64, bytes};
+use crate::limits::DEPTH_MAX;
+use crate::{duration, timestamp};
 
 impl Layout {
     /// Appends the message that a JSON object describes, and returns the numbers of the fields that the object names. After
     /// `None`, `out` may hold a part of the message.
-    pub(crate) fn encode(&'static self, json: &[u8], out: &mut Vec<u8>) -> Option<Vec<u32>> {
+    #[doc(hidden)]
+    pub fn encode(&'static self, json: &[u8], out: &mut Vec<u8>) -> Option<Vec<u32>> {
         let mut parser = serde_json::Deserializer::from_str(std::str::from_utf8(json).ok()?);
         let named = Object { layout: self, out, depth: 1 }.deserialize(&mut parser).ok()?;
         parser.end().ok()?;
@@ -39,7 +40,8 @@ impl Layout {
 }
 
 /// Appends a length-delimited field whose content `put` appends.
-pub(crate) fn put_delimited<T>(number: u32, out: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>) -> T) -> T {
+#[doc(hidden)]
+pub fn put_delimited<T>(number: u32, out: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>) -> T) -> T {
     encode_key(number, WireType::LengthDelimited, out);
     out.push(0);
     let start = out.len();

@@ -6,9 +6,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::layout::{Field, Layout, Shape, ValueType};
-use crate::protocol::json::write::WellKnownType;
-use crate::protocol::json::{BASE64, bytes};
-use crate::protocol::{read_duration, read_timestamp};
+use crate::json::write::WellKnownType;
+use crate::json::{BASE64, bytes};
+use crate::{read_duration, read_timestamp};
 
 /// One occurrence of a field: its number and its value.
 type Occurrence<'a> = (u32, Encoded<'a>);
@@ -23,7 +23,8 @@ enum Encoded<'a> {
 impl Layout {
     /// Appends the JSON form of a message that prost has encoded, so that default values are absent. After `None`, `out` may hold
     /// a part of it.
-    pub(crate) fn write(&self, message: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    #[doc(hidden)]
+    pub fn write(&self, message: &[u8], out: &mut Vec<u8>) -> Option<()> {
         let occurrences = split(message)?;
         let mut rest = &occurrences[..];
         out.push(b'{');

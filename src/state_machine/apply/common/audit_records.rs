@@ -1,94 +1,37 @@
 //! Writes the audit record of an operation, in the transaction of the operation itself.
 
-use crate::domain::{Actor, JobId, JobSpec, NodeGroup, Principal};
-use crate::state_machine::query::references::Declaration;
-use crate::state_machine::schema::audit::{
+use raftsman_domain::{Actor, JobId, JobSpec, NodeGroup, Principal};
+
+use crate::query::references::Declaration;
+use crate::schema::audit::{
     AuditEvent, AuditRow, AuditedJob, AuditedLimitChange, GroupAuditEvent, JobAuditEvent,
     TaskTrackerAuditEvent, TokenAuditEvent,
 };
-use crate::state_machine::schema::command::{Command, JobRef, RetryTarget, RunRef};
-use crate::state_machine::schema::gate::GateChange;
-use crate::state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, PruneJobs};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::{FIELDS, Limits};
-use crate::state_machine::schema::reply::{CancelReply, OperationReply, Reply, UpdateReply};
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::token::SetToken;
-use crate::state_machine::schema::workflow::RetrySteps;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::command::{Command, JobRef};
+use crate::schema::command_table::commands_with;
+use crate::schema::gate::GateChange;
+use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, PruneJobs};
+use crate::schema::key::Key;
+use crate::schema::limits::{FIELDS, Limits};
+use crate::schema::reply::{CancelReply, OperationReply, Reply, UpdateReply};
+use crate::schema::row::Row;
+use crate::schema::token::SetToken;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The state that an audit record needs. It is captured before the operation, which may delete or change it.
-pub(in crate::state_machine::apply) struct PendingAudit {
+pub(in crate::apply) struct PendingAudit {
     job: Option<AuditedJob>,
     limits: Limits,
 }
 
 impl PendingAudit {
-    pub(in crate::state_machine::apply) fn capture(
+    pub(in crate::apply) fn capture(
         change: &Change<'_>,
         command: &Command,
     ) -> Result<PendingAudit, BaseError> {
-        let id = match command.innermost() {
-            Command::Cancel(cancel) => resolve_job(change, &cancel.job)?,
-            Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
-                resolve_job(change, &on.job)?
-            }
-            Command::TriggerWith(it) => resolve_job(change, &it.operation.job)?,
-            Command::Update(update) => resolve_job(change, &update.job)?,
-            Command::Terminate(terminate) => Some(terminate.run.job),
-            Command::Retry(retry) | Command::RetrySteps(RetrySteps { retry, .. }) => match &retry.target {
-                RetryTarget::Run(run) | RetryTarget::Unresolved(run) => Some(run.job),
-                RetryTarget::LastDead(job) => resolve_job(change, job)?,
-            },
-            Command::Dismiss(dismiss) => match &dismiss.run {
-                RunRef::Id(run) => Some(run.job),
-                RunRef::LastDead(job) => resolve_job(change, job)?,
-            },
-            Command::ClientOpen(_)
-            | Command::Submit(_)
-            | Command::TrackerOnline(_)
-            | Command::TrackerOnlineWith(_)
-            | Command::Emit(_)
-            | Command::TrackerOffline(_)
-            | Command::Dispatch(_)
-            | Command::DispatchOnly(_)
-            | Command::Return(_)
-            | Command::Complete(_)
-            | Command::Reclaim(_)
-            | Command::Plan(_)
-            | Command::Tick
-            | Command::BizLog(_)
-            | Command::Expire
-            | Command::SetLimits(_)
-            | Command::AckFeedback(_)
-            | Command::FeedbackFailed(_)
-            | Command::FeedbackRetry(_)
-            | Command::FeedbackDrop(_)
-            | Command::DeleteGroup(_)
-            | Command::PauseQueue(_)
-            | Command::ResumeQueue(_)
-            | Command::Drain(_)
-            | Command::Undrain(_)
-            | Command::SetSlots(_)
-            | Command::Stats(_)
-            | Command::SetAlarms(_)
-            | Command::ApplyJobs(_)
-            | Command::PruneJobs(_)
-            | Command::SetTarget(_)
-            | Command::ChangeGate(_)
-            | Command::SetCalendar(_)
-            | Command::SetJobAlarms(_)
-            | Command::AlarmsNotified(_)
-            | Command::SilenceAlarm(_)
-            | Command::RaiseLevel(_)
-            | Command::Deduplicated(_)
-            | Command::SetToken(_)
-            | Command::Audited(_)
-            | Command::Guarded(_)
-            | Command::Note(_)
-            | Command::Purge(_) => None,
-        };
+        let target = command.innermost().target_job();
+        let id = target.map(|job| resolve_job(change, &job)).transpose()?.flatten();
         let row = id.map(|id| change.job(id)).transpose()?.flatten();
         let job = id.zip(row).map(|(id, row)| AuditedJob {
             id,
@@ -99,7 +42,7 @@ impl PendingAudit {
     }
 
     /// Writes an audit record if the operation changed anything.
-    pub(in crate::state_machine::apply) fn write(
+    pub(in crate::apply) fn write(
         self,
         change: &mut Change<'_>,
         actor: &Actor,
@@ -222,33 +165,7 @@ impl PendingAudit {
                 AuditEvent::Calendar(it.name.clone(), revision)
             }),
             Command::Note(note) => is_done.then(|| AuditEvent::Note(note.clone())),
-            Command::SetToken(SetToken::Used(_))
-            | Command::ClientOpen(_)
-            | Command::Submit(_)
-            | Command::TrackerOnline(_)
-            | Command::TrackerOnlineWith(_)
-            | Command::Emit(_)
-            | Command::TrackerOffline(_)
-            | Command::Dispatch(_)
-            | Command::DispatchOnly(_)
-            | Command::Return(_)
-            | Command::Complete(_)
-            | Command::Reclaim(_)
-            | Command::Plan(_)
-            | Command::Tick
-            | Command::BizLog(_)
-            | Command::Expire
-            | Command::AckFeedback(_)
-            | Command::FeedbackFailed(_)
-            | Command::Stats(_)
-            | Command::SetAlarms(_)
-            | Command::SetJobAlarms(_)
-            | Command::AlarmsNotified(_)
-            | Command::RaiseLevel(_)
-            | Command::Deduplicated(_)
-            | Command::Audited(_)
-            | Command::Guarded(_)
-            | Command::Purge(_) => None,
+            Command::SetToken(SetToken::Used(_)) | commands_with!(audit, No) => None,
         }
     }
 }
@@ -289,7 +206,7 @@ fn pruned_event(command: &PruneJobs, results: &[bool]) -> Option<AuditEvent> {
 }
 
 /// The name under which the revision history lists a caller. It is stored, so it must not change between releases.
-pub(in crate::state_machine::apply) fn caller_name(actor: &Actor) -> String {
+pub(in crate::apply) fn caller_name(actor: &Actor) -> String {
     match &actor.who {
         Principal::Anybody => String::new(),
         Principal::Owner => "owner".to_owned(),
@@ -298,7 +215,7 @@ pub(in crate::state_machine::apply) fn caller_name(actor: &Actor) -> String {
 }
 
 /// Records that a submit replaced a job, which now has this revision.
-pub(in crate::state_machine::apply) fn write_replacement(
+pub(in crate::apply) fn write_replacement(
     change: &mut Change<'_>,
     actor: &Actor,
     (id, spec): (JobId, &JobSpec),
@@ -311,7 +228,7 @@ pub(in crate::state_machine::apply) fn write_replacement(
 }
 
 /// Records that a submitted job has created a gate or changed its limits.
-pub(in crate::state_machine::apply) fn write_declaration(
+pub(in crate::apply) fn write_declaration(
     change: &mut Change<'_>,
     actor: &Actor,
     declaration: &Declaration<'_>,
@@ -353,44 +270,19 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
         Command::PauseQueue(it) => (&it.by, &it.reason),
         Command::Drain(it) => (&it.by, &it.reason),
         Command::SilenceAlarm(it) => (it.by.as_str(), ""),
-        Command::ClientOpen(_)
-        | Command::Submit(_)
-        | Command::TrackerOnline(_)
-        | Command::TrackerOnlineWith(_)
-        | Command::Emit(_)
-        | Command::TrackerOffline(_)
-        | Command::Dispatch(_)
-        | Command::DispatchOnly(_)
-        | Command::Return(_)
-        | Command::Complete(_)
-        | Command::Reclaim(_)
-        | Command::Plan(_)
-        | Command::Tick
-        | Command::BizLog(_)
-        | Command::Expire
-        | Command::SetLimits(_)
-        | Command::AckFeedback(_)
-        | Command::FeedbackFailed(_)
+        Command::SetLimits(_)
         | Command::FeedbackRetry(_)
         | Command::FeedbackDrop(_)
         | Command::DeleteGroup(_)
         | Command::ResumeQueue(_)
         | Command::Undrain(_)
         | Command::SetSlots(_)
-        | Command::Stats(_)
-        | Command::SetAlarms(_)
         | Command::SetTarget(_)
         | Command::ChangeGate(_)
         | Command::SetCalendar(_)
-        | Command::SetJobAlarms(_)
-        | Command::AlarmsNotified(_)
-        | Command::RaiseLevel(_)
-        | Command::Deduplicated(_)
         | Command::SetToken(_)
-        | Command::Audited(_)
-        | Command::Guarded(_)
         | Command::Note(_)
-        | Command::Purge(_) => ("", ""),
+        | commands_with!(audit, No) => ("", ""),
     }
 }
 

@@ -4,15 +4,16 @@
 //! rejected rather than executed again, because its result is unknown. For a request id, the response is
 //! retained for the request window. A different request that reuses a key is rejected.
 
-use crate::domain::{ClientId, Millis, Timestamp};
-use crate::state_machine::schema::command::{Fingerprint, RequestKey};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::CLIENT_WINDOW;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::{ClientRow, RequestRow, Row, SessionReplyRow, StoredReply};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{ClientId, Millis, Timestamp};
+
+use crate::schema::command::{Fingerprint, RequestKey};
+use crate::schema::key::Key;
+use crate::schema::limits::CLIENT_WINDOW;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::{ClientRow, RequestRow, Row, SessionReplyRow, StoredReply};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+use crate::tables::transaction::Change;
 
 /// The granularity with which the last use of a client session is recorded.
 const LAST_USED_STEP: Millis = Millis::from_secs(60);
@@ -49,7 +50,7 @@ impl Rows<'_> {
 }
 
 /// Replays the response to a duplicate request. Executes a new request and stores its response.
-pub(in crate::state_machine::apply) fn deduplicate(
+pub(in crate::apply) fn deduplicate(
     change: &mut Change<'_>,
     request: &RequestKey,
     execute: impl FnOnce(&mut Change<'_>) -> Result<StoredReply, BaseError>,
@@ -116,7 +117,7 @@ fn slide_window(change: &mut Change<'_>, client: ClientId, from: u64, to: u64) -
     (first..last).try_for_each(|sequence| change.delete(Key::SessionReply(client, sequence)))
 }
 
-pub(in crate::state_machine::apply) fn round_to_minute(at: Timestamp) -> Timestamp {
+pub(in crate::apply) fn round_to_minute(at: Timestamp) -> Timestamp {
     Timestamp::from_millis(at.as_millis() / LAST_USED_STEP.get() * LAST_USED_STEP.get())
 }
 

@@ -2,22 +2,20 @@
 
 use std::sync::Arc;
 
-use crate::domain::{JobId, RunId};
-use crate::state_machine::schema::command::{JobOperation, JobRef};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::reply::{OperationReply, Rejection};
-use crate::state_machine::schema::row::{FinalState, JobRow, Recurrence, Row, StopReason, StoredReply};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{JobId, RunId};
+
+use crate::schema::command::{JobOperation, JobRef};
+use crate::schema::key::Key;
+use crate::schema::reply::{OperationReply, Rejection};
+use crate::schema::row::{FinalState, JobRow, Recurrence, Row, StopReason, StoredReply};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The target job, or the response that explains why the command cannot be applied.
-pub(in crate::state_machine::apply) type JobLookup = Result<(JobId, Arc<JobRow>), StoredReply>;
+pub(in crate::apply) type JobLookup = Result<(JobId, Arc<JobRow>), StoredReply>;
 
 /// Resolves a job reference. A task key resolves to the job that holds it or held it last.
-pub(in crate::state_machine::apply) fn find(
-    change: &Change<'_>,
-    job: &JobRef,
-) -> Result<Option<JobId>, BaseError> {
+pub(in crate::apply) fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
     match job {
         JobRef::Id(job) => Ok(Some(*job)),
         JobRef::Key(group, task) => change.task_key(group, task),
@@ -25,7 +23,7 @@ pub(in crate::state_machine::apply) fn find(
 }
 
 /// Returns the last dead run of a job. The command must not have written anything yet.
-pub(in crate::state_machine::apply) fn last_dead_run(
+pub(in crate::apply) fn last_dead_run(
     change: &Change<'_>,
     job: &JobRef,
 ) -> Result<Result<RunId, Rejection>, BaseError> {
@@ -37,7 +35,7 @@ pub(in crate::state_machine::apply) fn last_dead_run(
 }
 
 /// Returns the command's target job if it exists and has the expected revision.
-pub(in crate::state_machine::apply) fn find_with_revision(
+pub(in crate::apply) fn find_with_revision(
     change: &Change<'_>,
     command: &JobOperation,
 ) -> Result<JobLookup, BaseError> {
@@ -51,10 +49,7 @@ pub(in crate::state_machine::apply) fn find_with_revision(
 }
 
 /// Whether the job was cancelled but still has an executing run.
-pub(in crate::state_machine::apply) fn is_being_cancelled(
-    change: &Change<'_>,
-    id: JobId,
-) -> Result<bool, BaseError> {
+pub(in crate::apply) fn is_being_cancelled(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
     if let Some(row) = change.periodic(id)? {
         return Ok(matches!(row.recurrence, Recurrence::Stopped { restart: false }));
     }
@@ -62,10 +57,7 @@ pub(in crate::state_machine::apply) fn is_being_cancelled(
 }
 
 /// Returns the final state of the job's last run.
-pub(in crate::state_machine::apply) fn last_final_state(
-    change: &Change<'_>,
-    job: JobId,
-) -> Result<FinalState, BaseError> {
+pub(in crate::apply) fn last_final_state(change: &Change<'_>, job: JobId) -> Result<FinalState, BaseError> {
     let number = change.job(job)?.map_or(0, |row| row.next_number.saturating_sub(1));
     let last = first_final_state_from(change, RunId { job, number })?;
     // Runs are purged in the order in which they ended. If runs overlapped, an earlier run can therefore

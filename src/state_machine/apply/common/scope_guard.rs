@@ -6,14 +6,15 @@
 #[cfg(test)]
 mod tests;
 
-use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, Step, TaskId};
-use crate::state_machine::query::job_set::{StoredJob, applied_job};
-use crate::state_machine::schema::command::{JobRef, RetryTarget, RunRef, Update};
-use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::workflow::RetrySteps;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::{Command, JobState, Rows};
+use raftsman_domain::{JobSpec, Kind, NodeGroup, OnConflict, Step, TaskId};
+
+use crate::query::job_set::{StoredJob, applied_job};
+use crate::schema::command::{JobRef, Update};
+use crate::schema::command_table::commands_with;
+use crate::schema::guard::Guard;
+use crate::schema::reply::Rejection;
+use crate::tables::base_store::BaseError;
+use crate::{Command, JobState, Rows};
 
 impl Guard {
     /// Checks the node groups and kinds that the command itself names. The result does not depend on any state.
@@ -27,56 +28,9 @@ impl Guard {
                 group.or_else(|| self.check_kind(patch.kind.as_ref()?))
             }
             Command::Update(Update { patch: None, .. })
-            | Command::ClientOpen(_)
-            | Command::Cancel(_)
-            | Command::Terminate(_)
-            | Command::Retry(_)
-            | Command::RetrySteps(_)
-            | Command::Suspend(_)
-            | Command::Resume(_)
-            | Command::Trigger(_)
-            | Command::Delete(_)
-            | Command::TrackerOnline(_)
-            | Command::TrackerOnlineWith(_)
-            | Command::Emit(_)
-            | Command::TrackerOffline(_)
-            | Command::Dispatch(_)
-            | Command::DispatchOnly(_)
-            | Command::Return(_)
-            | Command::Complete(_)
-            | Command::Reclaim(_)
-            | Command::Plan(_)
-            | Command::Tick
-            | Command::BizLog(_)
-            | Command::Expire
-            | Command::SetLimits(_)
-            | Command::AckFeedback(_)
-            | Command::FeedbackFailed(_)
-            | Command::FeedbackRetry(_)
-            | Command::FeedbackDrop(_)
-            | Command::DeleteGroup(_)
-            | Command::PauseQueue(_)
-            | Command::ResumeQueue(_)
-            | Command::Drain(_)
-            | Command::Undrain(_)
-            | Command::SetSlots(_)
-            | Command::Stats(_)
-            | Command::SetAlarms(_)
             | Command::TriggerWith(_)
-            | Command::SetTarget(_)
-            | Command::ChangeGate(_)
-            | Command::SetCalendar(_)
-            | Command::SetJobAlarms(_)
-            | Command::AlarmsNotified(_)
-            | Command::SilenceAlarm(_)
-            | Command::RaiseLevel(_)
-            | Command::Deduplicated(_)
-            | Command::SetToken(_)
-            | Command::Audited(_)
-            | Command::Guarded(_)
-            | Command::Note(_)
-            | Command::Purge(_)
-            | Command::Dismiss(_) => None,
+            | commands_with!(scope, Target)
+            | commands_with!(scope, No) => None,
         }
     }
 
@@ -90,56 +44,8 @@ impl Guard {
                 !self.scope.kinds.is_empty() || !self.script_kinds.is_empty() && replaces()
             }
             Command::Update(_) | Command::ApplyJobs(_) | Command::TriggerWith(_) => true,
-            Command::PruneJobs(_) => !self.scope.is_all(),
-            Command::ClientOpen(_)
-            | Command::Cancel(_)
-            | Command::Terminate(_)
-            | Command::Retry(_)
-            | Command::RetrySteps(_)
-            | Command::Suspend(_)
-            | Command::Resume(_)
-            | Command::Trigger(_)
-            | Command::Delete(_)
-            | Command::TrackerOnline(_)
-            | Command::TrackerOnlineWith(_)
-            | Command::Emit(_)
-            | Command::TrackerOffline(_)
-            | Command::Dispatch(_)
-            | Command::DispatchOnly(_)
-            | Command::Return(_)
-            | Command::Complete(_)
-            | Command::Reclaim(_)
-            | Command::Plan(_)
-            | Command::Tick
-            | Command::BizLog(_)
-            | Command::Expire
-            | Command::SetLimits(_)
-            | Command::AckFeedback(_)
-            | Command::FeedbackFailed(_)
-            | Command::FeedbackRetry(_)
-            | Command::FeedbackDrop(_)
-            | Command::DeleteGroup(_)
-            | Command::PauseQueue(_)
-            | Command::ResumeQueue(_)
-            | Command::Drain(_)
-            | Command::Undrain(_)
-            | Command::SetSlots(_)
-            | Command::Stats(_)
-            | Command::SetAlarms(_)
-            | Command::SetTarget(_)
-            | Command::ChangeGate(_)
-            | Command::SetCalendar(_)
-            | Command::SetJobAlarms(_)
-            | Command::AlarmsNotified(_)
-            | Command::SilenceAlarm(_)
-            | Command::RaiseLevel(_)
-            | Command::Deduplicated(_)
-            | Command::SetToken(_)
-            | Command::Audited(_)
-            | Command::Guarded(_)
-            | Command::Note(_)
-            | Command::Purge(_)
-            | Command::Dismiss(_) => !self.scope.is_all() && target(command).is_some(),
+            Command::PruneJobs(_) | commands_with!(scope, Target) => !self.scope.is_all(),
+            commands_with!(scope, No) => false,
         }
     }
 
@@ -169,55 +75,7 @@ impl Guard {
                 .iter()
                 .find_map(|(group, task)| self.check_prune(rows, group, task).transpose())
                 .transpose()?,
-            Command::ClientOpen(_)
-            | Command::Cancel(_)
-            | Command::Terminate(_)
-            | Command::Retry(_)
-            | Command::RetrySteps(_)
-            | Command::Suspend(_)
-            | Command::Resume(_)
-            | Command::Trigger(_)
-            | Command::Delete(_)
-            | Command::TrackerOnline(_)
-            | Command::TrackerOnlineWith(_)
-            | Command::Emit(_)
-            | Command::TrackerOffline(_)
-            | Command::Dispatch(_)
-            | Command::DispatchOnly(_)
-            | Command::Return(_)
-            | Command::Complete(_)
-            | Command::Reclaim(_)
-            | Command::Plan(_)
-            | Command::Tick
-            | Command::BizLog(_)
-            | Command::Expire
-            | Command::SetLimits(_)
-            | Command::AckFeedback(_)
-            | Command::FeedbackFailed(_)
-            | Command::FeedbackRetry(_)
-            | Command::FeedbackDrop(_)
-            | Command::DeleteGroup(_)
-            | Command::PauseQueue(_)
-            | Command::ResumeQueue(_)
-            | Command::Drain(_)
-            | Command::Undrain(_)
-            | Command::SetSlots(_)
-            | Command::Stats(_)
-            | Command::SetAlarms(_)
-            | Command::SetTarget(_)
-            | Command::ChangeGate(_)
-            | Command::SetCalendar(_)
-            | Command::SetJobAlarms(_)
-            | Command::AlarmsNotified(_)
-            | Command::SilenceAlarm(_)
-            | Command::RaiseLevel(_)
-            | Command::Deduplicated(_)
-            | Command::SetToken(_)
-            | Command::Audited(_)
-            | Command::Guarded(_)
-            | Command::Note(_)
-            | Command::Purge(_)
-            | Command::Dismiss(_) => match target(command) {
+            commands_with!(scope, Target) | commands_with!(scope, No) => match command.target_job() {
                 Some(job) => self.check_target(rows, &job, |_| Ok(None))?,
                 None => None,
             },
@@ -378,70 +236,6 @@ fn steps_feedback_group(job: &JobSpec) -> Option<&NodeGroup> {
     let can_ask = !job.extension.may_spawn.is_empty()
         || all_steps(job).iter().any(|step| step.need_feedback || !step.may_spawn.is_empty());
     job.submit_node_group.as_ref().filter(|_| can_ask)
-}
-
-/// The job of a command on one job.
-fn target(command: &Command) -> Option<JobRef> {
-    Some(match command {
-        Command::Cancel(cancel) => cancel.job.clone(),
-        Command::Terminate(terminate) => JobRef::Id(terminate.run.job),
-        Command::Dismiss(dismiss) => match &dismiss.run {
-            RunRef::Id(run) => JobRef::Id(run.job),
-            RunRef::LastDead(job) => job.clone(),
-        },
-        Command::Retry(retry) | Command::RetrySteps(RetrySteps { retry, .. }) => match &retry.target {
-            RetryTarget::Run(run) | RetryTarget::Unresolved(run) => JobRef::Id(run.job),
-            RetryTarget::LastDead(job) => job.clone(),
-        },
-        Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
-            on.job.clone()
-        }
-        Command::TriggerWith(it) => it.operation.job.clone(),
-        Command::Update(update) => update.job.clone(),
-        Command::ClientOpen(_)
-        | Command::Submit(_)
-        | Command::TrackerOnline(_)
-        | Command::TrackerOnlineWith(_)
-        | Command::Emit(_)
-        | Command::TrackerOffline(_)
-        | Command::Dispatch(_)
-        | Command::DispatchOnly(_)
-        | Command::Return(_)
-        | Command::Complete(_)
-        | Command::Reclaim(_)
-        | Command::Plan(_)
-        | Command::Tick
-        | Command::BizLog(_)
-        | Command::Expire
-        | Command::SetLimits(_)
-        | Command::AckFeedback(_)
-        | Command::FeedbackFailed(_)
-        | Command::FeedbackRetry(_)
-        | Command::FeedbackDrop(_)
-        | Command::DeleteGroup(_)
-        | Command::PauseQueue(_)
-        | Command::ResumeQueue(_)
-        | Command::Drain(_)
-        | Command::Undrain(_)
-        | Command::SetSlots(_)
-        | Command::Stats(_)
-        | Command::SetAlarms(_)
-        | Command::ApplyJobs(_)
-        | Command::PruneJobs(_)
-        | Command::SetTarget(_)
-        | Command::ChangeGate(_)
-        | Command::SetCalendar(_)
-        | Command::SetJobAlarms(_)
-        | Command::AlarmsNotified(_)
-        | Command::SilenceAlarm(_)
-        | Command::RaiseLevel(_)
-        | Command::Deduplicated(_)
-        | Command::SetToken(_)
-        | Command::Audited(_)
-        | Command::Guarded(_)
-        | Command::Note(_)
-        | Command::Purge(_) => return None,
-    })
 }
 
 /// The message names neither the job nor its kind or current node group.

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::{AlarmTarget, JobSet, RunOverrides, SecretParams};
+
 use super::{KnownIds, Source, group, job, task};
-use crate::domain::{AlarmTarget, JobSet, RunOverrides, SecretParams};
-use crate::state_machine::Command;
-use crate::state_machine::schema::command::{JobOperation, RaiseLevel, TriggerWith};
-use crate::state_machine::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
-use crate::state_machine::schema::level::JOB_SETS;
-use crate::state_machine::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
+use crate::Command;
+use crate::schema::command::{JobOperation, RaiseLevel, TriggerWith};
+use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
+use crate::schema::level::JOB_SETS;
+use crate::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
 
 /// The name of a param that is secret in some jobs and overridden in some runs.
 const PARAM: &str = "p";

@@ -4,25 +4,21 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use raftsman_domain::{NodeGroup, Rate, SessionId};
+
 use super::GateState;
 use super::key::Turn;
 use super::lane::{Lane, Need, Target};
-use crate::domain::{NodeGroup, Rate, SessionId};
-use crate::state_machine::index::active::Indexes;
-use crate::state_machine::index::ready::ReadyRank;
-use crate::state_machine::index::routes::Demand;
-use crate::state_machine::schema::command::RunClass;
-use crate::state_machine::schema::gate::TokenBucket;
+use crate::index::active::Indexes;
+use crate::index::ready::ReadyRank;
+use crate::index::routes::Demand;
+use crate::schema::command::RunClass;
+use crate::schema::gate::TokenBucket;
 
 impl Indexes {
     /// Returns the gated runs that the session would start next: each gate chooses fairly among its keys, and the choices
     /// compete by priority and due time. The list ends after `max` runs, or where an earlier start could change the choice.
-    pub(crate) fn next_gated_runs(
-        &self,
-        session: SessionId,
-        only: Option<RunClass>,
-        max: usize,
-    ) -> Vec<ReadyRank> {
+    pub fn next_gated_runs(&self, session: SessionId, only: Option<RunClass>, max: usize) -> Vec<ReadyRank> {
         let Some((group, _)) = self.session(session) else { return Vec::new() };
         let accepts =
             |lane: &Lane| lane.is_dispatched_with(only) && !self.takers(group, lane, &[session]).is_empty();

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use raftsman_domain::{GateKey, GateLimits, RunId, Timestamp};
+
 use super::key::{KeyState, Turn};
 use super::lane::{Lane, Need};
 use super::{GateTimer, set_member};
-use crate::domain::{GateKey, GateLimits, RunId, Timestamp};
-use crate::state_machine::index::ready::ReadyRank;
-use crate::state_machine::schema::gate::{GateKeyRow, GateRow};
-use crate::state_machine::schema::row::{ActiveRun, ActiveState};
+use crate::index::ready::ReadyRank;
+use crate::schema::gate::{GateKeyRow, GateRow};
+use crate::schema::row::{ActiveRun, ActiveState};
 
 /// The indexed state of one gate.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -3,12 +3,13 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{GateHold, GateKey, GateLimits, JobId, KeyLimits, Millis, Position, RunId, Timestamp};
+
 use super::lane::{Lane, Need};
-use crate::domain::{GateHold, GateKey, GateLimits, JobId, KeyLimits, Millis, Position, RunId, Timestamp};
-use crate::state_machine::collections::small_set::SmallSet;
-use crate::state_machine::index::ready::ReadyRank;
-use crate::state_machine::schema::gate::GateKeyRow;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState};
+use crate::collections::small_set::SmallSet;
+use crate::index::ready::ReadyRank;
+use crate::schema::gate::GateKeyRow;
+use crate::schema::row::{ActiveRun, ActiveState};
 
 /// The share of a key with one permit and the weight 1. It is large so that division by a weight loses little.
 const SHARE_UNIT: u64 = 1 << 20;

@@ -1,9 +1,10 @@
 //! Lanes: the classes of ready runs that the same TaskTrackers may take and that pass a gate in the same way.
 
-use crate::domain::{GateHold, Identity, Kind, Labels};
-use crate::state_machine::index::trackers::Bucket;
-use crate::state_machine::schema::command::RunClass;
-use crate::state_machine::schema::row::ActiveRun;
+use raftsman_domain::{GateHold, Identity, Kind, Labels};
+
+use crate::index::trackers::Bucket;
+use crate::schema::command::RunClass;
+use crate::schema::row::ActiveRun;
 
 /// The lanes of workflows sort after all others.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -18,12 +18,13 @@ pub(crate) mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use gate::GateState;
+use raftsman_domain::{GateKey, GateName, NodeGroup, RunId, Timestamp};
 
 use super::ready::ReadyRank;
-use crate::domain::{GateKey, GateName, NodeGroup, RunId, Timestamp};
-use crate::state_machine::schema::gate::{GateKeyId, GateKeyRow, GateRow};
-use crate::state_machine::schema::row::ActiveRun;
+use crate::schema::gate::{GateKeyId, GateKeyRow, GateRow};
+use crate::schema::row::ActiveRun;
+
+pub use gate::GateState;
 
 /// All gates that exist or that have runs or key rows.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -7,9 +7,10 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Bound;
 
+use raftsman_domain::{GateKey, Timestamp};
+
 use super::GateState;
 use super::view::KeyStatus;
-use crate::domain::{GateKey, Timestamp};
 
 /// The keys of a gate that are most likely to interest an operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,10 +1,11 @@
 //! Read-only views of gates, for the API, metrics and explanations.
 
+use raftsman_domain::{GateKey, GateName, KeyLimits, RunId, Timestamp};
+
 use super::key::KeyState;
 use super::lane::{Lane, Need};
 use super::{GateIndex, GateState};
-use crate::domain::{GateKey, GateName, KeyLimits, RunId, Timestamp};
-use crate::state_machine::schema::row::{ActiveRun, ActiveState};
+use crate::schema::row::{ActiveRun, ActiveState};
 
 /// The number of runs that a view names.
 const RUNS_SHOWN_MAX: usize = 10;
@@ -60,8 +61,8 @@ pub enum GateCause {
     /// All permits of the key, which has this limit, are in use.
     Concurrency(u32),
     TotalConcurrency(u32),
-    Rate(crate::domain::Rate),
-    TotalRate(crate::domain::Rate),
+    Rate(raftsman_domain::Rate),
+    TotalRate(raftsman_domain::Rate),
 }
 
 impl GateCause {

@@ -5,15 +5,15 @@
 //! because a tag such as an order number would give each job its own alarm. `ERROR` is a hash of the normalised
 //! error. Both hashes are stored in keys, so a change to them needs a feature level.
 
+use raftsman_domain::{AlarmRule, AlarmSubject, Tag};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::rows::{self, OTHER_ERRORS};
-use crate::domain::{AlarmRule, AlarmSubject, Tag};
-use crate::state_machine::schema::job_alarm::AlarmJob;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::job_alarm::AlarmJob;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// How many different errors of one audience get their own alarm. Further errors share one more.
 const ERRORS_MAX: usize = 5;

@@ -4,15 +4,16 @@
 //! reaches the limit. Recovered alarms are then evicted in a batch. If there are none, the rule's overflow
 //! alarm reports the job.
 
-use crate::domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Position};
-use crate::state_machine::lifecycle::run_summary::excerpt;
-use crate::state_machine::schema::alarm::{AlarmReading, AlarmRow};
-use crate::state_machine::schema::job_alarm::AlarmJob;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::{ALARM_SUBJECTS_MAX, ALARM_TEXT_BYTES_MAX};
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Position};
+
+use crate::lifecycle::run_summary::excerpt;
+use crate::schema::alarm::{AlarmReading, AlarmRow};
+use crate::schema::job_alarm::AlarmJob;
+use crate::schema::key::Key;
+use crate::schema::limits::{ALARM_SUBJECTS_MAX, ALARM_TEXT_BYTES_MAX};
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The end of the subject of the `run_failures` alarm that counts the errors without an alarm of their own.
 pub(super) const OTHER_ERRORS: &str = "-other";

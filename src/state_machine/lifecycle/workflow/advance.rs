@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftsman_domain::{OnFailure, RunId, When, Workflow};
 
 use super::begin;
 use super::budget::{Budget, STEPS_PER_ROW};
 use super::control::{self, Control};
 use super::steps::Progress;
-use crate::domain::{OnFailure, RunId, When, Workflow};
-use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState, StopReason};
-use crate::state_machine::schema::workflow::{Halt, ParentState, StepState, WorkflowId, WorkflowRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::end::{self, RunEnd};
+use crate::schema::row::{ActiveRun, ActiveState, FinalState, StopReason};
+use crate::schema::workflow::{Halt, ParentState, StepState, WorkflowId, WorkflowRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Serves a run that the workflow index has selected. Each turn needs its own `Change`, because it relies on current
 /// indexes.

@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::workflow::limits::DEPTH_MAX;
+use raftsman_domain::{Millis, RunId, Workflow};
+
 use super::{control, output, retry};
-use crate::domain::workflow::limits::DEPTH_MAX;
-use crate::domain::{Millis, RunId, Workflow};
-use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::gates;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState};
-use crate::state_machine::schema::workflow::{
+use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::gates;
+use crate::schema::row::{ActiveRun, ActiveState, FinalState};
+use crate::schema::workflow::{
     ItemBatch, ParentState, StepChoices, StepRow, TreeId, WorkflowId, WorkflowRow,
 };
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Starts a ready workflow, unless it is too late or an ancestor forbids it. Returns the bytes of its definition.
 pub(super) fn from_ready(

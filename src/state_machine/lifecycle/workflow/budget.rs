@@ -1,11 +1,14 @@
 //! Bounds the work that the advance pass does in one log entry.
 
+use crate::threshold::Threshold;
+
 /// The rows that one entry may touch. Unit tests use a small budget, so that ordinary cases span several entries.
-const ENTRY_ROWS_MAX: usize = if cfg!(any(test, feature = "simulation")) { 256 } else { 4096 };
+const ENTRY_ROWS_MAX: Threshold = Threshold { normal: 4096, small: 256 };
 /// The payload bytes that one entry may copy into children.
 const ENTRY_BYTES_MAX: usize = 1 << 20;
 /// The rows of one turn. A large fan-out must leave room for the other workflows.
-const TURN_ROWS_MAX: usize = ENTRY_ROWS_MAX / 4;
+const TURN_ROWS_MAX: Threshold =
+    Threshold { normal: ENTRY_ROWS_MAX.normal / 4, small: ENTRY_ROWS_MAX.small / 4 };
 /// The rows that creating or ending a run costs.
 pub(super) const RUN_ROWS: usize = 4;
 /// A turn visits all steps of its workflow. This many of them cost as much as one row.
@@ -23,11 +26,11 @@ pub(crate) struct Budget {
 impl Budget {
     /// Returns a budget that allows no turn.
     pub(crate) fn exhausted() -> Budget {
-        Budget { rows: ENTRY_ROWS_MAX, ..Budget::default() }
+        Budget { rows: ENTRY_ROWS_MAX.get(), ..Budget::default() }
     }
 
     pub(crate) fn has_room_in_entry(&self) -> bool {
-        self.rows < ENTRY_ROWS_MAX && self.bytes < ENTRY_BYTES_MAX
+        self.rows < ENTRY_ROWS_MAX.get() && self.bytes < ENTRY_BYTES_MAX
     }
 
     /// The number of turns so far.
@@ -37,7 +40,7 @@ impl Budget {
 
     /// Whether the current turn may do more. Its first unit of work is always allowed, so every turn makes progress.
     pub(super) fn has_room(&self) -> bool {
-        self.turn_rows == 0 || self.has_room_in_entry() && self.turn_rows < TURN_ROWS_MAX
+        self.turn_rows == 0 || self.has_room_in_entry() && self.turn_rows < TURN_ROWS_MAX.get()
     }
 
     pub(super) fn spend(&mut self, rows: usize, bytes: usize) {

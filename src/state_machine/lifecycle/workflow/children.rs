@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
+use raftsman_domain::{Children, GateKey, Identity, Item, JobId, JobSpec, Parent, RunId, Step};
+
 use super::budget::{Budget, RUN_ROWS};
 use super::steps::Progress;
-use crate::domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
-use crate::domain::{Children, GateKey, Identity, Item, JobId, JobSpec, Parent, RunId, Step};
-use crate::state_machine::lifecycle::{gates, start, suspension};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::row::{ActiveState, JobRow};
-use crate::state_machine::schema::workflow::{ChildLink, ChildRow, WorkflowId};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::{gates, start, suspension};
+use crate::schema::effect::Effect;
+use crate::schema::row::{ActiveState, JobRow};
+use crate::schema::workflow::{ChildLink, ChildRow, WorkflowId};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The input of the next child.
 enum NextInput {

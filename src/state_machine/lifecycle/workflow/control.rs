@@ -3,12 +3,13 @@
 //! The ancestors' own rows decide whether a child may start, so these operations take effect at once. Propagation only
 //! brings the children's states in line with that, in batches.
 
+use raftsman_domain::RunId;
+
 use super::budget::{Budget, RUN_ROWS};
-use crate::domain::RunId;
-use crate::state_machine::lifecycle::{stop, suspension};
-use crate::state_machine::schema::row::{ActiveRun, ActiveState};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::{stop, suspension};
+use crate::schema::row::{ActiveRun, ActiveState};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// What a parent and its ancestors allow its children to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

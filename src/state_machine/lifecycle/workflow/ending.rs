@@ -1,14 +1,14 @@
 //! Records the end of a run in its tree. It is part of the command that ends the run, so no ending can miss the parent.
 
 use bytes::Bytes;
+use raftsman_domain::RunId;
 
 use super::{output, tree_full_error};
-use crate::domain::RunId;
-use crate::state_machine::schema::extension::ActiveRunExtension;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState, HistoryRow};
-use crate::state_machine::schema::workflow::{ChildEnd, ChildLink, ChildRow, ItemBatch, WorkflowRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::extension::ActiveRunExtension;
+use crate::schema::row::{ActiveRun, ActiveState, FinalState, HistoryRow};
+use crate::schema::workflow::{ChildEnd, ChildLink, ChildRow, ItemBatch, WorkflowRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The part of a child's error message that its parent keeps.
 const ERROR_CHARS_MAX: usize = 400;

@@ -14,7 +14,7 @@ pub(crate) mod output;
 pub(crate) mod retry;
 mod steps;
 
-use crate::domain::workflow::limits::TREE_BYTES_MAX;
+use raftsman_domain::workflow::limits::TREE_BYTES_MAX;
 
 /// The error of a step or execution that would exceed the size limit of its tree.
 fn tree_full_error() -> String {

@@ -1,16 +1,17 @@
 //! The items and steps that an execution sends. They are staged under its id, take effect if it succeeds, and are
 //! discarded otherwise.
 
+use raftsman_domain::workflow::limits::CHILDREN_MAX;
+use raftsman_domain::{Action, ExecutionId, Item, RunId, Workflow};
+
 use super::{begin, tree_full_error};
-use crate::domain::workflow::limits::CHILDREN_MAX;
-use crate::domain::{Action, ExecutionId, Item, RunId, Workflow};
-use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::RANGE_DELETE_ROWS_MIN;
-use crate::state_machine::schema::row::{ActiveRun, FinalState, StopReason};
-use crate::state_machine::schema::workflow::{Emit, ItemBatch, StagedOutput, TreeId, TreePart, WorkflowId};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::end::{self, RunEnd};
+use crate::schema::key::Key;
+use crate::schema::limits::RANGE_DELETE_ROWS_MIN;
+use crate::schema::row::{ActiveRun, FinalState, StopReason};
+use crate::schema::workflow::{Emit, ItemBatch, StagedOutput, TreeId, TreePart, WorkflowId};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// What an item counts towards the size limit of its tree, in addition to its payload and key.
 pub(crate) const ITEM_BYTES: u64 = 16;
@@ -131,7 +132,7 @@ fn discard_unless_of(
 pub(super) fn discard(change: &mut Change<'_>, staged: Option<&StagedOutput>) -> Result<(), BaseError> {
     let Some(staged) = staged else { return Ok(()) };
     let item = |number| Key::Tree(staged.tree, TreePart::Item(staged.execution.0, number));
-    if staged.items as usize >= RANGE_DELETE_ROWS_MIN {
+    if staged.items as usize >= RANGE_DELETE_ROWS_MIN.get() {
         change.delete_range(item(0), item(staged.items));
     } else {
         (0..staged.items).try_for_each(|number| change.delete(item(number)))?;

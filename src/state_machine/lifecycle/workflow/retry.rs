@@ -3,14 +3,13 @@
 
 use std::sync::Arc;
 
-use crate::domain::{JobSpec, RunId, Step, StepName, Workflow};
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::HistoryRow;
-use crate::state_machine::schema::workflow::{
-    Resumption, StepChoices, StepRow, StepState, WorkflowId, WorkflowRow,
-};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{JobSpec, RunId, Step, StepName, Workflow};
+
+use crate::schema::reply::Rejection;
+use crate::schema::row::HistoryRow;
+use crate::schema::workflow::{Resumption, StepChoices, StepRow, StepState, WorkflowId, WorkflowRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Decides which steps the retry of `run` continues. `None` means that the retry starts from the beginning.
 pub(crate) fn plan(

@@ -3,17 +3,18 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::workflow::limits::CHILDREN_MAX;
+use raftsman_domain::{Children, Item, JobSpec, RunId, Step, When, Workflow};
+
 use super::advance::halt_on_failure;
 use super::budget::Budget;
 use super::control::Control;
 use super::tree_full_error;
-use crate::domain::workflow::limits::CHILDREN_MAX;
-use crate::domain::{Children, Item, JobSpec, RunId, Step, When, Workflow};
-use crate::state_machine::lifecycle::{gates, routing};
-use crate::state_machine::schema::row::ActiveRun;
-use crate::state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowId, WorkflowRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::{gates, routing};
+use crate::schema::row::ActiveRun;
+use crate::schema::workflow::{Halt, StepRow, StepState, WorkflowId, WorkflowRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// What the record of a child counts towards the size limit of its tree. This also bounds nested fan-outs.
 const CHILD_BYTES: u64 = 48;

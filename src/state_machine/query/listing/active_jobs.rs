@@ -3,12 +3,13 @@
 
 use std::ops::Bound;
 
+use raftsman_domain::{JobId, Position, RunId};
+
 use super::Order;
-use crate::domain::{JobId, Position, RunId};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 type RowIter<'a> = Box<dyn Iterator<Item = Result<(Key, Row), BaseError>> + 'a>;
 

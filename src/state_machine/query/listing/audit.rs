@@ -1,14 +1,15 @@
 //! Lists the audit log, newest record first.
 
+use raftsman_domain::{NodeGroup, Principal};
+
 use super::SCANNED_MAX;
 use super::filter::TimeRange;
-use crate::domain::{NodeGroup, Principal};
-use crate::state_machine::query::lookup::Page;
-use crate::state_machine::schema::audit::{AuditEvent, AuditRow};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::query::lookup::Page;
+use crate::schema::audit::{AuditEvent, AuditRow};
+use crate::schema::key::Key;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// Selects audit records. A field that is not set matches every record.
 #[derive(Clone, Debug, Default)]
@@ -84,7 +85,7 @@ impl AuditFilter {
 }
 
 fn has_target(event: &AuditEvent, target: &str) -> bool {
-    use crate::state_machine::schema::audit::TokenAuditEvent::{Created, Revoked};
+    use crate::schema::audit::TokenAuditEvent::{Created, Revoked};
     event.target() == target
         || match event {
             AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => {

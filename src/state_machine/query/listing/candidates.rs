@@ -5,12 +5,13 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 
+use raftsman_domain::JobId;
+
 use super::Order;
 use super::filter::JobFilter;
 use super::index_snapshot::ListSnapshot;
-use crate::domain::JobId;
-use crate::state_machine::query::job_view::JobState;
-use crate::state_machine::tables::secondary_index::{FinalStateKind, IdSet, IndexKey, IndexSegment};
+use crate::query::job_view::JobState;
+use crate::tables::secondary_index::{FinalStateKind, IdSet, IndexKey, IndexSegment};
 
 /// The intersection of one id set for each indexed condition of the filter.
 pub(super) struct Candidates {

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::domain::{Identity, NodeGroup, SessionId};
-use crate::state_machine::index::active::GroupCounts;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{Row, TrackerRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
-use crate::state_machine::tables::state::Tables;
+use raftsman_domain::{Identity, NodeGroup, SessionId};
+
+use crate::index::active::GroupCounts;
+use crate::schema::key::Key;
+use crate::schema::row::{Row, TrackerRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+use crate::tables::state::Tables;
 
 /// The maximum number of groups whose ready counts are captured. With more groups, the ready counts are
 /// omitted.

@@ -4,9 +4,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use raftsman_domain::{ExecutionId, JobId, NodeGroup, RunId, Timestamp};
+
 use super::finished_runs::EndCursor;
-use crate::domain::{ExecutionId, JobId, NodeGroup, RunId, Timestamp};
-use crate::state_machine::index::active::{ReadyRank, Waiter};
+use crate::index::active::{ReadyRank, Waiter};
 
 /// The last key of a page. The variant depends on how the queue is ordered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +17,7 @@ pub enum ListCursor {
     Ready(NodeGroup, ReadyRank),
     Executing(ExecutionId),
     Ended(EndCursor),
-    /// A row offset. Used only by [`crate::fault_injection::planted::Bug::ListPagesByOffset`].
+    /// A row offset. Only the planted bug `list_pages_by_offset` returns this cursor.
     Offset(usize),
     /// A workflow in the executing queue.
     Parent(NodeGroup, RunId),
@@ -89,8 +90,9 @@ pub(super) fn parse_time(text: &str) -> Result<Timestamp, ParseCursorError> {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::Position;
+
     use super::*;
-    use crate::domain::Position;
 
     #[test]
     fn cursor_round_trips_and_invalid_text_is_rejected() {

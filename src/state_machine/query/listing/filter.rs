@@ -1,8 +1,9 @@
 //! The filter of a job listing.
 
-use crate::domain::{Identity, JobId, JobType, Kind, NodeGroup, Owner, Tag, TaskId, Timestamp};
-use crate::state_machine::query::job_view::JobState;
-use crate::state_machine::schema::row::JobRow;
+use raftsman_domain::{Identity, JobId, JobType, Kind, NodeGroup, Owner, Tag, TaskId, Timestamp};
+
+use crate::query::job_view::JobState;
+use crate::schema::row::JobRow;
 
 /// The half-open time range `from..to`. A bound that is not set is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -7,16 +7,17 @@ use std::iter::Peekable;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{Millis, NodeGroup, RunId, Timestamp};
+
 use super::Order;
 use super::candidates::IdUnion;
 use super::cursor::{ParseCursorError, parse_field, parse_time};
-use crate::domain::{Millis, NodeGroup, RunId, Timestamp};
-use crate::state_machine::schema::finished_index::FinishedBatch;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
-use crate::state_machine::tables::secondary_index::{FinalStateKind, IdSet};
+use crate::schema::finished_index::FinishedBatch;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+use crate::tables::secondary_index::{FinalStateKind, IdSet};
 
 /// Builds a key of a table that orders finished runs by end time.
 type KeyBuilder = fn(NodeGroup, Timestamp, RunId) -> Key;

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use raftsman_domain::NodeGroup;
+
 use super::counts::CountsSnapshot;
-use crate::domain::NodeGroup;
-use crate::state_machine::index::active::GroupCounts;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{GroupRow, Hold, Row};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::index::active::GroupCounts;
+use crate::schema::key::Key;
+use crate::schema::row::{GroupRow, Hold, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// A node group with its counts.
 #[derive(Clone, Debug)]

@@ -5,15 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, NodeGroup, RunId};
+
 use super::Order;
 use super::cursor::ListCursor;
 use super::filter::JobFilter;
 use super::jobs::{JobListRequest, Queue};
-use crate::domain::{JobId, NodeGroup, RunId};
-use crate::state_machine::index::active::{Indexes, Waiter};
-use crate::state_machine::query::job_view::JobState;
-use crate::state_machine::tables::secondary_index::IdSet;
-use crate::state_machine::tables::state::Tables;
+use crate::index::active::{Indexes, Waiter};
+use crate::query::job_view::JobState;
+use crate::tables::secondary_index::IdSet;
+use crate::tables::state::Tables;
 
 /// The maximum number of queue entries, or of jobs per state, in a snapshot.
 const SNAPSHOT_ENTRIES_MAX: usize = 2_000;
@@ -35,7 +36,7 @@ pub struct ListSnapshot {
 }
 
 impl Tables {
-    /// Captures the index data that [`crate::state_machine::Rows::list`] needs for this request.
+    /// Captures the index data that [`crate::Rows::list`] needs for this request.
     pub fn list_snapshot(&self, list: &JobListRequest) -> ListSnapshot {
         if list.queue == Queue::Jobs {
             return self.jobs_snapshot(&list.filter);

@@ -11,16 +11,17 @@ use std::ops::Bound;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use raftsman_domain::{Identity, JobId, Millis, NodeGroup, Position, RunId, TaskId, Timestamp};
+
 use super::Order;
 use super::cursor::{ParseCursorError, parse_field, parse_time};
 use super::filter::TimeRange;
 use super::finished_runs::EndCursor;
-use crate::domain::{Identity, JobId, Millis, NodeGroup, Position, RunId, TaskId, Timestamp};
-use crate::state_machine::query::lookup::{LogView, Page, RunView};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{JobRow, Row};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::query::lookup::{LogView, Page, RunView};
+use crate::schema::key::Key;
+use crate::schema::row::{JobRow, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// The maximum number of partially read runs that a cursor tracks.
 const PARTIAL_RUNS_MAX: usize = 8;

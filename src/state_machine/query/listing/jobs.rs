@@ -3,23 +3,23 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, JobType, Position, RunId, Timestamp};
+
 use super::candidates::Candidates;
 use super::cursor::ListCursor;
 use super::filter::{EntryAttributes, JobFilter};
 use super::finished_runs::EndCursor;
 use super::index_snapshot::ListSnapshot;
 use super::{Order, SCANNED_MAX};
-use crate::domain::{JobId, JobType, Position, RunId, Timestamp};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::index::active::Waiter;
-use crate::state_machine::query::job_view::{JobState, JobView};
-use crate::state_machine::query::lookup::{Page, RunState, RunView};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{ActiveState, FinalState, JobRow, Row};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
-use crate::state_machine::tables::secondary_index::FinalStateKind;
-use crate::state_machine::tables::state::Tables;
+use crate::index::active::Waiter;
+use crate::query::job_view::{JobState, JobView};
+use crate::query::lookup::{Page, RunState, RunView};
+use crate::schema::key::Key;
+use crate::schema::row::{ActiveState, FinalState, JobRow, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+use crate::tables::secondary_index::FinalStateKind;
+use crate::tables::state::Tables;
 
 /// The collection that a listing reads, which also determines its order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,13 +110,7 @@ impl Rows<'_> {
         list: &JobListRequest,
         snapshot: ListSnapshot,
     ) -> Result<Page<ListEntry, ListCursor>, BaseError> {
-        let mut page = PageReader::new(self, list).read(snapshot)?;
-        if planted::is(Bug::ListPagesByOffset) {
-            let skipped = if let Some(ListCursor::Offset(rows)) = list.after { rows } else { 0 };
-            page.rows.drain(..skipped.min(page.rows.len()));
-            page.next = page.next.map(|_| ListCursor::Offset(skipped + page.rows.len()));
-        }
-        Ok(page)
+        PageReader::new(self, list).read(snapshot)
     }
 }
 
@@ -434,17 +428,12 @@ impl PageReader<'_> {
             Queue::Repeat => view.row.spec.job_type() == JobType::Repeat,
             _ => true,
         };
-        let live = |run: &RunView| matches!(&run.state, RunState::Active(live) if live.retries > 0);
-        let is_retry = view.run.as_ref().is_some_and(live);
-        let missed = planted::is(Bug::ListMissesWaiting) && !self.list.filter.states.is_empty() && is_retry;
         let attributes = entry_attributes(
             view.run.as_ref(),
             view.periodic.as_ref().and_then(|row| row.next_scheduled_time()),
         );
         let ended = attributes.ended.filter(|_| view.periodic.is_none());
-        is_in_queue
-            && self.list.filter.matches_entry(view.state, EntryAttributes { ended, ..attributes })
-            && !missed
+        is_in_queue && self.list.filter.matches_entry(view.state, EntryAttributes { ended, ..attributes })
     }
 }
 

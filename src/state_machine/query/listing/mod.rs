@@ -21,8 +21,8 @@ mod index_snapshot;
 mod job_log_search;
 mod jobs;
 mod nodes;
-pub(crate) mod schedules;
-pub(crate) mod set_members;
+pub mod schedules;
+pub mod set_members;
 
 pub use audit::{AuditFilter, AuditView};
 pub use counts::{CountsSnapshot, LoadSnapshot, TrackerView};

@@ -1,13 +1,14 @@
 //! Lists the node history, newest first: when nodes connected and disconnected.
 
+use raftsman_domain::{Identity, NodeGroup, Position};
+
 use super::SCANNED_MAX;
 use super::filter::TimeRange;
-use crate::domain::{Identity, NodeGroup, Position};
-use crate::state_machine::query::lookup::Page;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{NodeEvent, NodeEventRow, NodeType, Row};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::query::lookup::Page;
+use crate::schema::key::Key;
+use crate::schema::row::{NodeEvent, NodeEventRow, NodeType, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// Selects node events. A field that is not set matches every event.
 #[derive(Clone, Debug, Default)]

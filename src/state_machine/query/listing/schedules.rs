@@ -8,16 +8,17 @@ use std::fmt;
 use std::ops::Bound;
 use std::str::FromStr;
 
+use raftsman_domain::{JobId, Millis, Position, Scope, Timestamp};
+
 use super::cursor::{ParseCursorError, parse_field};
 use super::filter::JobFilter;
 use super::set_members::MemberKey;
-use crate::domain::{JobId, Millis, Position, Scope, Timestamp};
-use crate::state_machine::query::lookup::{Page, RunState};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{ActiveState, JobRow, PeriodicRow, Row, SkipReason};
-use crate::state_machine::schema::run_summary::RunSummaryRow;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::query::lookup::{Page, RunState};
+use crate::schema::key::Key;
+use crate::schema::row::{ActiveState, JobRow, PeriodicRow, Row, SkipReason};
+use crate::schema::run_summary::RunSummaryRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// The number of periodic jobs that one page examines. The protocol documents it.
 const WINDOW_JOBS_MAX: usize = 10_000;
@@ -26,7 +27,7 @@ const LATE_AFTER: Millis = Millis::from_secs(60);
 
 /// Whether a periodic job needs attention, in the order of the listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Health {
+pub enum Health {
     Failing,
     Overdue,
     Suspended,
@@ -35,27 +36,27 @@ pub(crate) enum Health {
 
 /// A request for one page of schedules.
 #[derive(Clone, Debug)]
-pub(crate) struct ScheduleListRequest {
-    pub(crate) filter: JobFilter,
-    pub(crate) scope: Scope,
+pub struct ScheduleListRequest {
+    pub filter: JobFilter,
+    pub scope: Scope,
     /// Selects the jobs with a failure at or after this time.
-    pub(crate) failed_since: Option<Timestamp>,
-    pub(crate) now: Timestamp,
-    pub(crate) cursor: ScheduleCursor,
-    pub(crate) limit: usize,
+    pub failed_since: Option<Timestamp>,
+    pub now: Timestamp,
+    pub cursor: ScheduleCursor,
+    pub limit: usize,
 }
 
 /// A listed job. Entries sort in the order of the listing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ScheduleEntry {
-    pub(crate) health: Health,
+pub struct ScheduleEntry {
+    pub health: Health,
     key: MemberKey,
-    pub(crate) job: JobId,
+    pub job: JobId,
 }
 
 /// Where a page starts. The default is the start of the listing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ScheduleCursor {
+pub struct ScheduleCursor {
     /// The last job of the previous window.
     window_after: Option<JobId>,
     /// The last job of this window, if another window follows.
@@ -66,7 +67,7 @@ pub(crate) struct ScheduleCursor {
 
 impl Rows<'_> {
     /// Returns a page of schedules. A page other than the last may be short or even empty.
-    pub(crate) fn schedules(
+    pub fn schedules(
         &self,
         list: &ScheduleListRequest,
     ) -> Result<Page<ScheduleEntry, ScheduleCursor>, BaseError> {

@@ -4,31 +4,32 @@ use std::fmt;
 use std::ops::Bound;
 use std::str::FromStr;
 
+use raftsman_domain::{JobId, JobSet, NodeGroup, Scope, TaskId};
+
 use super::SCANNED_MAX;
 use super::cursor::{ParseCursorError, parse_field};
-use crate::domain::{JobId, JobSet, NodeGroup, Scope, TaskId};
-use crate::state_machine::query::job_view::JobState;
-use crate::state_machine::query::lookup::Page;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::query::job_view::JobState;
+use crate::query::lookup::Page;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
 
 /// The node group and task id of a member. It also serves as the cursor of the listing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct MemberKey(pub(crate) NodeGroup, pub(crate) TaskId);
+pub struct MemberKey(pub NodeGroup, pub TaskId);
 
 #[derive(Clone, Debug)]
-pub(crate) struct MemberView {
-    pub(crate) key: MemberKey,
-    pub(crate) job: JobId,
-    pub(crate) is_active: bool,
+pub struct MemberView {
+    pub key: MemberKey,
+    pub job: JobId,
+    pub is_active: bool,
 }
 
 impl Rows<'_> {
     /// Returns a page of the members within `scope`. The cursor contains a task id, so a page never ends at a
     /// row outside the scope, even if the scan has reached its limit.
-    pub(crate) fn members_of_set(
+    pub fn members_of_set(
         &self,
         set: &JobSet,
         scope: &Scope,

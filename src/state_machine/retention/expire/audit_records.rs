@@ -1,9 +1,10 @@
 //! Purges audit records by age and by count.
 
-use crate::domain::Timestamp;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::Timestamp;
+
+use crate::schema::key::Key;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Purges the oldest records until none is older than `oldest_retained` and at most `records_max` remain.
 /// Returns false if it used up `budget` deletions.

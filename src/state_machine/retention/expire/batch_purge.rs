@@ -1,14 +1,15 @@
 //! Purges the oldest runs of all node groups as one batch: first their log lines, then their entries in the index of finished runs,
 //! then the runs and their jobs. It replaces the purge group by group from feature level 11 on.
 
+use raftsman_domain::{NodeGroup, RunId, Timestamp};
+
 use super::{RunPurge, range_deletes, run_lines};
-use crate::domain::{NodeGroup, RunId, Timestamp};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::finished_index::FinishedBatch;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::EXPIRE_RANGE_RUNS_MAX;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::effect::Effect;
+use crate::schema::finished_index::FinishedBatch;
+use crate::schema::key::Key;
+use crate::schema::limits::EXPIRE_RANGE_RUNS_MAX;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The command must not have changed anything yet.
 pub(super) fn purge(change: &mut Change<'_>) -> Result<(), BaseError> {

@@ -1,14 +1,15 @@
 //! Ends the protection of dead runs that exceed `dead_retention` or `dead_runs_max`. The limits for finished
 //! runs then apply.
 
-use crate::domain::RunId;
-use crate::state_machine::lifecycle::dead_queue;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::EXPIRE_MAX;
-use crate::state_machine::schema::row::HistoryRow;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::RunId;
+
+use crate::lifecycle::dead_queue;
+use crate::schema::effect::Effect;
+use crate::schema::key::Key;
+use crate::schema::limits::EXPIRE_MAX;
+use crate::schema::row::HistoryRow;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// Must follow the other steps that remove finished runs: they rely on the dead-run index, which lags within a command.
 pub(super) fn release_excess(change: &mut Change<'_>) -> Result<(), BaseError> {

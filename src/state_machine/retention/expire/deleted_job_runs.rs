@@ -6,11 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raftsman_domain::{Millis, NodeGroup, RunId, Timestamp};
+
 use super::all_groups;
-use crate::domain::{Millis, NodeGroup, RunId, Timestamp};
-use crate::state_machine::schema::finished_index::FinishedBatch;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::finished_index::FinishedBatch;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// The runs that one command has removed so far, by node group and end time.
 #[derive(Default)]

@@ -16,29 +16,26 @@ mod unused_trees;
 
 use std::collections::BTreeMap;
 
+use raftsman_domain::{ClientId, JobId, NodeGroup, Position, RequestId, RunId, Timestamp};
+
 use super::oldest_runs::PURGE_BYTES_MAX;
 use super::remove_job_details;
-use crate::domain::{ClientId, JobId, Millis, NodeGroup, Position, RequestId, RunId, Timestamp};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::lifecycle::node_history;
-use crate::state_machine::lifecycle::{active, dead_queue, end, feedback, requeue};
-use crate::state_machine::schema::command::Purge;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::{BATCH_PURGE, RANGE_PURGE, WORKFLOWS};
-use crate::state_machine::schema::limits::{ALARM_RETENTION, EXPIRE_MAX, EXPIRE_RANGE_RUNS_MAX};
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::{ActiveState, Row};
-use crate::state_machine::schema::stats::minute_of;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::job_log;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::node_history;
+use crate::lifecycle::{active, dead_queue, end, feedback};
+use crate::schema::command::Purge;
+use crate::schema::effect::Effect;
+use crate::schema::key::Key;
+use crate::schema::level::{BATCH_PURGE, RANGE_PURGE, WORKFLOWS};
+use crate::schema::limits::{ALARM_RETENTION, EXPIRE_MAX, EXPIRE_RANGE_RUNS_MAX};
+use crate::schema::reply::Reply;
+use crate::schema::row::Row;
+use crate::schema::stats::minute_of;
+use crate::tables::base_store::BaseError;
+use crate::tables::job_log;
+use crate::tables::transaction::Change;
 use deleted_job_runs::IndexRemovals;
 
 pub(crate) fn apply(change: &mut Change<'_>, plan: Option<&Purge>) -> Result<Reply, BaseError> {
-    if planted::is(Bug::OldPushesAreUndone) {
-        undo_old_pushes(change)?;
-    }
     match plan {
         Some(plan) if planned_purge::purge(change, plan)? => {}
         Some(_) => {
@@ -75,20 +72,6 @@ fn purge_logs(change: &mut Change<'_>) -> Result<(), BaseError> {
     let audit = audit_records::purge_old(change, oldest, limits.audit_max, EXPIRE_MAX)?;
     if !(lines && events && audit) {
         change.effect(Effect::MoreToExpire);
-    }
-    Ok(())
-}
-
-/// Imitates LTS's push timeout. Used only by [`Bug::OldPushesAreUndone`].
-fn undo_old_pushes(change: &mut Change<'_>) -> Result<(), BaseError> {
-    let end = RunId { job: JobId(Position::MAX), number: u64::MAX };
-    for (key, row) in change.scan(&Key::Active(RunId::default()), &Key::Active(end), EXPIRE_MAX)? {
-        if let (Key::Active(run), Row::Active(live)) = (key, row)
-            && let ActiveState::Executing { since, .. } = live.state
-            && change.now().since(since) > Millis::from_secs(2)
-        {
-            requeue::return_execution(change, run, false)?;
-        }
     }
     Ok(())
 }

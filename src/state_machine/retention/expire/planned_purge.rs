@@ -1,4 +1,4 @@
-//! Purges the oldest runs according to the leader's [search](crate::state_machine::find_purge), normally
+//! Purges the oldest runs according to the leader's [search](crate::find_purge), normally
 //! without reading their jobs.
 //!
 //! The tables may have changed since the search. The command is therefore treated as a claim about the
@@ -6,18 +6,19 @@
 //! buffers show that nothing was added to the affected ranges since the search. Otherwise the replica reads
 //! the rows to verify the claim, and reaches the same result.
 
+use raftsman_domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
+
 use super::batch_purge::OldestRuns;
 use super::{RunPurge, range_deletes};
-use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
-use crate::state_machine::lifecycle::active;
-use crate::state_machine::schema::command::{JobIdRange, Purge, PurgedTaskKeys};
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::{EXPIRE_MAX, PURGE_MAX, RANGE_DELETE_ROWS_MIN};
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::job_log;
-use crate::state_machine::tables::transaction::Change;
+use crate::lifecycle::active;
+use crate::schema::command::{JobIdRange, Purge, PurgedTaskKeys};
+use crate::schema::effect::Effect;
+use crate::schema::key::Key;
+use crate::schema::limits::{EXPIRE_MAX, PURGE_MAX, RANGE_DELETE_ROWS_MIN};
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::job_log;
+use crate::tables::transaction::Change;
 
 /// Returns false, without changing anything, if the tables no longer match the leader's search.
 pub(super) fn purge(change: &mut Change<'_>, plan: &Purge) -> Result<bool, BaseError> {
@@ -189,7 +190,7 @@ fn individual_task_keys(change: &Change<'_>, plan: &Purge) -> Result<Vec<Key>, B
 }
 
 fn purge_jobs(change: &mut Change<'_>, range: &JobIdRange, runs: &[RunId]) -> Result<(), BaseError> {
-    if runs.len() < RANGE_DELETE_ROWS_MIN {
+    if runs.len() < RANGE_DELETE_ROWS_MIN.get() {
         change.release_trees_in(range.from, range.to)?;
         let keys = runs.iter().flat_map(|run| [Key::Job(run.job), Key::History(*run)]);
         return keys.into_iter().try_for_each(|key| change.delete(key));

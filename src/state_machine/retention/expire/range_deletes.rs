@@ -7,19 +7,21 @@
 
 use std::collections::BTreeSet;
 
-use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId};
-use crate::state_machine::lifecycle::active;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::BATCH_PURGE;
-use crate::state_machine::schema::limits::RANGE_DELETE_ROWS_MIN;
-use crate::state_machine::schema::row::JobHead;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use raftsman_domain::{JobId, NodeGroup, Position, RunId, TaskId};
+
+use crate::lifecycle::active;
+use crate::schema::key::Key;
+use crate::schema::level::BATCH_PURGE;
+use crate::schema::limits::RANGE_DELETE_ROWS_MIN;
+use crate::schema::row::JobHead;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
+use crate::threshold::Threshold;
 
 /// The maximum number of jobs with additional rows to look for. Each one can cost a separate seek.
 const OBSTACLES_MAX: usize = 64;
 /// The average size from which runs count as large. It is small in tests so that their runs reach it.
-const LARGE_RUN_BYTES_MIN: u64 = if cfg!(any(test, feature = "simulation")) { 310 } else { 16 << 10 };
+const LARGE_RUN_BYTES_MIN: Threshold = Threshold { normal: 16 << 10, small: 310 };
 
 /// Purges with range deletes, where possible, the jobs whose only runs are in `runs`. Returns the other runs,
 /// sorted. `with_lines` holds those of their jobs that still have lines in the job log, if that is known.
@@ -79,7 +81,7 @@ type Task = (NodeGroup, TaskId, JobId);
 impl AdjacentJobs {
     /// Ends the current sequence. No other job may exist between its last job and `end`.
     fn end_range_at(&mut self, change: &mut Change<'_>, end: JobId) -> Result<(), BaseError> {
-        if self.jobs.len() < RANGE_DELETE_ROWS_MIN {
+        if self.jobs.len() < RANGE_DELETE_ROWS_MIN.get() {
             self.others.extend(self.jobs.drain(..).map(|(run, _)| run));
             return Ok(());
         }
@@ -102,7 +104,7 @@ pub(super) fn delete_job_range(change: &mut Change<'_>, from: JobId, to: JobId) 
 /// RocksDB assumes that a single tombstone frees an average row, so it would compact large rows away only after gigabytes had
 /// accumulated. It measures what a range frees.
 pub(super) fn cover_large_rows(change: &mut Change<'_>, runs: &[RunId], bytes: u64) -> Result<(), BaseError> {
-    if bytes < LARGE_RUN_BYTES_MIN * runs.len() as u64 {
+    if bytes < (LARGE_RUN_BYTES_MIN.get() * runs.len()) as u64 {
         return Ok(());
     }
     for run in runs {
@@ -215,11 +217,11 @@ pub(super) fn delete_adjacent<T>(
     end: Option<&Key>,
 ) -> Result<(), BaseError> {
     match (rows, end) {
-        ([first, ..], Some(end)) if rows.len() >= RANGE_DELETE_ROWS_MIN => {
+        ([first, ..], Some(end)) if rows.len() >= RANGE_DELETE_ROWS_MIN.get() => {
             change.delete_range(key(first), end.clone());
             Ok(())
         }
-        ([first, .., last], None) if rows.len() >= RANGE_DELETE_ROWS_MIN => {
+        ([first, .., last], None) if rows.len() >= RANGE_DELETE_ROWS_MIN.get() => {
             change.delete_range(key(first), key(last));
             change.delete(key(last))
         }

@@ -4,17 +4,19 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
+use raftsman_domain::{JobId, Position, RunId};
+
 use super::range_deletes::delete_adjacent;
-use crate::domain::{JobId, Position, RunId};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::EXPIRE_LINES_MAX;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::job_log::line_bytes;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::key::Key;
+use crate::schema::limits::EXPIRE_LINES_MAX;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::job_log::line_bytes;
+use crate::tables::transaction::Change;
+use crate::threshold::Threshold;
 
 /// After this many lines of other runs in a row, a new scan is cheaper than reading on.
-const SKIPPED_LINES_MAX: usize = if cfg!(test) { 2 } else { 64 };
+const SKIPPED_LINES_MAX: Threshold = Threshold { normal: 64, small: 2 };
 
 /// Purges the lines of the sorted `runs`. The command must not have changed the job log yet.
 ///
@@ -60,7 +62,7 @@ impl Sweep {
             if wanted.first() != Some(&run) {
                 self.delete_lines(change)?;
                 skipped += 1;
-                if skipped > SKIPPED_LINES_MAX {
+                if skipped > SKIPPED_LINES_MAX.get() {
                     return Ok(wanted);
                 }
                 continue;
@@ -68,7 +70,7 @@ impl Sweep {
             // The lines that one command wrote have consecutive positions, and share a retention record. They go together.
             let previous = (run, Position::from_u64(position.as_u64().wrapping_sub(1)));
             if self.lines.last() != Some(&previous) {
-                self.is_full = self.purged >= EXPIRE_LINES_MAX;
+                self.is_full = self.purged >= EXPIRE_LINES_MAX.get();
                 if self.is_full {
                     return Ok(wanted);
                 }

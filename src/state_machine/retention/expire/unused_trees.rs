@@ -2,13 +2,13 @@
 
 use std::ops::Bound;
 
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::WORKFLOWS;
-use crate::state_machine::schema::limits::EXPIRE_MAX;
-use crate::state_machine::schema::workflow::TreeId;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::transaction::Change;
+use crate::schema::effect::Effect;
+use crate::schema::key::Key;
+use crate::schema::level::WORKFLOWS;
+use crate::schema::limits::EXPIRE_MAX;
+use crate::schema::workflow::TreeId;
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
 
 /// A tree with at least this many rows takes one range delete. Smaller trees are common, and a range tombstone for each
 /// of them would slow down reads.

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId};
-use crate::state_machine::lifecycle::active;
-use crate::state_machine::schema::codec::{self, CodecError};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::tables::base_store::{BaseError, BaseStore};
-use crate::state_machine::tables::state::{invalid_key, read_key, unreadable};
+use raftsman_domain::{JobId, NodeGroup, Position, RunId, TaskId};
+
+use crate::lifecycle::active;
+use crate::schema::codec::{self, CodecError};
+use crate::schema::key::Key;
+use crate::tables::base_store::{BaseError, BaseStore};
+use crate::tables::state::{invalid_key, read_key, unreadable};
+use crate::threshold::Threshold;
 
 /// The initial and minimum number of rows per read. A seek costs about as much as reading this many rows. It
 /// is small in tests so that they need several reads.
-const ROWS_MIN: usize = if cfg!(test) { 2 } else { 32 };
+const ROWS_MIN: Threshold = Threshold { normal: 32, small: 2 };
 /// While at least one row in this many is wanted, each read is this many times larger than the previous one.
 const DENSITY: usize = 8;
 /// The search is abandoned if more than this many jobs have lines in the job log.
@@ -117,9 +119,9 @@ impl<K: Ord + Clone, V> TableReader<'_, K, V> {
     /// sparse rows are read individually.
     fn read_around(&self, mut wanted: &[K]) -> Result<Vec<ConsecutiveRows<K, V>>, BaseError> {
         let mut found: Vec<ConsecutiveRows<K, V>> = Vec::new();
-        let (mut scan_len, mut point_reads) = (ROWS_MIN, 0);
+        let (mut scan_len, mut point_reads) = (ROWS_MIN.get(), 0);
         while let Some(first) = wanted.first() {
-            let limit = scan_len.min(wanted.len()).max(ROWS_MIN);
+            let limit = scan_len.min(wanted.len()).max(ROWS_MIN.get());
             let mut next = self.scan_from(first, limit)?;
             let passed =
                 next.end.as_ref().map_or(wanted.len(), |end| wanted.partition_point(|key| key < end));
@@ -135,7 +137,7 @@ impl<K: Ord + Clone, V> TableReader<'_, K, V> {
             (scan_len, point_reads) = if passed > 1 && passed * DENSITY >= limit {
                 (limit * DENSITY, 0)
             } else {
-                (ROWS_MIN, 2 * point_reads + 1)
+                (ROWS_MIN.get(), 2 * point_reads + 1)
             };
             let (apart, rest) = wanted[passed..].split_at((point_reads / 2).min(wanted.len() - passed));
             self.read_individually(apart, &mut found)?;

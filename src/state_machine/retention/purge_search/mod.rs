@@ -4,7 +4,7 @@
 //! The search has three steps: get the oldest runs from the tables, read their jobs and the adjacent rows
 //! from disk, and check the tables for changes made in the meantime. Only the second step is slow, and it
 //! holds no lock. Replicas need not agree on the search: it may miss jobs or differ between releases, but its
-//! result must be correct. [`find_purge`](crate::state_machine::find_purge) runs the steps.
+//! result must be correct. [`find_purge`](crate::find_purge) runs the steps.
 
 mod adjacent_rows;
 mod ranges;
@@ -12,12 +12,13 @@ mod ranges;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::domain::{JobId, NodeGroup, Position};
-use crate::state_machine::schema::command::Purge;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::{EXPIRE_MAX, PURGE_MAX};
-use crate::state_machine::tables::base_store::{BaseError, BaseStore};
-use crate::state_machine::tables::state::Tables;
+use raftsman_domain::{JobId, NodeGroup, Position};
+
+use crate::schema::command::Purge;
+use crate::schema::key::Key;
+use crate::schema::limits::{EXPIRE_MAX, PURGE_MAX};
+use crate::tables::base_store::{BaseError, BaseStore};
+use crate::tables::state::Tables;
 use adjacent_rows::AdjacentRows;
 
 /// The runs to purge.

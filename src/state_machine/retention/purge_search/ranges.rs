@@ -2,13 +2,14 @@
 //! into account. A row that was deleted in the meantime does not split a range, and a range in which a row
 //! was changed is left out.
 
+use raftsman_domain::{NodeGroup, TaskId};
+
 use super::adjacent_rows::{JobRows, TaskKeyRows};
-use crate::domain::{NodeGroup, TaskId};
-use crate::state_machine::schema::command::{JobIdRange, Purge, PurgedTaskKeys};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::RANGE_DELETE_ROWS_MIN;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::row_reader::Rows;
+use crate::schema::command::{JobIdRange, Purge, PurgedTaskKeys};
+use crate::schema::key::Key;
+use crate::schema::limits::RANGE_DELETE_ROWS_MIN;
+use crate::schema::row::Row;
+use crate::tables::row_reader::Rows;
 
 pub(super) fn job_ranges(rows: &Rows<'_>, on_disk: &[JobRows]) -> Vec<JobIdRange> {
     let mut ranges = Vec::new();
@@ -42,7 +43,7 @@ pub(super) fn task_key_ranges(
     for keys in on_disk {
         let mut free: Vec<&TaskId> = Vec::new();
         let mut end_at = |free: &mut Vec<_>, end: Option<&TaskId>| match (free.first().copied(), end) {
-            (Some(first), Some(end)) if free.len() >= RANGE_DELETE_ROWS_MIN => {
+            (Some(first), Some(end)) if free.len() >= RANGE_DELETE_ROWS_MIN.get() => {
                 ranges.push((TaskId::clone(first), end.clone()));
                 within.push(std::mem::take(free));
             }

@@ -3,18 +3,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftsman_domain::{Actor, RequestId, SecretParams};
 
 use super::extension_block::{frame_tag, put_extended};
 use super::frame::{Frame, Sink, put_frame, put_frame_v2};
 use super::{CodecError, decode_command, encode_command};
-use crate::domain::{Actor, RequestId, SecretParams};
-use crate::state_machine::schema::command::{
-    Audited, Command, Deduplicated, Fingerprint, Guarded, Plan, SetLimits, Update,
-};
-use crate::state_machine::schema::command_table::CommandKind as Kind;
-use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::job_set::ApplyJobs;
-use crate::state_machine::schema::limits::AddedLimits;
+use crate::schema::command::{Audited, Command, Deduplicated, Fingerprint, Guarded, Plan, SetLimits, Update};
+use crate::schema::command_table::CommandKind as Kind;
+use crate::schema::guard::Guard;
+use crate::schema::job_set::ApplyJobs;
+use crate::schema::limits::AddedLimits;
 
 /// The commands that have a second frame version.
 const V2_TAGS: &[u8] =

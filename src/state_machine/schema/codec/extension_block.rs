@@ -7,18 +7,18 @@
 use std::sync::Arc;
 
 use bytes::Buf;
+use raftsman_domain::JobSpec;
+use raftsman_domain::extension::{Extension, FieldReader, FieldWriter};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::CodecError;
 use super::frame::{Sink, decode_within, expect_end, length, need, put_value};
-use crate::domain::JobSpec;
-use crate::domain::extension::{Extension, FieldReader, FieldWriter};
-use crate::state_machine::schema::alarm::AlarmRow;
-use crate::state_machine::schema::command::{Plan, SetLimits, Submit, Update};
-use crate::state_machine::schema::finished_index::FinishedRow;
-use crate::state_machine::schema::job_set::ApplyJobs;
-use crate::state_machine::schema::row::{ActiveRun, GroupRow, HistoryRow, MetaRow, PeriodicRow};
+use crate::schema::alarm::AlarmRow;
+use crate::schema::command::{Plan, SetLimits, Submit, Update};
+use crate::schema::finished_index::FinishedRow;
+use crate::schema::job_set::ApplyJobs;
+use crate::schema::row::{ActiveRun, GroupRow, HistoryRow, MetaRow, PeriodicRow};
 
 /// No command, reply or row has this tag.
 pub(super) const BLOCK_TAG: u8 = u8::MAX;
@@ -242,12 +242,12 @@ mod tests {
     use std::hash::{DefaultHasher, Hash, Hasher};
 
     use bytes::BytesMut;
+    use raftsman_domain::extension::{Sparse, extension};
 
     use super::super::frame::{Frame, put_frame};
     use super::*;
-    use crate::domain::extension::{Sparse, extension};
-    use crate::state_machine::Command;
-    use crate::state_machine::schema::codec::{decode_command, encode_command};
+    use crate::Command;
+    use crate::schema::codec::{decode_command, encode_command};
 
     extension! {
         struct Older {

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use bincode::enc::write::Writer;
 use bincode::error::{DecodeError, EncodeError};
 use bytes::{Buf, Bytes, BytesMut};
+use raftsman_domain::{JobSpec, SecretParams};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::CodecError;
 use super::extension_block::{self, Extended};
-use crate::domain::{JobSpec, SecretParams};
-use crate::state_machine::schema::command::Submit;
-use crate::state_machine::schema::job_set::{ApplyJobs, JobDefinition};
-use crate::state_machine::schema::revision::RevisionRow;
-use crate::state_machine::schema::row::{JobRow, OldSpecRow};
+use crate::schema::command::Submit;
+use crate::schema::job_set::{ApplyJobs, JobDefinition};
+use crate::schema::revision::RevisionRow;
+use crate::schema::row::{JobRow, OldSpecRow};
 
 /// The format version of an entry and of its frames.
 pub(super) const VERSION: u8 = 1;

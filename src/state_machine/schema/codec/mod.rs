@@ -16,6 +16,7 @@ mod frame;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use raftsman_domain::{Actor, Item, JobId, NodeGroup, Timestamp, Workflow};
 use serde::{Deserialize, Serialize};
 
 use super::alarm::AlarmRow;
@@ -31,7 +32,6 @@ use super::row::{
     PeriodicRow, Row,
 };
 use super::workflow::{ChildRow, WorkflowRow};
-use crate::domain::{Actor, Item, JobId, NodeGroup, Timestamp, Workflow};
 use commands::{put_command, take_command};
 use extension_block::put_extended;
 use frame::{ByteCount, Frame, HEADER_BYTES, VERSION, expect_end, need, put_frame, put_frame_v2};

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{CalendarName, Timestamp, WorkCalendar};
 use serde::{Deserialize, Serialize};
-
-use crate::domain::{CalendarName, Timestamp, WorkCalendar};
 
 /// A calendar, keyed by name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -3,11 +3,10 @@
 //! Permits are never stored: the gate index counts them from the active runs, so they cannot leak. Rows hold only the
 //! limits and the history that active runs do not show.
 
-use serde::{Deserialize, Serialize};
-
-use crate::domain::{
+use raftsman_domain::{
     GateKey, GateLimits, GateName, KeyLimits, Millis, NodeGroup, Position, Rate, RunId, Timestamp,
 };
+use serde::{Deserialize, Serialize};
 
 /// The parts of one token in a [`TokenBucket`].
 const TOKEN: u64 = 1_000_000_000;

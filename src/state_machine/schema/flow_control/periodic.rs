@@ -4,12 +4,13 @@
 
 use std::fmt;
 
-use crate::domain::extension::Extension as _;
-use crate::domain::{Millis, ShiftProgress, Timestamp};
-use crate::state_machine::schema::calendar::CalendarRow;
-use crate::state_machine::schema::command::JobPlan;
-use crate::state_machine::schema::limits::{PLAN_AHEAD_MIN, PLAN_DELAYED_MAX};
-use crate::state_machine::schema::row::{PeriodicRow, Recurrence};
+use raftsman_domain::extension::Extension as _;
+use raftsman_domain::{Millis, ShiftProgress, Timestamp};
+
+use crate::schema::calendar::CalendarRow;
+use crate::schema::command::JobPlan;
+use crate::schema::limits::{PLAN_AHEAD_MIN, PLAN_DELAYED_MAX};
+use crate::schema::row::{PeriodicRow, Recurrence};
 
 impl PeriodicRow {
     /// When a `Tick` next has work for the job: its next occurrence, unless the plan is stalled, or the end of its wait

@@ -7,18 +7,18 @@ use std::slice;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftsman_domain::{JobId, NodeGroup, Position, RunId, Timestamp};
 
 use super::segment::{FinalStateKind, FinalStateSet, IndexKey, IndexSegment};
-use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
-use crate::state_machine::collections::id_set::IdSet;
-use crate::state_machine::schema::finished_index::FinishedBatch;
-use crate::state_machine::schema::finished_index::FinishedRow;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{Attempt, FinalState, HistoryRow, JobRow, Row};
-use crate::state_machine::tables::base_store::{BaseError, BaseStore};
-use crate::state_machine::tables::deleted_ranges::DeletedRanges;
-use crate::state_machine::tables::state::{decode, read_key};
-use crate::state_machine::tables::write_buffer::WriteBuffer;
+use crate::collections::id_set::IdSet;
+use crate::schema::finished_index::FinishedBatch;
+use crate::schema::finished_index::FinishedRow;
+use crate::schema::key::Key;
+use crate::schema::row::{Attempt, FinalState, HistoryRow, JobRow, Row};
+use crate::tables::base_store::{BaseError, BaseStore};
+use crate::tables::deleted_ranges::DeletedRanges;
+use crate::tables::state::{decode, read_key};
+use crate::tables::write_buffer::WriteBuffer;
 
 const FIRST: JobId = JobId(Position::MIN);
 const LAST: JobId = JobId(Position::MAX);

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use super::base_store::{BaseError, BaseStore};
 use super::write_buffer::WriteBuffer;
 
-pub(crate) use crate::state_machine::collections::id_set::IdSet;
+pub(crate) use crate::collections::id_set::IdSet;
 pub(crate) use builder::SegmentBuilder;
 pub(crate) use segment::{FinalStateKind, IndexKey, IndexSegment};
 

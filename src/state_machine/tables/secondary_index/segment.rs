@@ -9,14 +9,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use raftsman_domain::{Identity, NodeGroup, RunId, TaskId, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::domain::{Identity, NodeGroup, RunId, TaskId, Timestamp};
-use crate::state_machine::collections::id_set::IdSet;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::FinalState;
-use crate::state_machine::tables::base_store::{BaseError, BaseStore};
-use crate::state_machine::tables::state::read_key;
+use crate::collections::id_set::IdSet;
+use crate::schema::key::Key;
+use crate::schema::row::FinalState;
+use crate::tables::base_store::{BaseError, BaseStore};
+use crate::tables::state::read_key;
 
 /// Task ids are as numerous as jobs, so they are hashed into this many buckets.
 const TASK_BUCKETS: u64 = 1_024;

@@ -1,13 +1,14 @@
 //! Access to the index of finished runs within a transaction. It keeps each node group's total size up to date.
 
+use raftsman_domain::{NodeGroup, RunId, Timestamp};
+
 use super::Change;
-use crate::domain::{NodeGroup, RunId, Timestamp};
-use crate::state_machine::schema::finished_index::FinishedBatch;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::HISTORY_BYTES;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::write_set::Write;
+use crate::schema::finished_index::FinishedBatch;
+use crate::schema::key::Key;
+use crate::schema::level::HISTORY_BYTES;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::write_set::Write;
 
 impl Change<'_> {
     /// Adds a run of this size that has just finished.

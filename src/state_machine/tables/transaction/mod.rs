@@ -11,6 +11,11 @@ use std::convert::Infallible;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{
+    AlarmRule, AlarmSubject, AlarmTarget, CalendarName, ClientId, GateKey, GateName, Identity, JobId,
+    JobSpec, NodeGroup, Position, RequestId, RunId, SessionId, TaskId, Timestamp, TokenId,
+};
+
 use super::base_store::BaseError;
 use super::job_log;
 use super::read_cache::ReadCache;
@@ -18,32 +23,27 @@ use super::row_reader::Rows;
 use super::state::Tables;
 use super::typed_rows::{named_target, wrong_table};
 use super::write_set::{Write, WriteSet};
-use crate::domain::{
-    AlarmRule, AlarmSubject, AlarmTarget, CalendarName, ClientId, GateKey, GateName, Identity, JobId,
-    JobSpec, Millis, NodeGroup, Position, RequestId, RunId, SessionId, TaskId, Timestamp, TokenId,
-};
-use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::index::active::Indexes;
-use crate::state_machine::index::retained_runs::RetainedRuns;
-use crate::state_machine::schema::alarm::{AlarmRow, SilenceRow};
-use crate::state_machine::schema::audit::{AuditRange, AuditRow};
-use crate::state_machine::schema::calendar::CalendarRow;
-use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::extension::MetaExtension;
-use crate::state_machine::schema::gate::{GateKeyRow, GateRow};
-use crate::state_machine::schema::job_set::SetMemberRow;
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::limits::{JOB_LINES_MAX, Limits};
-use crate::state_machine::schema::revision::RevisionRow;
-use crate::state_machine::schema::row::{
+use crate::index::active::Indexes;
+use crate::index::retained_runs::RetainedRuns;
+use crate::schema::alarm::{AlarmRow, SilenceRow};
+use crate::schema::audit::{AuditRange, AuditRow};
+use crate::schema::calendar::CalendarRow;
+use crate::schema::effect::Effect;
+use crate::schema::extension::MetaExtension;
+use crate::schema::gate::{GateKeyRow, GateRow};
+use crate::schema::job_set::SetMemberRow;
+use crate::schema::key::Key;
+use crate::schema::limits::{JOB_LINES_MAX, Limits};
+use crate::schema::revision::RevisionRow;
+use crate::schema::row::{
     ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobLogKind, JobLogRow,
     JobRow, LoggedOperation, MetaRow, OldSpecRow, PeriodicRow, RequestRow, Requester, Row, SessionReplyRow,
     TrackerRow,
 };
-use crate::state_machine::schema::run_summary::RunSummaryRow;
-use crate::state_machine::schema::stats::GroupStats;
-use crate::state_machine::schema::target::TargetRow;
-use crate::state_machine::schema::token::TokenRow;
+use crate::schema::run_summary::RunSummaryRow;
+use crate::schema::stats::GroupStats;
+use crate::schema::target::TargetRow;
+use crate::schema::token::TokenRow;
 
 /// Generates the ids of one log entry from its index plus the id base, and an ordinal that counts the ids
 /// within the entry.
@@ -55,7 +55,6 @@ pub(crate) struct IdGenerator {
 
 impl IdGenerator {
     pub(crate) fn of_entry(id_base: u64, index: u64) -> IdGenerator {
-        let index = if planted::is(Bug::IdsRestart) { index % 500 } else { index };
         IdGenerator { index: id_base + index, next_ordinal: 0 }
     }
 
@@ -110,9 +109,6 @@ impl<'a> Change<'a> {
 
     /// Cluster time: the greatest `at` of all entries so far, this one included.
     pub(crate) fn now(&self) -> Timestamp {
-        if planted::is(Bug::ApplySeesLocalState) {
-            return self.tables.meta().now + Millis::new(self.tables.sealed_buffers() as u64);
-        }
         self.tables.meta().now
     }
 

@@ -3,14 +3,15 @@
 
 use std::ops::Bound;
 
+use raftsman_domain::{JobId, NodeGroup, TaskId};
+
 use super::Change;
-use crate::domain::{JobId, NodeGroup, TaskId};
-use crate::state_machine::schema::codec::{self, CodecError};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{JobHead, Row};
-use crate::state_machine::tables::base_store::{BaseError, successor_key};
-use crate::state_machine::tables::scan::ScannedRow;
-use crate::state_machine::tables::state::{invalid_key, read_key, unreadable};
+use crate::schema::codec::{self, CodecError};
+use crate::schema::key::Key;
+use crate::schema::row::{JobHead, Row};
+use crate::tables::base_store::{BaseError, successor_key};
+use crate::tables::scan::ScannedRow;
+use crate::tables::state::{invalid_key, read_key, unreadable};
 
 impl Change<'_> {
     /// Returns the first `limit` jobs in the id range `from..to`, with the fields that decide whether they

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::workflow::limits::TREE_BYTES_MAX;
+use raftsman_domain::{Item, JobId, Position, RunId, Workflow};
+
 use super::Change;
-use crate::domain::workflow::limits::TREE_BYTES_MAX;
-use crate::domain::{Item, JobId, Position, RunId, Workflow};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::workflow::{ChildRow, TreeId, TreePart, WorkflowId, WorkflowRow};
-use crate::state_machine::tables::base_store::BaseError;
-use crate::state_machine::tables::typed_rows::wrong_table;
+use crate::schema::key::Key;
+use crate::schema::row::Row;
+use crate::schema::workflow::{ChildRow, TreeId, TreePart, WorkflowId, WorkflowRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::typed_rows::wrong_table;
 
 impl Change<'_> {
     /// Reads a row that other rows refer to. Its absence means that the tables are corrupt.

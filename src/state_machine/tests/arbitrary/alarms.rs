@@ -3,16 +3,14 @@
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
+use raftsman_domain::{AlarmId, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget};
 
 use super::{identity, name, position, text, timestamp};
-use crate::domain::{AlarmId, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget};
-use crate::state_machine::schema::alarm::{
-    AlarmReading, AlarmRow, AlarmTransition, LastNotification, SilenceRow,
-};
-use crate::state_machine::schema::command::{
+use crate::schema::alarm::{AlarmReading, AlarmRow, AlarmTransition, LastNotification, SilenceRow};
+use crate::schema::command::{
     AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, Command, SetAlarms, SilenceAlarm,
 };
-use crate::state_machine::schema::row::Row;
+use crate::schema::row::Row;
 
 pub(super) fn alarm_rule() -> BoxedStrategy<AlarmRule> {
     // Only the rules of the first release, because the generated values appear in the golden bytes.

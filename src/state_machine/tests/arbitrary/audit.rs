@@ -3,12 +3,12 @@
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
+use raftsman_domain::{Actor, Principal, Role, TokenId};
 
 use super::alarms::{alarm_rule, subject};
 use super::tokens::new_token;
 use super::{group, identity, job, run, task, text, timestamp};
-use crate::domain::{Actor, Principal, Role, TokenId};
-use crate::state_machine::schema::audit::{
+use crate::schema::audit::{
     AuditEvent, AuditRow, AuditedJob, AuditedLimitChange, GroupAuditEvent, JobAuditEvent, Note, NoteKind,
     TaskTrackerAuditEvent, TokenAuditEvent,
 };

@@ -3,6 +3,7 @@
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
+use raftsman_domain::BizLogLine;
 
 use super::alarms::alarm_command;
 use super::audit::{actor, note};
@@ -13,8 +14,7 @@ use super::{
     client, execution, fingerprint, group, identity, job, kind, level, limits, offline_reason, outcome,
     reclaim_reason, request_id, run, session, task, text, timestamp,
 };
-use crate::domain::BizLogLine;
-use crate::state_machine::schema::command::{
+use crate::schema::command::{
     AckFeedback, Audited, BizLog, Cancel, ClientOpen, Command, Complete, Completion, Deduplicated,
     DeleteGroup, Dispatch, DispatchOnly, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed,
     FeedbackFailure, FeedbackRetry, FeedbackSelector, JobIdRange, JobOperation, JobPlan, JobRef, LogEntry,
@@ -136,7 +136,7 @@ fn flow_control_command() -> BoxedStrategy<Command> {
     .boxed()
 }
 
-pub(in crate::state_machine::tests) fn command() -> BoxedStrategy<Command> {
+pub(in crate::tests) fn command() -> BoxedStrategy<Command> {
     let retry_of =
         prop_oneof![run().prop_map(RetryTarget::Run), job_ref().prop_map(RetryTarget::LastDead)].boxed();
     let completion = (execution(), run(), outcome(), any::<bool>())
@@ -257,6 +257,6 @@ fn feedback_command() -> BoxedStrategy<Command> {
     .boxed()
 }
 
-pub(in crate::state_machine::tests) fn entry() -> BoxedStrategy<LogEntry> {
+pub(in crate::tests) fn entry() -> BoxedStrategy<LogEntry> {
     (timestamp(), vec(command(), 0..5)).prop_map(|(at, commands)| LogEntry { at, commands }).boxed()
 }

@@ -6,27 +6,27 @@ use std::sync::Arc;
 use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::*;
+use raftsman_domain::{AlarmRule, ContentType, JobSet, JobSpec, NotifyPolicy, Owner, RunOverrides, Tag};
 
 use super::{
     active_run, actor, alarm_row, audit_row, duration, final_state, fingerprint, group, history_row, job,
     kind, name, on_job, patch, payload, reading, request, request_id, run, spec, subject, target, task, text,
     timestamp, update,
 };
-use crate::domain::{AlarmRule, ContentType, JobSet, JobSpec, NotifyPolicy, Owner, RunOverrides, Tag};
-use crate::state_machine::schema::audit::{AuditEvent, AuditRow};
-use crate::state_machine::schema::command::{
+use crate::schema::audit::{AuditEvent, AuditRow};
+use crate::schema::command::{
     AlarmChange, AlarmState, Audited, Command, Deduplicated, Guarded, Submit, TriggerWith, Update,
 };
-use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
-use crate::state_machine::schema::job_set::{
+use crate::schema::guard::Guard;
+use crate::schema::job_alarm::{AlarmJob, SetJobAlarms};
+use crate::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs, SetMemberRow,
 };
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::revision::RevisionRow;
-use crate::state_machine::schema::row::{OldSpecRow, Row, SessionReplyRow, StoredReply};
-use crate::state_machine::schema::run_summary::{RecentRun, RunSummaryRow};
-use crate::state_machine::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::revision::RevisionRow;
+use crate::schema::row::{OldSpecRow, Row, SessionReplyRow, StoredReply};
+use crate::schema::run_summary::{RecentRun, RunSummaryRow};
+use crate::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
 
 fn set() -> BoxedStrategy<JobSet> {
     name(|text| JobSet::new(text).unwrap())
@@ -129,7 +129,7 @@ fn job_command() -> BoxedStrategy<Command> {
     .boxed()
 }
 
-pub(in crate::state_machine::tests) fn command() -> BoxedStrategy<Command> {
+pub(in crate::tests) fn command() -> BoxedStrategy<Command> {
     let submit = (request(), vec(described_spec(), 0..3))
         .prop_map(|(request, jobs)| Command::Submit(Submit { request, jobs, rejected: Vec::new() }));
     let set_target = (target(), option::of(target_row()))
@@ -177,7 +177,7 @@ fn applied_jobs() -> BoxedStrategy<Vec<AppliedJob>> {
     vec(applied, 0..3).boxed()
 }
 
-pub(in crate::state_machine::tests) fn reply() -> BoxedStrategy<Reply> {
+pub(in crate::tests) fn reply() -> BoxedStrategy<Reply> {
     prop_oneof![
         3 => applied_jobs().prop_map(Reply::Applied),
         1 => vec(any::<bool>(), 0..4).prop_map(Reply::Pruned),
@@ -244,7 +244,7 @@ fn extended_row() -> BoxedStrategy<Row> {
     prop_oneof![active, history, alarm, audit, reply, old_spec].boxed()
 }
 
-pub(in crate::state_machine::tests) fn row() -> BoxedStrategy<Row> {
+pub(in crate::tests) fn row() -> BoxedStrategy<Row> {
     let member = (option::of(set()), job(), any::<(u32, Option<u64>)>())
         .prop_map(|(set, job, (revision, definition))| SetMemberRow { set, job, revision, definition });
     let revision = (timestamp(), text(), text(), option::of(set()), vec(text(), 0..2), described_spec())

@@ -4,10 +4,10 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::{client, execution, final_state, group, identity, job, run, session, text};
-use crate::state_machine::schema::reply::{
+use crate::schema::reply::{
     CancelReply, CompleteReply, OperationReply, Rejection, Reply, SubmitReply, UpdateReply,
 };
-use crate::state_machine::schema::row::StoredReply;
+use crate::schema::row::StoredReply;
 
 fn submit_result() -> BoxedStrategy<SubmitReply> {
     prop_oneof![
@@ -93,7 +93,7 @@ fn rejection() -> BoxedStrategy<Rejection> {
 }
 
 /// Generates every reply except `Dispatched`, which is never encoded.
-pub(in crate::state_machine::tests) fn reply() -> BoxedStrategy<Reply> {
+pub(in crate::tests) fn reply() -> BoxedStrategy<Reply> {
     prop_oneof![
         Just(Reply::Done),
         client().prop_map(Reply::ClientOpened),

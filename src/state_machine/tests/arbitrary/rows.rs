@@ -16,14 +16,14 @@ use super::{
     action, client, duration, execution, final_state, fingerprint, group, identity, job, kind, level, limits,
     offline_reason, payload, position, reclaim_reason, run, session, skip_reason, task, text, timestamp,
 };
-use crate::state_machine::schema::audit::AuditRange;
-use crate::state_machine::schema::row::{
+use crate::schema::audit::AuditRange;
+use crate::schema::row::{
     ActiveRun, ActiveState, Attempt, AttemptEnd, ClientRow, Drained, FeedbackGroupRow, FeedbackRow,
     FeedbackState, GroupRow, HistoryRow, Hold, JobLogKind, JobLogRow, JobRow, LogAgeRow, LoggedOperation,
     MetaRow, NodeEvent, NodeEventRow, NodeType, OldSpecRow, PeriodicRow, Recurrence, RequestRow, Requester,
     Row, SessionReplyRow, StopReason, TrackerRow, TrackerState,
 };
-use crate::state_machine::schema::token::TokenRow;
+use crate::schema::token::TokenRow;
 
 fn attempt() -> BoxedStrategy<Attempt> {
     let end = prop_oneof![
@@ -44,7 +44,7 @@ fn attempt() -> BoxedStrategy<Attempt> {
         .boxed()
 }
 
-pub(in crate::state_machine::tests) fn active_run() -> BoxedStrategy<ActiveRun> {
+pub(in crate::tests) fn active_run() -> BoxedStrategy<ActiveRun> {
     let state = prop_oneof![
         timestamp().prop_map(|until| ActiveState::Waiting { until }),
         timestamp().prop_map(|since| ActiveState::Ready { since }),
@@ -330,7 +330,7 @@ fn node_event() -> BoxedStrategy<NodeEventRow> {
         .boxed()
 }
 
-pub(in crate::state_machine::tests) fn row() -> BoxedStrategy<Row> {
+pub(in crate::tests) fn row() -> BoxedStrategy<Row> {
     let marks = (option::of(timestamp()), option::of((group(), timestamp())));
     let job_row = (any::<([u32; 2], u64)>(), [timestamp(), timestamp(), timestamp()], marks, spec())
         .prop_map(

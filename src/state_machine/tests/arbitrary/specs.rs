@@ -5,12 +5,12 @@ use std::sync::Arc;
 use proptest::collection::btree_map;
 use proptest::option;
 use proptest::prelude::*;
-
-use super::{duration, group, kind, payload, task, text, timestamp};
-use crate::domain::{
+use raftsman_domain::{
     Backoff, ContentType, CronSchedule, DstRule, JobPatch, JobSpec, MisfirePolicy, OnConflict,
     RepeatSchedule, RetryPolicy, Schedule, SchedulePatch, SecretParams, TraceContext,
 };
+
+use super::{duration, group, kind, payload, task, text, timestamp};
 
 fn schedule() -> BoxedStrategy<Schedule> {
     let dst = prop::sample::select(vec![

@@ -2,14 +2,12 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use raftsman_domain::Millis;
 
 use super::rows::group_row;
 use super::{duration, group, identity, timestamp};
-use crate::domain::Millis;
-use crate::state_machine::schema::command::{GroupSample, JobTrackerSample, Stats, TrackerSample};
-use crate::state_machine::schema::stats::{
-    GroupStats, Histogram, JobTrackerStats, ProcessStats, TrackerStats,
-};
+use crate::schema::command::{GroupSample, JobTrackerSample, Stats, TrackerSample};
+use crate::schema::stats::{GroupStats, Histogram, JobTrackerStats, ProcessStats, TrackerStats};
 
 fn histogram() -> BoxedStrategy<Histogram> {
     let durations = |durations: Vec<Millis>| {

@@ -2,11 +2,11 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use raftsman_domain::{Role, Scope, TokenId};
 
 use super::{group, identity, kind, text, timestamp};
-use crate::domain::{Role, Scope, TokenId};
-use crate::state_machine::schema::command::Command;
-use crate::state_machine::schema::token::{NewToken, SetToken};
+use crate::schema::command::Command;
+use crate::schema::token::{NewToken, SetToken};
 
 pub(super) fn new_token() -> BoxedStrategy<NewToken> {
     let scope = (vec(group(), 0..3), vec(kind(), 0..3)).prop_map(|(groups, kinds)| Scope { groups, kinds });

@@ -6,23 +6,23 @@ use std::sync::Arc;
 use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::*;
+use raftsman_domain::{
+    Children, FanOut, Item, JobPatch, JobSpec, Labels, OnFailure, Parent, Route, SpawnTarget, Step, When,
+    Workflow,
+};
 
 use super::{
     active_run, actor, duration, execution, final_state, history_row, job, meta, online, payload, position,
     request, retry, run, spec, timestamp, update,
 };
-use crate::domain::{
-    Children, FanOut, Item, JobPatch, JobSpec, Labels, OnFailure, Parent, Route, SpawnTarget, Step, When,
-    Workflow,
-};
-use crate::state_machine::schema::audit::{AuditEvent, AuditRow, AuditedJob};
-use crate::state_machine::schema::command::{
+use crate::schema::audit::{AuditEvent, AuditRow, AuditedJob};
+use crate::schema::command::{
     Audited, Command, Guarded, Retry, RetryTarget, Submit, TrackerOnlineWith, Update,
 };
-use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::reply::{Rejection, Reply};
-use crate::state_machine::schema::row::{ActiveState, OldSpecRow, Row};
-use crate::state_machine::schema::workflow::{
+use crate::schema::guard::Guard;
+use crate::schema::reply::{Rejection, Reply};
+use crate::schema::row::{ActiveState, OldSpecRow, Row};
+use crate::schema::workflow::{
     ChildEnd, ChildLink, ChildRow, Emit, Halt, ItemBatch, ParentState, Resumption, RetrySteps, StagedOutput,
     StepChoices, StepRow, StepState, TreeId, WorkflowId, WorkflowRow,
 };
@@ -153,7 +153,7 @@ fn workflow_update() -> BoxedStrategy<Update> {
         .boxed()
 }
 
-pub(in crate::state_machine::tests) fn command() -> BoxedStrategy<Command> {
+pub(in crate::tests) fn command() -> BoxedStrategy<Command> {
     let submit = (request(), workflow_spec()).prop_map(|(request, job)| {
         Command::Submit(Submit { request, jobs: vec![job], rejected: Vec::new() })
     });
@@ -175,7 +175,7 @@ pub(in crate::state_machine::tests) fn command() -> BoxedStrategy<Command> {
         .boxed()
 }
 
-pub(in crate::state_machine::tests) fn reply() -> BoxedStrategy<Reply> {
+pub(in crate::tests) fn reply() -> BoxedStrategy<Reply> {
     prop_oneof![
         any::<u32>().prop_map(Reply::Emitted),
         word().prop_map(|problem| Reply::Rejected(Rejection::Workflow(problem))),
@@ -304,7 +304,7 @@ fn extended_row() -> BoxedStrategy<Row> {
     prop_oneof![active_row(), history, meta_row, audit, old_spec].boxed()
 }
 
-pub(in crate::state_machine::tests) fn row() -> BoxedStrategy<Row> {
+pub(in crate::tests) fn row() -> BoxedStrategy<Row> {
     prop_oneof![
         1 => labels().prop_map(|labels| Row::TrackerLabels(Arc::new(labels))),
         1 => workflow_id().prop_map(Row::TreeOwner),

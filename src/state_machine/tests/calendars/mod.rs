@@ -3,18 +3,19 @@
 
 use std::sync::Arc;
 
-use super::workflows::{Fixture, cancel, operation, plain_job};
-use crate::domain::work_calendar::limits::CALENDARS_MAX;
-use crate::domain::{
+use raftsman_domain::work_calendar::limits::CALENDARS_MAX;
+use raftsman_domain::{
     Action, CronSchedule, DstRule, JobId, JobPatch, JobSpec, JobType, Millis, OnConflict, RepeatSchedule,
     RunId, Schedule, Timestamp, WorkCalendar,
 };
-use crate::state_machine::schema::calendar::SetCalendar;
-use crate::state_machine::schema::command::{JobPlan, JobRef, Plan, RaiseLevel, RequestKey, Submit, Update};
-use crate::state_machine::schema::extension::PlanExtension;
-use crate::state_machine::schema::level::GATES;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::{Command, Reply};
+
+use super::workflows::{Fixture, cancel, operation, plain_job};
+use crate::schema::calendar::SetCalendar;
+use crate::schema::command::{JobPlan, JobRef, Plan, RaiseLevel, RequestKey, Submit, Update};
+use crate::schema::extension::PlanExtension;
+use crate::schema::level::GATES;
+use crate::schema::reply::Rejection;
+use crate::{Command, Reply};
 
 fn at(secs: u64) -> Timestamp {
     Timestamp::from_millis(secs * 1000)

@@ -10,20 +10,20 @@ use expect_test::expect_file;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-
-use crate::domain::{
+use raftsman_domain::{
     AlarmRule, AlarmSubject, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId, TaskId,
     Timestamp,
 };
-use crate::state_machine::schema::codec;
-use crate::state_machine::schema::codec::{
+
+use crate::schema::codec;
+use crate::schema::codec::{
     CodecError, decode_active_head, decode_command, decode_entry, decode_job_head, decode_reply, decode_row,
     decode_task_holder, encode_command, encode_entry, encode_reply, encode_row,
 };
-use crate::state_machine::schema::command::Return;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tests::arbitrary;
-use crate::state_machine::{Command, Key, Reply};
+use crate::schema::command::Return;
+use crate::schema::row::Row;
+use crate::tests::arbitrary;
+use crate::{Command, Key, Reply};
 
 /// The number of values from which samples are chosen. It is large enough to include every nested variant.
 const CANDIDATES: usize = 4000;
@@ -314,7 +314,7 @@ fn huge_length_prefix_is_rejected_before_allocation() {
 
 #[test]
 fn densely_encoded_command_round_trips() {
-    let executions = vec![crate::domain::ExecutionId::default(); 2_500_000];
+    let executions = vec![raftsman_domain::ExecutionId::default(); 2_500_000];
     let command = Command::Return(Return { executions, started: false });
     assert!(decode_command(encode_command(&command)) == Ok(command));
 }

@@ -4,22 +4,22 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use expect_test::expect_file;
-
-use super::codec::key_line;
-use crate::domain::{
+use raftsman_domain::{
     CalendarDay, Day, Debounce, GateHold, GateLimits, JobGate, JobPatch, JobSpec, KeyLimits, Millis,
     Position, Rate, RunId, ShiftProgress, Step, Timestamp, WorkCalendar, Workflow,
 };
-use crate::state_machine::lifecycle::start;
-use crate::state_machine::schema::calendar::{CalendarRow, SetCalendar};
-use crate::state_machine::schema::codec::{decode_command, decode_row, encode_command, encode_row};
-use crate::state_machine::schema::command::{JobPlan, JobRef, Plan, RequestKey, Submit, Update};
-use crate::state_machine::schema::extension::{PeriodicExtension, PlanExtension};
-use crate::state_machine::schema::gate::{ChangeGate, GateChange, GateKeyRow, GateRow, TokenBucket};
-use crate::state_machine::schema::level::GATES;
-use crate::state_machine::schema::row::{ActiveState, PeriodicRow, Recurrence, Row};
-use crate::state_machine::schema::workflow::Emit;
-use crate::state_machine::{Command, Key};
+
+use super::codec::key_line;
+use crate::lifecycle::start;
+use crate::schema::calendar::{CalendarRow, SetCalendar};
+use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::command::{JobPlan, JobRef, Plan, RequestKey, Submit, Update};
+use crate::schema::extension::{PeriodicExtension, PlanExtension};
+use crate::schema::gate::{ChangeGate, GateChange, GateKeyRow, GateRow, TokenBucket};
+use crate::schema::level::GATES;
+use crate::schema::row::{ActiveState, PeriodicRow, Recurrence, Row};
+use crate::schema::workflow::Emit;
+use crate::{Command, Key};
 
 const RATE: Rate = Rate { count: 7, period: Millis::new(1000), burst: Some(2) };
 const KEY_LIMITS: KeyLimits = KeyLimits { concurrency: Some(0), rate: Some(RATE), weight: Some(3) };

@@ -5,13 +5,11 @@ use std::sync::Arc;
 
 use expect_test::expect_file;
 
-use crate::state_machine::schema::codec::{
-    decode_command, decode_row, encode_command, encode_reply, encode_row,
-};
-use crate::state_machine::schema::level::EXTENSIONS;
-use crate::state_machine::tests::scenario_runner;
-use crate::state_machine::tests::scenarios::SCRIPTS;
-use crate::state_machine::{EmptyBaseStore, Key, StateMachine};
+use crate::schema::codec::{decode_command, decode_row, encode_command, encode_reply, encode_row};
+use crate::schema::level::EXTENSIONS;
+use crate::tests::scenario_runner;
+use crate::tests::scenarios::SCRIPTS;
+use crate::{EmptyBaseStore, Key, StateMachine};
 
 const SCENARIOS: [&str; 4] = ["dead_queue", "dead_run_retention", "queued_retries", "unchanged_replace"];
 /// Each entry is a fragment of `Debug` output that identifies a field or variant that must have a sample.

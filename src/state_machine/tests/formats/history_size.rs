@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use expect_test::expect;
 
-use crate::state_machine::schema::codec::{decode_row, encode_row};
-use crate::state_machine::schema::extension::GroupExtension;
-use crate::state_machine::schema::limits::Limits;
-use crate::state_machine::schema::row::{GroupRow, MetaRow, Row};
-use crate::state_machine::tests::scenario_runner;
-use crate::state_machine::{EmptyBaseStore, StateMachine};
+use crate::schema::codec::{decode_row, encode_row};
+use crate::schema::extension::GroupExtension;
+use crate::schema::limits::Limits;
+use crate::schema::row::{GroupRow, MetaRow, Row};
+use crate::tests::scenario_runner;
+use crate::{EmptyBaseStore, StateMachine};
 
 #[test]
 fn rows_have_their_released_bytes() {

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use expect_test::expect_file;
 use proptest::prelude::*;
+use raftsman_domain::{AlarmRule, JobId, JobSpec, Position};
 
 use super::codec::{corrupt, key_line, samples};
-use crate::domain::{AlarmRule, JobId, JobSpec, Position};
-use crate::state_machine::schema::codec::{
+use crate::schema::codec::{
     decode_command, decode_reply, decode_row, encode_command, encode_reply, encode_row, encoded_len,
 };
-use crate::state_machine::schema::command::{RequestKey, SilenceAlarm, Submit};
-use crate::state_machine::schema::level::{FIRST, JOB_SETS};
-use crate::state_machine::tests::arbitrary::job_sets::{command, reply, row};
-use crate::state_machine::{Command, Key};
+use crate::schema::command::{RequestKey, SilenceAlarm, Submit};
+use crate::schema::level::{FIRST, JOB_SETS};
+use crate::tests::arbitrary::job_sets::{command, reply, row};
+use crate::{Command, Key};
 
 const GOLDEN_FILE: &str = include_str!("../../testdata/golden_job_sets.txt");
 

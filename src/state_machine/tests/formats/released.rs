@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::state_machine::schema::codec;
-use crate::state_machine::{EmptyBaseStore, LogEntry, StateMachine};
+use crate::schema::codec;
+use crate::{EmptyBaseStore, LogEntry, StateMachine};
 
 const RELEASED: &[(&str, &[u8])] = &[("format 1", include_bytes!("../../testdata/released_1.log"))];
 

@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use expect_test::expect_file;
 use proptest::prelude::*;
+use raftsman_domain::workflow::limits::{BACKFILL_TIMES_MAX, DEFINITION_BYTES_MAX};
+use raftsman_domain::{Children, FanOut, JobId, JobSpec, Position, RunId, Step, Timestamp, Workflow};
 
 use super::codec::{corrupt, key_line, samples};
-use crate::domain::workflow::limits::{BACKFILL_TIMES_MAX, DEFINITION_BYTES_MAX};
-use crate::domain::{Children, FanOut, JobId, JobSpec, Position, RunId, Step, Timestamp, Workflow};
-use crate::state_machine::schema::codec::{
+use crate::schema::codec::{
     decode_command, decode_reply, decode_row, encode_command, encode_reply, encode_row, encoded_len,
 };
-use crate::state_machine::schema::command::{RequestKey, Submit};
-use crate::state_machine::schema::level::WORKFLOWS;
-use crate::state_machine::schema::workflow::{TreeId, TreePart};
-use crate::state_machine::tests::arbitrary::workflows::{command, reply, row};
-use crate::state_machine::{Command, Key};
+use crate::schema::command::{RequestKey, Submit};
+use crate::schema::level::WORKFLOWS;
+use crate::schema::workflow::{TreeId, TreePart};
+use crate::tests::arbitrary::workflows::{command, reply, row};
+use crate::{Command, Key};
 
 const GOLDEN_FILE: &str = include_str!("../../testdata/golden_workflows.txt");
 

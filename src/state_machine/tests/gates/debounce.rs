@@ -1,8 +1,9 @@
 //! Debounced submits.
 
-use crate::domain::{Action, Debounce, GateLimits, JobSpec, Millis, OnConflict};
-use crate::state_machine::schema::reply::Push;
-use crate::state_machine::tests::workflows::{Fixture, plain_job};
+use raftsman_domain::{Action, Debounce, GateLimits, JobSpec, Millis, OnConflict};
+
+use crate::schema::reply::Push;
+use crate::tests::workflows::{Fixture, plain_job};
 
 fn event(number: u32) -> JobSpec {
     let mut spec =

@@ -1,13 +1,14 @@
 //! Concurrency, rates, fairness, overrides and declarations.
 
-use super::{GATE, gated, key, ordered, per_key, tasks};
-use crate::domain::{
+use raftsman_domain::{
     Action, GateHold, GateLimits, KeyLimits, Millis, Rate, RepeatSchedule, Schedule, Timestamp,
 };
-use crate::state_machine::schema::gate::GateChange;
-use crate::state_machine::schema::reply::{Rejection, SubmitReply};
-use crate::state_machine::tests::workflows::{Fixture, cancel, group, plain_job};
-use crate::state_machine::{Command, Effect, GateCause, KeyStatus, LogEntry, Reply, TopKeysSearch};
+
+use super::{GATE, gated, key, ordered, per_key, tasks};
+use crate::schema::gate::GateChange;
+use crate::schema::reply::{Rejection, SubmitReply};
+use crate::tests::workflows::{Fixture, cancel, group, plain_job};
+use crate::{Command, Effect, GateCause, KeyStatus, LogEntry, Reply, TopKeysSearch};
 
 fn rate(text: &str, burst: u32) -> Option<Rate> {
     Some(Rate { burst: Some(burst), ..text.parse().unwrap() })
@@ -31,7 +32,7 @@ fn a_reclaim_frees_an_execution_permit_but_not_a_run_permit() {
         let mut it = Fixture::with_gate(GateLimits { hold, ..per_key(1) });
         it.submit_all(&["a1"]);
         it.expect_starts(&["a1"]);
-        it.submit(crate::domain::JobSpec { priority: 1, ..gated("a2") });
+        it.submit(raftsman_domain::JobSpec { priority: 1, ..gated("a2") });
         it.lose_tracker();
         it.reopen();
         it.expect_starts(&[expected]);

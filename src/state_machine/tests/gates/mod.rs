@@ -8,13 +8,14 @@ mod workflows;
 
 use std::sync::Arc;
 
+use raftsman_domain::{GateHold, GateKey, GateLimits, JobGate, JobSpec, KeyLimits, RunId};
+
 use super::workflows::{Fixture, group, plain_job};
-use crate::domain::{GateHold, GateKey, GateLimits, JobGate, JobSpec, KeyLimits, RunId};
-use crate::state_machine::schema::command::{Dispatch, RaiseLevel, RequestKey, Submit};
-use crate::state_machine::schema::gate::{ChangeGate, GateChange};
-use crate::state_machine::schema::level::GATES;
-use crate::state_machine::schema::reply::{Push, SubmitReply};
-use crate::state_machine::{Command, GateCause, GateState, Reply};
+use crate::schema::command::{Dispatch, RaiseLevel, RequestKey, Submit};
+use crate::schema::gate::{ChangeGate, GateChange};
+use crate::schema::level::GATES;
+use crate::schema::reply::{Push, SubmitReply};
+use crate::{Command, GateCause, GateState, Reply};
 
 const GATE: &str = "g";
 

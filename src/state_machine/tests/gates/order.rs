@@ -1,11 +1,12 @@
 //! Strict order per key, and halts.
 
+use raftsman_domain::{Action, GateLimits, JobSpec, Millis, OnConflict, RepeatSchedule, RunId, Schedule};
+
 use super::{gated, key, ordered};
-use crate::domain::{Action, GateLimits, JobSpec, Millis, OnConflict, RepeatSchedule, RunId, Schedule};
-use crate::state_machine::schema::gate::GateChange;
-use crate::state_machine::schema::workflow::StepChoices;
-use crate::state_machine::tests::workflows::{Fixture, cancel, operation};
-use crate::state_machine::{Command, GateCause, Reply};
+use crate::schema::gate::GateChange;
+use crate::schema::workflow::StepChoices;
+use crate::tests::workflows::{Fixture, cancel, operation};
+use crate::{Command, GateCause, Reply};
 
 fn halting() -> GateLimits {
     GateLimits { halt_on_failure: true, ..ordered() }

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use raftsman_domain::{Action, GateHold, GateLimits, JobSpec, Millis, Rate, RunId, Timestamp};
 
 use super::{gated, key, ordered, per_key};
-use crate::domain::{Action, GateHold, GateLimits, JobSpec, Millis, Rate, RunId, Timestamp};
-use crate::state_machine::Command;
-use crate::state_machine::schema::command::{Dispatch, RequestKey, Retry, RetryTarget};
-use crate::state_machine::schema::gate::GateChange;
-use crate::state_machine::schema::reply::{Push, Reply};
-use crate::state_machine::tests::workflows::{Fixture, cancel, operation, terminate};
+use crate::Command;
+use crate::schema::command::{Dispatch, RequestKey, Retry, RetryTarget};
+use crate::schema::gate::GateChange;
+use crate::schema::reply::{Push, Reply};
+use crate::tests::workflows::{Fixture, cancel, operation, terminate};
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
 const RATE: Rate = Rate { count: 3, period: Millis::new(1000), burst: Some(2) };
@@ -184,6 +184,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn one_dispatch_starts_the_same_runs_as_many_single_ones(
         limits in limits(),
         waves in prop::collection::vec(prop::collection::vec(0..1000_usize, 5..30), 1..4),

@@ -1,12 +1,13 @@
 //! Gates on workflows and steps.
 
+use raftsman_domain::{Action, Children, GateHold, GateLimits, Item, JobSpec, SpawnTarget, Step};
+
 use super::{at_gate, ordered, per_key};
-use crate::domain::{Action, Children, GateHold, GateLimits, Item, JobSpec, SpawnTarget, Step};
-use crate::state_machine::Command;
-use crate::state_machine::schema::reply::{Rejection, SubmitReply};
-use crate::state_machine::schema::row::FinalState;
-use crate::state_machine::schema::workflow::Emit;
-use crate::state_machine::tests::workflows::{Fixture, fan_out, job, plain_job, step, workflow};
+use crate::Command;
+use crate::schema::reply::{Rejection, SubmitReply};
+use crate::schema::row::FinalState;
+use crate::schema::workflow::Emit;
+use crate::tests::workflows::{Fixture, fan_out, job, plain_job, step, workflow};
 
 fn gated_workflow(task: &str, steps: Vec<Step>) -> JobSpec {
     let mut spec = JobSpec { task_id: task.parse().unwrap(), ..job(steps) };
@@ -46,9 +47,7 @@ fn children_can_use_the_keys_of_their_items() {
     let items = ["a", "a", "b\n"].map(|key| Item { key: key.into(), ..Item::default() }).to_vec();
     it.run(Command::Emit(Emit { execution: push.execution, first: 0, items, steps: None }));
     it.complete(&push, Action::ExecuteSuccess);
-    let key = |push: &crate::state_machine::schema::reply::Push| {
-        push.spec.extension.gate.as_ref().unwrap().key.to_string()
-    };
+    let key = |push: &crate::schema::reply::Push| push.spec.extension.gate.as_ref().unwrap().key.to_string();
     assert_eq!(it.dispatch().iter().map(key).collect::<Vec<_>>(), ["a", "b "]);
 }
 

@@ -1,16 +1,17 @@
 //! Scope checks and audit records of the commands of feature level 8.
 
+use raftsman_domain::{Actor, AlarmTarget, JobSpec, Kind, Principal, Role, Scope, TokenId};
+
 use super::overrides::trigger_with;
 use super::targets::set_target;
 use super::{Fixture, apply, apply_keeping_secret, cron, definitions, group, prune, set, with_secret};
-use crate::domain::{Actor, AlarmTarget, JobSpec, Kind, Principal, Role, Scope, TokenId};
-use crate::state_machine::schema::audit::{AuditEvent, JobAuditEvent};
-use crate::state_machine::schema::command::{Audited, Guarded};
-use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::job_set::ApplyJobs;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::{Command, Reply};
+use crate::schema::audit::{AuditEvent, JobAuditEvent};
+use crate::schema::command::{Audited, Guarded};
+use crate::schema::guard::Guard;
+use crate::schema::job_set::ApplyJobs;
+use crate::schema::reply::Rejection;
+use crate::schema::row::Row;
+use crate::{Command, Reply};
 
 pub(super) fn actor(name: &str) -> Actor {
     let who = Principal::Token { id: TokenId::new("t1").unwrap(), name: name.to_owned(), role: Role::Admin };

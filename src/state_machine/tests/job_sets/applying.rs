@@ -1,15 +1,16 @@
 //! What applying a definition does to active, ended, edited, moved and deleted jobs.
 
+use raftsman_domain::{Action, JobSpec, JobType, OnConflict, Schedule, TaskId, Timestamp, TraceContext};
+
 use super::{
     Fixture, MINUTE_MS, START_MS, apply, apply_keeping_secret, cron, definitions, described, every_minute,
     group, on, only_result, priority, real_time, results, set, trigger_at, with_priority, with_secret,
 };
-use crate::domain::{Action, JobSpec, JobType, OnConflict, Schedule, TaskId, Timestamp, TraceContext};
-use crate::state_machine::query::job_set::plan_job;
-use crate::state_machine::schema::command::{DeleteGroup, JobPlan, Plan};
-use crate::state_machine::schema::job_set::ApplyOutcome::{Created, Ended, Refused, Unchanged, Updated};
-use crate::state_machine::schema::job_set::{ApplyJobs, ApplyRefusal};
-use crate::state_machine::{Command, Key, Reply};
+use crate::query::job_set::plan_job;
+use crate::schema::command::{DeleteGroup, JobPlan, Plan};
+use crate::schema::job_set::ApplyOutcome::{Created, Ended, Refused, Unchanged, Updated};
+use crate::schema::job_set::{ApplyJobs, ApplyRefusal};
+use crate::{Command, Key, Reply};
 
 #[test]
 fn joining_a_set_writes_only_the_membership_and_applying_again_writes_nothing() {
@@ -273,7 +274,7 @@ fn a_secret_without_a_value_keeps_the_stored_one() {
 #[test]
 fn the_definition_hash_never_changes() {
     let specs = [real_time(), with_secret(&cron(), "s"), every_minute(), trigger_at(START_MS)];
-    let hashes = specs.map(|spec| crate::state_machine::query::job_set::definition_hash(&spec));
+    let hashes = specs.map(|spec| crate::query::job_set::definition_hash(&spec));
     assert_eq!(
         hashes,
         [13033223957670273938, 17246440433181856947, 11523153908177032366, 3193182740688480857]

@@ -12,22 +12,22 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use crate::domain::{
+use raftsman_domain::{
     Action, CronSchedule, DstRule, Identity, JobId, JobPatch, JobSet, JobSpec, Kind, Millis, NodeGroup,
     Outcome, RepeatSchedule, Schedule, SecretParams, SessionId, TaskId, Timestamp,
 };
-use crate::state_machine::query::job_set::StoredJob;
-use crate::state_machine::schema::command::{
+
+use crate::query::job_set::StoredJob;
+use crate::schema::command::{
     Cancel, Complete, Completion, Dispatch, JobOperation, JobRef, RaiseLevel, RequestKey, Submit,
     TrackerOnline, Update,
 };
-use crate::state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, JobDefinition, PruneJobs};
-use crate::state_machine::schema::level::JOB_SETS;
-use crate::state_machine::schema::reply::{Push, SubmitReply, UpdateReply};
-use crate::state_machine::schema::row::{JobRow, Row};
-use crate::state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use crate::state_machine::{Command, EmptyBaseStore, Key, LogEntry, Reply, StateMachine};
+use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, JobDefinition, PruneJobs};
+use crate::schema::level::JOB_SETS;
+use crate::schema::reply::{Push, SubmitReply, UpdateReply};
+use crate::schema::row::{JobRow, Row};
+use crate::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
+use crate::{Command, EmptyBaseStore, Key, LogEntry, Reply, StateMachine};
 
 const START_MS: u64 = 1_000_000;
 const MINUTE_MS: u64 = 60_000;

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::{Action, JobId, JobSpec, RunOverrides, limits};
+
 use super::{Fixture, MINUTE_MS, START_MS, cron, group, on, trigger_at, with_secret};
-use crate::domain::{Action, JobId, JobSpec, RunOverrides, limits};
-use crate::state_machine::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::{Command, Reply};
+use crate::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
+use crate::schema::reply::Rejection;
+use crate::{Command, Reply};
 
 pub(super) fn trigger_with(job: JobId, param: &str) -> Command {
     let params = BTreeMap::from([(param.to_owned(), "monday".to_owned())]);

@@ -1,10 +1,11 @@
 //! What pruning ends, what it leaves alone, and what happens when a pruned job returns to the files.
 
+use raftsman_domain::{Action, JobSpec};
+
 use super::{Fixture, MINUTE_MS, START_MS, apply, cron, every_minute, group, prune, real_time, trigger_at};
-use crate::domain::{Action, JobSpec};
-use crate::state_machine::Reply;
-use crate::state_machine::schema::job_set::ApplyOutcome::{Ended, Updated};
-use crate::state_machine::schema::row::{JobLogKind, Row};
+use crate::Reply;
+use crate::schema::job_set::ApplyOutcome::{Ended, Updated};
+use crate::schema::row::{JobLogKind, Row};
 
 #[test]
 fn a_due_occurrence_and_its_retry_finish_after_the_prune() {

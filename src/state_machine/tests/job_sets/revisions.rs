@@ -1,11 +1,12 @@
 //! The revision history: its content, its bound, its removal and its feature level.
 
+use raftsman_domain::{JobId, JobSpec, OnConflict};
+
 use super::access::{actor, audited};
 use super::{Fixture, apply, cron, on, priority, set, submit, update, with_priority, with_secret};
-use crate::domain::{JobId, JobSpec, OnConflict};
-use crate::state_machine::schema::command::RaiseLevel;
-use crate::state_machine::schema::level::{EXTENSIONS, JOB_SETS};
-use crate::state_machine::{Command, Key};
+use crate::schema::command::RaiseLevel;
+use crate::schema::level::{EXTENSIONS, JOB_SETS};
+use crate::{Command, Key};
 
 fn retained(it: &Fixture, job: JobId) -> Vec<u32> {
     let number = |(key, _)| match key {

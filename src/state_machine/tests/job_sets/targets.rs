@@ -1,16 +1,15 @@
 //! The limits on stored notification targets and on the notifications that an alarm records.
 
+use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget};
+
 use super::{Fixture, webhook};
-use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget};
-use crate::state_machine::schema::alarm::{AlarmReading, AlarmTransition};
-use crate::state_machine::schema::command::{
-    AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, SetAlarms,
-};
-use crate::state_machine::schema::level::{EXTENSIONS, JOB_SETS};
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::target::{SetTarget, TARGETS_MAX};
-use crate::state_machine::{Command, Key, Reply};
+use crate::schema::alarm::{AlarmReading, AlarmTransition};
+use crate::schema::command::{AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, SetAlarms};
+use crate::schema::level::{EXTENSIONS, JOB_SETS};
+use crate::schema::reply::Rejection;
+use crate::schema::row::Row;
+use crate::schema::target::{SetTarget, TARGETS_MAX};
+use crate::{Command, Key, Reply};
 
 pub(super) fn set_target(name: &str, exists: bool) -> Command {
     Command::SetTarget(SetTarget { name: AlarmTarget::new(name).unwrap(), target: exists.then(webhook) })

@@ -1,9 +1,10 @@
 //! Models draining TaskTrackers and overriding their concurrency.
 
+use raftsman_domain::{Identity, NodeGroup};
+
 use super::{Model, Tracker};
-use crate::domain::{Identity, NodeGroup};
-use crate::state_machine::schema::command::{Drain, SetSlots, Undrain};
-use crate::state_machine::schema::reply::{Rejection, Reply};
+use crate::schema::command::{Drain, SetSlots, Undrain};
+use crate::schema::reply::{Rejection, Reply};
 
 impl Model {
     fn tracker(&mut self, group: &NodeGroup, identity: &Identity) -> Result<&mut Tracker, Reply> {

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{Action, ExecutionId, Millis, RunId, SessionId, Timestamp};
+
 use super::{Model, Recurrence, Run, State, Tracker, forced_final_state};
-use crate::domain::{Action, ExecutionId, Millis, RunId, SessionId, Timestamp};
-use crate::state_machine::schema::command::{Completion, ReclaimReason, RunClass};
-use crate::state_machine::schema::reply::{CompleteReply, Dispatched, Push, Rejection, Reply};
-use crate::state_machine::schema::row::{FinalState, SkipReason};
+use crate::schema::command::{Completion, ReclaimReason, RunClass};
+use crate::schema::reply::{CompleteReply, Dispatched, Push, Rejection, Reply};
+use crate::schema::row::{FinalState, SkipReason};
 
 impl Model {
     pub(super) fn run_of_execution(&self, execution: ExecutionId) -> Option<RunId> {

@@ -1,10 +1,11 @@
 //! Models the feedback that JobClients receive about finished runs.
 
+use raftsman_domain::{Millis, NodeGroup, RunId};
+
 use super::{FeedbackItem, Model, State};
-use crate::domain::{Millis, NodeGroup, RunId};
-use crate::state_machine::schema::command::{FeedbackFailure, FeedbackSelector};
-use crate::state_machine::schema::reply::Reply;
-use crate::state_machine::schema::row::FinalState;
+use crate::schema::command::{FeedbackFailure, FeedbackSelector};
+use crate::schema::reply::Reply;
+use crate::schema::row::FinalState;
 
 impl Model {
     /// Creates the feedback of a finished run, if its job requests feedback.

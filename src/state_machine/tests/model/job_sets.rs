@@ -4,23 +4,24 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, JobSet, JobSpec, NodeGroup, OnConflict, Schedule, TaskId};
+
 use super::{Job, Model, Recurrence, Run, Upcoming};
-use crate::domain::{JobId, JobSet, JobSpec, NodeGroup, OnConflict, Schedule, TaskId};
-use crate::state_machine::schema::command::{JobOperation, JobRef, TriggerWith};
-use crate::state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, PruneJobs};
-use crate::state_machine::schema::reply::{OperationReply, Rejection, Reply, SubmitReply};
-use crate::state_machine::schema::row::StopReason;
-use crate::state_machine::schema::target::SetTarget;
+use crate::schema::command::{JobOperation, JobRef, TriggerWith};
+use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, PruneJobs};
+use crate::schema::reply::{OperationReply, Rejection, Reply, SubmitReply};
+use crate::schema::row::StopReason;
+use crate::schema::target::SetTarget;
 
 type TaskKey = (NodeGroup, TaskId);
 
 #[derive(Clone, Debug)]
-pub(in crate::state_machine::tests) struct Member {
+pub(in crate::tests) struct Member {
     /// `None` if the job was pruned.
-    pub(in crate::state_machine::tests) set: Option<JobSet>,
-    pub(in crate::state_machine::tests) job: JobId,
+    pub(in crate::tests) set: Option<JobSet>,
+    pub(in crate::tests) job: JobId,
     /// `None` if the job was deleted before it ended.
-    pub(in crate::state_machine::tests) definition: Option<JobSpec>,
+    pub(in crate::tests) definition: Option<JobSpec>,
 }
 
 /// The expected outcome of a definition, and the job that it was compared with.

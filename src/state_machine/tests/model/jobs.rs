@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, JobSpec, OnConflict, RunId, Schedule, Timestamp};
+
 use super::{Job, Model, Recurrence, Run, State, Upcoming};
-use crate::domain::{JobId, JobSpec, OnConflict, RunId, Schedule, Timestamp};
-use crate::state_machine::schema::command::JobRef;
-use crate::state_machine::schema::reply::{CancelReply, SubmitReply};
-use crate::state_machine::schema::row::{FinalState, SkipReason, StopReason};
+use crate::schema::command::JobRef;
+use crate::schema::reply::{CancelReply, SubmitReply};
+use crate::schema::row::{FinalState, SkipReason, StopReason};
 
 impl Model {
     pub(super) fn submit(&mut self, spec: &Arc<JobSpec>) -> SubmitReply {

@@ -1,19 +1,20 @@
 //! The model of feature level 7: resolved runs, queued retries, protected dead runs and unchanged replacements.
 
+use raftsman_domain::{JobId, JobSpec, RunId, Schedule, Timestamp};
+
 use super::{Model, Recurrence, State, Upcoming};
-use crate::domain::{JobId, JobSpec, RunId, Schedule, Timestamp};
-use crate::state_machine::schema::command::RunRef;
-use crate::state_machine::schema::level::EXTENSIONS;
-use crate::state_machine::schema::reply::{OperationReply, Rejection, Reply};
-use crate::state_machine::schema::row::FinalState;
+use crate::schema::command::RunRef;
+use crate::schema::level::EXTENSIONS;
+use crate::schema::reply::{OperationReply, Rejection, Reply};
+use crate::schema::row::FinalState;
 
 const QUEUED: State = State::Waiting(Timestamp::MAX);
 
 #[derive(Clone, Debug, Default)]
-pub(in crate::state_machine::tests) struct RetryState {
-    pub(in crate::state_machine::tests) planned: Option<Timestamp>,
-    pub(in crate::state_machine::tests) retried_by: Option<u64>,
-    pub(in crate::state_machine::tests) dismissed: bool,
+pub(in crate::tests) struct RetryState {
+    pub(in crate::tests) planned: Option<Timestamp>,
+    pub(in crate::tests) retried_by: Option<u64>,
+    pub(in crate::tests) dismissed: bool,
     /// Whether the run is exempt from the limits for finished runs.
     pub(super) is_protected: bool,
     resolves: Option<u64>,

@@ -1,11 +1,12 @@
 //! Models the operations on a job or a run: suspend, resume, trigger, delete, terminate and retry.
 
+use raftsman_domain::{JobId, RunId, Timestamp};
+
 use super::{Job, Model, State, Upcoming};
-use crate::domain::{JobId, RunId, Timestamp};
-use crate::state_machine::schema::command::{JobOperation, JobRef};
-use crate::state_machine::schema::limits::{ACTIVE_RUNS_MAX, DEAD_RUN_LOOKBACK};
-use crate::state_machine::schema::reply::{OperationReply, Rejection, Reply};
-use crate::state_machine::schema::row::{FinalState, SkipReason, StopReason};
+use crate::schema::command::{JobOperation, JobRef};
+use crate::schema::limits::{ACTIVE_RUNS_MAX, DEAD_RUN_LOOKBACK};
+use crate::schema::reply::{OperationReply, Rejection, Reply};
+use crate::schema::row::{FinalState, SkipReason, StopReason};
 
 impl Model {
     pub(super) fn apply_operation(

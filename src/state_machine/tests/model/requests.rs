@@ -1,9 +1,9 @@
 //! Models idempotency: a retried request gets the response to its first attempt.
 
 use super::{Model, minute};
-use crate::state_machine::schema::command::{Fingerprint, RequestKey};
-use crate::state_machine::schema::limits::CLIENT_WINDOW;
-use crate::state_machine::schema::reply::{Rejection, Reply};
+use crate::schema::command::{Fingerprint, RequestKey};
+use crate::schema::limits::CLIENT_WINDOW;
+use crate::schema::reply::{Rejection, Reply};
 
 impl Model {
     pub(super) fn deduplicate(

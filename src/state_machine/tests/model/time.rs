@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, Millis, MisfirePolicy, RunId, Timestamp};
+
 use super::{Model, Run, State, Upcoming, minute};
-use crate::domain::{JobId, Millis, MisfirePolicy, RunId, Timestamp};
-use crate::state_machine::schema::command::{JobPlan, Stats};
-use crate::state_machine::schema::limits::ACTIVE_RUNS_MAX;
-use crate::state_machine::schema::row::{FinalState, SkipReason};
+use crate::schema::command::{JobPlan, Stats};
+use crate::schema::limits::ACTIVE_RUNS_MAX;
+use crate::schema::row::{FinalState, SkipReason};
 
 impl Model {
     pub(super) fn tick(&mut self) {

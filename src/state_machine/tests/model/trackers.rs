@@ -1,9 +1,10 @@
 //! Models TaskTracker sessions and the deletion of node groups.
 
+use raftsman_domain::{Identity, NodeGroup, SessionId};
+
 use super::{Job, Model, Run, State, Tracker};
-use crate::domain::{Identity, NodeGroup, SessionId};
-use crate::state_machine::schema::command::{ReclaimReason, TrackerOnline};
-use crate::state_machine::schema::reply::{Rejection, Reply};
+use crate::schema::command::{ReclaimReason, TrackerOnline};
+use crate::schema::reply::{Rejection, Reply};
 
 impl Model {
     pub(super) fn online(&mut self, online: &TrackerOnline) -> SessionId {

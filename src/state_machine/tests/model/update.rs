@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{JobId, JobSpec, PatchError, RepeatSchedule, RunId, Schedule, Timestamp};
+
 use super::{Job, Model, Recurrence, State, Upcoming};
-use crate::domain::{JobId, JobSpec, PatchError, RepeatSchedule, RunId, Schedule, Timestamp};
-use crate::state_machine::schema::command::{JobRef, Update};
-use crate::state_machine::schema::reply::UpdateReply;
-use crate::state_machine::schema::row::{FinalState, SkipReason};
+use crate::schema::command::{JobRef, Update};
+use crate::schema::reply::UpdateReply;
+use crate::schema::row::{FinalState, SkipReason};
 
 impl Model {
     pub(super) fn update(&mut self, update: &Update) -> UpdateReply {

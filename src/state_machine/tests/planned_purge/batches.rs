@@ -1,9 +1,9 @@
 //! Tests the purges of feature level 11: by size, and of runs that have log lines.
 
 use super::{Cluster, JOBS, RETAINED, Replica, ascending, scattered};
-use crate::state_machine::Key;
-use crate::state_machine::schema::limits::EXPIRE_LINES_MAX;
-use crate::state_machine::tests::script::Names;
+use crate::Key;
+use crate::schema::limits::EXPIRE_LINES_MAX;
+use crate::tests::script::Names;
 
 /// Runs jobs that succeed. Job 4.N has the task id `task(N)` and writes `lines(N)` lines.
 fn cluster(limits: &str, task: fn(usize) -> String, lines: impl Fn(usize) -> usize) -> Cluster {
@@ -64,7 +64,7 @@ fn one_cleanup_purges_a_bounded_number_of_lines() {
     for _ in 0..10 {
         let before = lines(&cluster);
         cluster.play("expire");
-        assert!(before - lines(&cluster) < EXPIRE_LINES_MAX + 3);
+        assert!(before - lines(&cluster) < EXPIRE_LINES_MAX.get() + 3);
     }
     assert_eq!(count(&cluster.verifier, |key| matches!(key, Key::Job(_))), RETAINED);
     assert_eq!(lines(&cluster), (JOBS - RETAINED..JOBS).map(|n| n % 4).sum::<usize>());

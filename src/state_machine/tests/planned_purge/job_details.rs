@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::Timestamp;
+
 use super::{Cluster, Replica, ascending};
-use crate::domain::Timestamp;
-use crate::state_machine::schema::command::RequestKey;
-use crate::state_machine::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use crate::state_machine::tests::script::{self, Names};
-use crate::state_machine::{Command, Key, LogEntry, MissedPolicy, Reply, Restore, StateMachine};
+use crate::schema::command::RequestKey;
+use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
+use crate::schema::row::Row;
+use crate::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
+use crate::tests::script::{self, Names};
+use crate::{Command, Key, LogEntry, MissedPolicy, Reply, Restore, StateMachine};
 
 /// Returns the rows of the tables that feature level 8 added.
 fn details(replica: &Replica) -> Vec<(Key, Row)> {

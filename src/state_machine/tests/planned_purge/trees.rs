@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use raftsman_domain::{JobSpec, Labels, Millis, Step, Timestamp, Workflow};
+
 use super::{Cluster, Replica};
-use crate::domain::{JobSpec, Labels, Millis, Step, Timestamp, Workflow};
-use crate::state_machine::schema::command::{RequestKey, Submit, TrackerOnlineWith};
-use crate::state_machine::schema::key::tag;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::tests::script::{self, Names};
-use crate::state_machine::{Command, Effect, Key, LogEntry, StateMachine};
+use crate::schema::command::{RequestKey, Submit, TrackerOnlineWith};
+use crate::schema::key::tag;
+use crate::schema::row::Row;
+use crate::tests::script::{self, Names};
+use crate::{Command, Effect, Key, LogEntry, StateMachine};
 
 fn entry(command: Command) -> LogEntry {
     LogEntry { at: Timestamp::from_millis(1), commands: vec![command] }

@@ -1,18 +1,19 @@
 //! Chooses the commands of each log entry, and generates request keys and the commands for limits, group
 //! deletion, statistics and alarms.
 
-use super::{EXPIRES, Simulation, group};
-use crate::domain::{
+use raftsman_domain::{
     AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, ClientId, Identity, Millis, NodeGroup, Position,
     RequestId, Timestamp,
 };
-use crate::state_machine::schema::alarm::{AlarmReading, AlarmTransition};
-use crate::state_machine::schema::command::{
+
+use super::{EXPIRES, Simulation, group};
+use crate::schema::alarm::{AlarmReading, AlarmTransition};
+use crate::schema::command::{
     AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, ClientOpen, Command, DeleteGroup, Fingerprint,
     GroupSample, JobTrackerSample, OfflineReason, RequestKey, Return, SetAlarms, SetLimits, SilenceAlarm,
     Stats, TrackerOffline, TrackerSample,
 };
-use crate::state_machine::schema::limits::Limits;
+use crate::schema::limits::Limits;
 
 impl Simulation {
     pub(super) fn commands(&mut self) -> Vec<Command> {

@@ -1,8 +1,9 @@
 //! Generates the commands that acknowledge, fail, retry and drop feedback.
 
+use raftsman_domain::{NodeGroup, RunId, Timestamp};
+
 use super::{Simulation, group};
-use crate::domain::{NodeGroup, RunId, Timestamp};
-use crate::state_machine::schema::command::{
+use crate::schema::command::{
     AckFeedback, Command, FeedbackDrop, FeedbackFailed, FeedbackFailure, FeedbackRetry, FeedbackSelector,
 };
 

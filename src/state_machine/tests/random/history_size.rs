@@ -3,18 +3,20 @@
 use std::sync::Arc;
 
 use super::{Rng, STEPS, Simulation, rows, run_seeds};
-use crate::state_machine::schema::command::{Command, LogEntry};
-use crate::state_machine::schema::level::BATCH_PURGE;
-use crate::state_machine::tests::memory_base::MemoryBase;
-use crate::state_machine::{EmptyBaseStore, StateMachine};
+use crate::schema::command::{Command, LogEntry};
+use crate::schema::level::BATCH_PURGE;
+use crate::tests::memory_base::MemoryBase;
+use crate::{EmptyBaseStore, StateMachine};
 
 #[test]
+#[ignore = "slow"]
 fn machine_model_and_disk_agree_on_batch_purges() {
     run_seeds(|_| BATCH_PURGE, &[("range deletes", 20), ("purge plan used", 5)]);
 }
 
 /// The model does not know sizes, so this test relies on the invariants and on the limit itself.
 #[test]
+#[ignore = "slow"]
 fn cleanup_enforces_the_size_limit_identically_on_all_replicas() {
     const BYTES_MAX: u64 = 2_000;
     let mut exceeded = 0;

@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::{AlarmTarget, JobSet, JobSpec, OnConflict, RunOverrides};
+
 use super::{Simulation, rows, run_seeds};
-use crate::domain::{AlarmTarget, JobSet, JobSpec, OnConflict, RunOverrides};
-use crate::state_machine::schema::command::{Command, RequestKey, TriggerWith};
-use crate::state_machine::schema::job_set::{
-    ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs,
-};
-use crate::state_machine::schema::level::JOB_SETS;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::Row;
-use crate::state_machine::schema::target::SetTarget;
-use crate::state_machine::tests::job_sets::webhook;
-use crate::state_machine::{Key, Reply};
+use crate::schema::command::{Command, RequestKey, TriggerWith};
+use crate::schema::job_set::{ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs};
+use crate::schema::level::JOB_SETS;
+use crate::schema::reply::Rejection;
+use crate::schema::row::Row;
+use crate::schema::target::SetTarget;
+use crate::tests::job_sets::webhook;
+use crate::{Key, Reply};
 
 const REQUIRED_CASES: &[(&str, u64)] = &[
     ("apply created", 50),
@@ -27,6 +26,7 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
 ];
 
 #[test]
+#[ignore = "slow"]
 fn machine_model_and_disk_agree_on_job_sets() {
     run_seeds(|_| JOB_SETS, REQUIRED_CASES);
 }

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use super::{Simulation, group};
-use crate::domain::{
+use raftsman_domain::{
     Backoff, CronSchedule, DstRule, JobId, JobPatch, JobSpec, Kind, Millis, MisfirePolicy, OnConflict,
     RepeatSchedule, RetryPolicy, RunId, Schedule, SchedulePatch, TaskId, Timestamp,
 };
-use crate::state_machine::schema::command::{
+
+use super::{Simulation, group};
+use crate::schema::command::{
     Cancel, Command, JobOperation, JobRef, Retry, RetryTarget, Submit, Terminate, Update,
 };
 

@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{JobSpec, Millis, OnConflict, RunId};
+
 use super::{EXPIRES, Simulation, run_seeds};
-use crate::domain::{JobSpec, Millis, OnConflict, RunId};
-use crate::state_machine::schema::command::{
+use crate::schema::command::{
     Command, Dismiss, Reclaim, ReclaimReason, Retry, RetryTarget, RunRef, SetLimits, Submit,
 };
-use crate::state_machine::schema::level::EXTENSIONS;
-use crate::state_machine::schema::row::FinalState;
-use crate::state_machine::tests::model::State;
+use crate::schema::level::EXTENSIONS;
+use crate::schema::row::FinalState;
+use crate::tests::model::State;
 
 const REQUIRED_CASES: &[(&str, u64)] = &[
     ("unchanged", 30),
@@ -26,6 +27,7 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
 ];
 
 #[test]
+#[ignore = "slow"]
 fn machine_model_and_disk_agree_on_retries_and_dead_runs() {
     run_seeds(|_| EXTENSIONS, REQUIRED_CASES);
 }

@@ -1,8 +1,9 @@
 //! Generates the plans of cron jobs, in place of the leader's calendar.
 
+use raftsman_domain::{JobId, Millis, MisfirePolicy, Timestamp};
+
 use super::Simulation;
-use crate::domain::{JobId, Millis, MisfirePolicy, Timestamp};
-use crate::state_machine::schema::command::{Command, JobPlan, Plan, SkippedRange};
+use crate::schema::command::{Command, JobPlan, Plan, SkippedRange};
 
 /// The interval between the occurrences of every cron job, in milliseconds.
 const PERIOD: u64 = 700;

@@ -1,18 +1,19 @@
 //! Generates the commands for TaskTrackers and their executions: sessions, flow control, dispatch,
 //! completion, reclaims and business logs.
 
-use super::{Simulation, group};
-use crate::domain::{
+use raftsman_domain::{
     Action, Actor, BizLogLevel, BizLogLine, ExecutionId, Identity, Kind, Millis, NodeGroup, Outcome,
     Principal, RequestId, RunId, SessionId, Timestamp,
 };
-use crate::state_machine::schema::command::{
+
+use super::{Simulation, group};
+use crate::schema::command::{
     Audited, BizLog, Command, Complete, Completion, Deduplicated, Dispatch, DispatchOnly, Drain,
     ExecutionLines, Fingerprint, OfflineReason, PauseQueue, Reclaim, ReclaimReason, ResumeQueue, RunClass,
     SetSlots, TrackerOffline, TrackerOnline, Undrain,
 };
-use crate::state_machine::schema::level::EXTENSIONS;
-use crate::state_machine::tests::model::State;
+use crate::schema::level::EXTENSIONS;
+use crate::tests::model::State;
 
 impl Simulation {
     /// Generates a pause, drain or concurrency command, sometimes with a request id that may be reused.

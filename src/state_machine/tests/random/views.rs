@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::ops::Bound;
 
-use crate::domain::{JobId, SessionId};
-use crate::state_machine::schema::row::{ActiveState, FeedbackState, NodeEvent, Recurrence, Row};
-use crate::state_machine::tests::alarm_model;
-use crate::state_machine::tests::model::{Model, State, Upcoming};
-use crate::state_machine::{Key, StateMachine};
+use raftsman_domain::{JobId, SessionId};
+
+use crate::schema::row::{ActiveState, FeedbackState, NodeEvent, Recurrence, Row};
+use crate::tests::alarm_model;
+use crate::tests::model::{Model, State, Upcoming};
+use crate::{Key, StateMachine};
 
 /// Returns the lines that occur in only one of the two texts.
 pub(super) fn differing_lines(machine: &str, model: &str) -> String {

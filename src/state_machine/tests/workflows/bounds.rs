@@ -1,10 +1,11 @@
 //! Tests that one entry does a bounded part of a large fan-out, that later entries do the rest, and that a plain job does
 //! not pay for the fields of workflows.
 
+use raftsman_domain::{Action, Children, JobSpec, Step, Timestamp};
+
 use super::{Fixture, cancel, completion, fan_out, job, plain_job, step, steps_of};
-use crate::domain::{Action, Children, JobSpec, Step, Timestamp};
-use crate::state_machine::Command;
-use crate::state_machine::schema::command::Complete;
+use crate::Command;
+use crate::schema::command::Complete;
 
 /// The budget of the advance pass in unit tests, and room for the rows of the command itself.
 const ROWS_MAX: usize = 256 + 32;

@@ -1,11 +1,12 @@
 //! Tests that cancel, suspend, replace and restore reach a whole tree.
 
+use raftsman_domain::{Action, Children, JobSpec, OnConflict, RunId, Timestamp, When};
+
 use super::{Fixture, cancel, dispatch, fan_out, job, nested, operation, pushes, step, step_when, steps_of};
-use crate::domain::{Action, Children, JobSpec, OnConflict, RunId, Timestamp, When};
-use crate::state_machine::schema::reply::OperationReply;
-use crate::state_machine::schema::row::FinalState;
-use crate::state_machine::schema::workflow::StepChoices;
-use crate::state_machine::{Command, MissedPolicy, Reply, Restore};
+use crate::schema::reply::OperationReply;
+use crate::schema::row::FinalState;
+use crate::schema::workflow::StepChoices;
+use crate::{Command, MissedPolicy, Reply, Restore};
 
 /// A tree of three levels with 120 leaves, which takes several entries to create.
 fn large_tree() -> JobSpec {

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{Children, Identity, Item, Labels, Position, RunId};
+
 use super::{Fixture, fan_out, group, job, step};
-use crate::domain::{Children, Identity, Item, Labels, Position, RunId};
-use crate::state_machine::Key;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, Row};
-use crate::state_machine::schema::workflow::{StepState, TreeId, TreePart, WorkflowRow};
-use crate::state_machine::tables::write_set::Write;
+use crate::Key;
+use crate::schema::row::{ActiveRun, ActiveState, Row};
+use crate::schema::workflow::{StepState, TreeId, TreePart, WorkflowRow};
+use crate::tables::write_set::Write;
 
 fn overwrite(it: &mut Fixture, key: Key, new: Option<Row>) {
     let (old, index) = (it.get(&key), it.machine.applied_index());

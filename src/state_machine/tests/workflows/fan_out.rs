@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{Action, Children, Kind, SpawnTarget, Timestamp};
+
 use super::{Fixture, cancel, fan_out, job, name, nested, place, plain_job, step, steps_of, workflow};
-use crate::domain::{Action, Children, Kind, SpawnTarget, Timestamp};
-use crate::state_machine::Reply;
-use crate::state_machine::schema::reply::Rejection;
-use crate::state_machine::schema::row::FinalState;
-use crate::state_machine::schema::workflow::StepChoices;
+use crate::Reply;
+use crate::schema::reply::Rejection;
+use crate::schema::row::FinalState;
+use crate::schema::workflow::StepChoices;
 
 #[test]
 fn only_the_items_of_the_successful_execution_become_children() {

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use raftsman_domain::{Action, Millis, OnFailure, RepeatSchedule, RunId, Schedule, Step, When, Workflow};
+
 use super::{
     Fixture, cancel, completion, dispatch, job, job_of, name, operation, pushes, step, step_when, steps_of,
     terminate, workflow,
 };
-use crate::domain::{Action, Millis, OnFailure, RepeatSchedule, RunId, Schedule, Step, When, Workflow};
-use crate::state_machine::schema::command::Complete;
-use crate::state_machine::schema::row::FinalState;
-use crate::state_machine::schema::workflow::StepState::{Blocked, Cancelled, Failed, NotNeeded, Succeeded};
-use crate::state_machine::{Command, Key};
+use crate::schema::command::Complete;
+use crate::schema::row::FinalState;
+use crate::schema::workflow::StepState::{Blocked, Cancelled, Failed, NotNeeded, Succeeded};
+use crate::{Command, Key};
 
 #[test]
 fn a_result_and_the_dispatch_of_the_next_step_share_one_entry() {

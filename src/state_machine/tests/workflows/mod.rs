@@ -12,24 +12,22 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use super::memory_base::MemoryBase;
-use crate::domain::{
+use raftsman_domain::{
     Action, Children, FanOut, Identity, Item, JobId, JobPatch, JobSpec, Kind, Millis, NodeGroup, OnFailure,
     Outcome, Parent, RunId, SessionId, Step, StepName, TaskId, Timestamp, When, Workflow,
 };
-use crate::state_machine::schema::command::{
+
+use super::memory_base::MemoryBase;
+use crate::schema::command::{
     Cancel, Complete, Completion, Dispatch, JobOperation, JobRef, OfflineReason, RaiseLevel, RequestKey,
     Retry, RetryTarget, SetLimits, Submit, Terminate, TrackerOffline, TrackerOnline, Update,
 };
-use crate::state_machine::schema::level::WORKFLOWS;
-use crate::state_machine::schema::limits::Limits;
-use crate::state_machine::schema::reply::{Push, SubmitReply, UpdateReply};
-use crate::state_machine::schema::row::{ActiveRun, FinalState, HistoryRow, Row};
-use crate::state_machine::schema::workflow::{
-    Emit, RetrySteps, StepChoices, StepState, WorkflowId, WorkflowRow,
-};
-use crate::state_machine::{Command, Key, LogEntry, Reply, StateMachine};
+use crate::schema::level::WORKFLOWS;
+use crate::schema::limits::Limits;
+use crate::schema::reply::{Push, SubmitReply, UpdateReply};
+use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row};
+use crate::schema::workflow::{Emit, RetrySteps, StepChoices, StepState, WorkflowId, WorkflowRow};
+use crate::{Command, Key, LogEntry, Reply, StateMachine};
 
 const SLOTS: u32 = 64;
 /// A test that needs more entries than this for one run is stuck.

@@ -6,16 +6,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use raftsman_domain::{Children, Kind, Millis, RunId, SpawnTarget, Step, StepName, When, Workflow};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{
     Fixture, ROUNDS_MAX, cancel, fails_if, fan_out, job_of, name, operation, place, terminate, workflow,
 };
-use crate::domain::{Children, Kind, Millis, RunId, SpawnTarget, Step, StepName, When, Workflow};
-use crate::state_machine::schema::reply::Push;
-use crate::state_machine::schema::row::FinalState;
-use crate::state_machine::schema::workflow::{StepChoices, StepState};
-use crate::state_machine::{Command, EmptyBaseStore, Reply, StateMachine};
+use crate::schema::reply::Push;
+use crate::schema::row::FinalState;
+use crate::schema::workflow::{StepChoices, StepState};
+use crate::{Command, EmptyBaseStore, Reply, StateMachine};
 
 const SEEDS: u64 = 40;
 /// `bad` fails in its first child. `emit` emits two items. The `spawn` kinds return a step over two items.

@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
-use super::{
-    Fixture, fails_if, fan_out, job, job_of, name, nested, place, plain_job, step, steps_of, workflow,
-};
-use crate::domain::{
+use raftsman_domain::{
     Action, Children, JobPatch, JobSpec, Kind, Millis, OnFailure, RepeatSchedule, RunId, Schedule,
     SpawnTarget, Workflow,
 };
-use crate::state_machine::schema::command::{JobRef, RequestKey, Update};
-use crate::state_machine::schema::reply::{Rejection, UpdateReply};
-use crate::state_machine::schema::row::FinalState;
-use crate::state_machine::schema::workflow::StepChoices;
-use crate::state_machine::schema::workflow::StepState::{Skipped, Succeeded};
-use crate::state_machine::{Command, Reply};
+
+use super::{
+    Fixture, fails_if, fan_out, job, job_of, name, nested, place, plain_job, step, steps_of, workflow,
+};
+use crate::schema::command::{JobRef, RequestKey, Update};
+use crate::schema::reply::{Rejection, UpdateReply};
+use crate::schema::row::FinalState;
+use crate::schema::workflow::StepChoices;
+use crate::schema::workflow::StepState::{Skipped, Succeeded};
+use crate::{Command, Reply};
 
 #[test]
 fn a_retry_runs_only_the_failed_children_and_later_steps() {

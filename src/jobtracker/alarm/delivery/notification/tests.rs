@@ -1,12 +1,12 @@
 //! Tests the notification formats that receivers rely on.
 
 use expect_test::expect;
+use raftsman_domain::{AlarmId, RunId, Timestamp};
+use raftsman_state_machine::schema::alarm::{AlarmReading, AlarmRow};
 
 use super::*;
-use crate::domain::{AlarmId, RunId, Timestamp};
-use crate::state_machine::schema::alarm::{AlarmReading, AlarmRow};
 
-pub(in crate::jobtracker::alarm::delivery) fn notification(
+pub(in crate::alarm::delivery) fn notification(
     rule: AlarmRule,
     subject: &str,
     severity: AlarmSeverity,
@@ -27,11 +27,7 @@ pub(in crate::jobtracker::alarm::delivery) fn notification(
 }
 
 /// Returns the notification of a failed job of the node group `reports`.
-pub(in crate::jobtracker::alarm::delivery) fn job_failure(
-    task: &str,
-    error: &str,
-    log: &[&str],
-) -> Notification {
+pub(in crate::alarm::delivery) fn job_failure(task: &str, error: &str, log: &[&str]) -> Notification {
     let mut failure =
         notification(AlarmRule::JobFailed, &format!("reports/{task}"), AlarmSeverity::Warning, false);
     let job = "42.0".parse().unwrap();
@@ -50,7 +46,7 @@ pub(in crate::jobtracker::alarm::delivery) fn job_failure(
     failure
 }
 
-pub(in crate::jobtracker::alarm::delivery) fn source() -> NotificationSource {
+pub(in crate::alarm::delivery) fn source() -> NotificationSource {
     NotificationSource {
         cluster: "c1".into(),
         node: "n1".into(),

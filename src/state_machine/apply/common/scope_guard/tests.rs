@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
-use crate::domain::{
+use raftsman_domain::{
     JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Parent, RunId, Scope, SpawnTarget, Step, StepName,
     TaskId, Timestamp, Workflow,
 };
-use crate::state_machine::schema::command::{
-    JobOperation, JobRef, RaiseLevel, RequestKey, Submit, TriggerWith, Update,
-};
-use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::level::WORKFLOWS;
-use crate::state_machine::schema::reply::SubmitReply;
-use crate::state_machine::{Command, EmptyBaseStore, LogEntry, Reply, StateMachine};
+
+use crate::schema::command::{JobOperation, JobRef, RaiseLevel, RequestKey, Submit, TriggerWith, Update};
+use crate::schema::guard::Guard;
+use crate::schema::level::WORKFLOWS;
+use crate::schema::reply::SubmitReply;
+use crate::{Command, EmptyBaseStore, LogEntry, Reply, StateMachine};
 
 /// The guard of a token for the node group `own` that may not run the script kind `sh`.
 fn guard() -> Guard {

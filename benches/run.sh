@@ -1,0 +1,75 @@
+#!/usr/bin/env bash
+# Builds and runs one benchmark, for `make bench`: run.sh NAME [OPTION...]. Relative paths start at the root of the checkout.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+usage() {
+    cat << 'EOF'
+Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFILE=dist|release|dev]
+
+  realistic       typical and batched jobs over HTTP, retention, large payloads, fleets, timers and slow networks
+  end_to_end      peak throughput, latency and CPU time per job with the Rust SDK
+  steady_state    sustained throughput and latency during retention cleanup
+  failover        the gap in processing when the leader is killed, frozen or shut down
+  versions        the last three against another binary, or with TLS and tokens
+  scale           a million waiting jobs and cron jobs, 100,000 jobs due at once, and a large backlog
+  sessions        10,000 TaskTrackers
+  readers         the load time of console pages, and the effect of reads on submits
+  workflows       the CPU time of a fan-out, and the log entries between steps
+  gates           the CPU time of gated jobs, and the memory per key
+  purge_cost      the CPU time to purge a run, and disk usage over time
+  restore         the time to restore a million jobs from a snapshot
+  python_peers    the Python SDK against Celery, DBOS, Restate and Temporal
+  sdk_python_cpu  CPU-bound Python jobs in processes against threads
+  sdk_java        short jobs on a Java TaskTracker
+
+ARGS=--help lists a benchmark's options. Without BINARY, the checkout is built and measured. See benches/README.md.
+EOF
+}
+
+profile=${PROFILE:-dist}
+
+run_cargo() {
+    if [ "$profile" = dev ]; then
+        cargo "$1" --profile dev "${@:2}"
+    else
+        scripts/build/with-static-rocksdb.sh cargo "$1" --profile "$profile" -p raftsman -p raftsman-benches --features raftsman-benches/jemalloc "${@:2}"
+    fi
+}
+
+# Sets BINARY, unless the caller has chosen one.
+build_binary() {
+    [ -z "${BINARY:-}" ] || return 0
+    run_cargo build --bin raftsman
+    BINARY=${CARGO_TARGET_DIR:-target}/${profile/#dev/debug}/raftsman
+}
+
+name=${1:-}
+[ $# -eq 0 ] || shift
+case $name in
+    end_to_end | steady_state | failover | scale | sessions | readers | workflows | gates | purge_cost)
+        [ "${1:-}" != --help ] || exec sed -nE 's|^//! ?||p' "benches/$name.rs"
+        # `purge_cost` runs the storage engine in its own process, and starts no cluster.
+        if [ "$name" != purge_cost ]; then
+            build_binary
+            set -- "$@" --binary "$BINARY"
+        fi
+        run_cargo bench --bench "$name" -- "$@"
+        ;;
+    realistic | versions | restore | python_peers | sdk_python_cpu | sdk_java)
+        script=benches/$name.py
+        [ -f "$script" ] || script=benches/$name/run.py
+        [ "${1:-}" != --help ] || exec "$script" --help
+        build_binary
+        [ "$name" != python_peers ] || benches/python_peers/setup.sh
+        exec "$script" "$BINARY" "$@"
+        ;;
+    "")
+        usage
+        ;;
+    *)
+        echo "unknown benchmark \"$name\"" >&2
+        usage >&2
+        exit 2
+        ;;
+esac

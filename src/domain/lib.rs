@@ -1,0 +1,60 @@
+//! Value types shared by the server and the SDK: ids, names, times, jobs and outcomes.
+//!
+//! Constructors validate their input, so higher layers can trust these values. Network encoding is in `protocol`,
+//! storage encoding in `state_machine::schema::codec`, and cron evaluation in `calendar`.
+
+mod access;
+mod action;
+mod actor;
+mod alarm;
+mod biz_log;
+mod build_commit;
+pub mod extension;
+mod field_error;
+mod flow_control;
+mod ids;
+mod job;
+mod job_patch;
+mod names;
+mod notify_policy;
+mod redact;
+mod resubmission;
+mod retry;
+mod route;
+mod run_overrides;
+mod schedule;
+mod secret_params;
+mod spelling;
+mod time;
+pub mod workflow;
+
+pub use access::{Right, Role, Scope};
+pub use action::{Action, Outcome};
+// The name in earlier releases; see `compat.rs`.
+#[doc(hidden)]
+pub use actor::Principal as Who;
+pub use actor::{Actor, Principal};
+pub use alarm::{AlarmRule, AlarmSeverity};
+pub use biz_log::{BizLogLevel, BizLogLine};
+pub use build_commit::{CommitSources, build_commit};
+pub use field_error::FieldError;
+pub use flow_control::{gate, work_calendar};
+pub use gate::{Debounce, GateHold, GateKey, GateLimits, JobGate, KeyLimits, Rate};
+pub use ids::{AlarmId, ClientId, ExecutionId, JobId, ParseIdError, Position, RunId, SessionId};
+pub use job::{JobSpec, JobType, OnConflict, PRIORITY_DEFAULT, TraceContext, limits};
+pub use job_patch::{JobPatch, PatchError, SchedulePatch};
+pub use names::{
+    AlarmSubject, AlarmTarget, CalendarName, ContentType, GateName, Identity, JobSet, Kind, NodeGroup, Owner,
+    RequestId, StepName, Tag, TaskId, TokenId,
+};
+pub use notify_policy::NotifyPolicy;
+pub use redact::{id_of_token, redact_tokens};
+pub use retry::{Backoff, RetryPolicy};
+pub use route::{Labels, Route};
+pub use run_overrides::RunOverrides;
+pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedule};
+pub use secret_params::SecretParams;
+pub use spelling::{edit_distance, nearest_name};
+pub use time::{Clock, Millis, SystemClock, Timestamp};
+pub use work_calendar::{CalendarDay, Day, ShiftProgress, WorkCalendar};
+pub use workflow::{Children, FanOut, Item, OnFailure, Parent, SpawnTarget, Step, When, Workflow};

@@ -1,0 +1,3 @@
+//! Failpoints, which exist only in test builds.
+
+pub mod failpoint;

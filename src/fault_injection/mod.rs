@@ -1,4 +1,0 @@
-//! Failpoints and planted bugs, which exist only in test builds.
-
-pub mod failpoint;
-pub mod planted;

@@ -1,0 +1,69 @@
+//! Deterministic simulation of the real state machine, dispatcher and planner.
+//!
+//! TaskTrackers crash, stall and return late. Leaders change with work in flight. Proposals are lost, or
+//! committed without their proposer's knowledge. Clocks are wrong and clients retry.
+//!
+//! A simulation runs on one thread in virtual time, without sockets or files. The same seed gives the same
+//! history, so a seed is a complete bug report. `RAFTSMAN_SEED=n` replays one seed and `RAFTSMAN_SEEDS=n`
+//! runs the first n. `RAFTSMAN_TRACE=42.0` prints the commands that mention that job or execution. `history`
+//! checks the log during the run, `guarantees` checks the final state, and `coverage` counts the rare events that a
+//! run must cover. The seeds from 2^32 on simulate workflows, and those from 2^33 on gates, debouncing and calendars.
+//!
+//! Run it with `cargo test -p raftsman-simulation`, and add `-- --include-ignored` for the slow tests.
+//!
+//! The full-cluster simulation in `full_cluster` adds the real consensus, storage and peer protocol. Neither
+//! simulation runs the SDK's own code.
+
+#![cfg(any(test, feature = "simulation"))]
+
+#[cfg(test)]
+mod calls;
+#[cfg(test)]
+mod cluster;
+#[cfg_attr(
+    not(test),
+    expect(
+        dead_code,
+        reason = "the full-cluster simulation covers fewer events and sums them from text output"
+    )
+)]
+mod coverage;
+#[cfg(test)]
+mod drain;
+#[cfg(test)]
+mod feedback;
+#[cfg(feature = "simulation")]
+mod full_cluster;
+#[cfg(test)]
+mod gates;
+mod guarantees;
+#[cfg_attr(not(test), expect(dead_code, reason = "parts are used only by the state machine simulation"))]
+mod history;
+#[cfg_attr(not(test), expect(dead_code, reason = "parts are used only by the state machine simulation"))]
+mod jobs;
+#[cfg(test)]
+mod leader_term;
+#[cfg(test)]
+mod pagination;
+#[cfg(test)]
+mod replica;
+mod rng;
+#[cfg(test)]
+mod steps;
+#[cfg(test)]
+mod term;
+#[cfg(test)]
+mod tests;
+#[cfg_attr(not(test), expect(dead_code, reason = "TaskTrackers do not drain in the full-cluster simulation"))]
+mod tracker;
+#[cfg(test)]
+mod tracker_events;
+#[cfg(test)]
+mod workflow_scripts;
+#[cfg(test)]
+mod workflows;
+#[cfg(test)]
+mod world;
+
+#[cfg(feature = "simulation")]
+pub use full_cluster::main;

@@ -1,0 +1,166 @@
+//! Tests `raftsman import crontab`, and the job files that all importers write.
+
+use std::fs::File;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::{dkron_job, import, spec};
+use crate::support::{DevCluster, capture, raftsman, unused_address, words};
+
+const CRONTAB: &str = "# New year's greeting\n0 0 1 1 * greet --all\n@reboot start\n";
+
+/// Runs a command in `folder` without a cluster, and returns the exit code and all output.
+fn run_in(folder: &Path, line: &str) -> (i32, String) {
+    let mut command = raftsman(&words(line));
+    command.current_dir(folder).env("RAFTSMAN_ADDR", unused_address());
+    if let Ok(input) = File::open(folder.join("stdin")) {
+        command.stdin(input);
+    }
+    let (code, stdout, stderr) = capture(&mut command);
+    (code, stdout + &stderr)
+}
+
+fn folder_with(name: &str, text: &str) -> tempfile::TempDir {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let path = folder.path().join(name);
+    std::fs::create_dir_all(path.parent().expect("the path has a parent")).expect("the folder is created");
+    std::fs::write(path, text).expect("the file is written");
+    folder
+}
+
+#[test]
+fn a_repeated_import_adds_only_new_lines() {
+    let dev = DevCluster::start();
+    let run = |text: &str| import(Some(&dev), "crontab --time-zone Europe/Berlin -g cron", &[("tab", text)]);
+    let first = run(CRONTAB);
+    assert_eq!(
+        (first.code, &first.report["totals"]),
+        (1, &json!({ "IMPORTED": 1, "LEFT": 1 })),
+        "{}",
+        first.stderr
+    );
+    assert_eq!(first.report["rows"][1]["crontab_line"], "tab:3");
+    let task_id = first.report["rows"][0]["task_id"].as_str().expect("a task id");
+    let (_, stored, _) = dev.run(&["job", "get", "--task-id", task_id, "-g", "cron", "-o", "jsonl"]);
+    assert!(stored.contains("New year's greeting") && stored.contains("Europe/Berlin"), "{stored}");
+    let second = run(&format!("0 0 2 1 * clean\n{CRONTAB}"));
+    assert_eq!(second.report["totals"], json!({ "IMPORTED": 1, "ALREADY_THERE": 1, "LEFT": 1 }));
+}
+
+#[test]
+fn a_repeated_import_reports_the_changes_that_it_does_not_make() {
+    let dev = DevCluster::start();
+    let notes = |flags: &str, stage: &str| {
+        let text = format!("STAGE={stage}\n0 0 1 1 * greet\n");
+        let output = import(Some(&dev), &format!("crontab --time-zone {flags}"), &[("tab", &text)]);
+        assert_eq!(output.code, 0, "{}", output.stderr);
+        output.report["rows"][0]["notes"].to_string()
+    };
+    assert_eq!(notes("UTC", "test"), "[]");
+    for mode in ["", " --dry-run"] {
+        assert_eq!(notes(&format!("UTC{mode}"), "test"), "[]");
+        for (zone, stage, field) in [("UTC", "live", "payload"), ("Asia/Tokyo", "test", "cron.time_zone")] {
+            let found = notes(&format!("{zone}{mode}"), stage);
+            assert!(found.contains(&format!("differs in {field} and")), "{mode}: {found}");
+        }
+    }
+}
+
+#[test]
+fn standard_input_becomes_a_job_file_that_apply_accepts() {
+    let folder = folder_with("stdin", "# New year's greeting\n0 0 1 1 * greet --all\n");
+    let line = "import crontab - --time-zone UTC --to-file jobs.yaml --report report.json";
+    let (code, output) = run_in(folder.path(), line);
+    assert!(code == 0 && output.contains("1 written"), "{output}");
+    let (code, output) = run_in(folder.path(), line);
+    assert!(code == 2 && output.contains("pass --overwrite"), "{output}");
+    assert_eq!(run_in(folder.path(), &format!("{line} --overwrite")).0, 0);
+
+    let dev = DevCluster::start();
+    let path = folder.path().join("jobs.yaml");
+    let (code, _, stderr) = dev.run(&["apply", "-f", path.to_str().expect("the path is UTF-8")]);
+    assert_eq!(code, 0, "{stderr}");
+    let report = std::fs::read(folder.path().join("report.json")).expect("the report exists");
+    let report: Value = serde_json::from_slice(&report).expect("the report is JSON");
+    assert!(
+        spec(&dev, report["rows"][0]["task_id"].as_str().expect("a task id")).contains("New year's greeting")
+    );
+}
+
+#[test]
+fn outputs_replace_neither_an_input_nor_each_other() {
+    let folder = folder_with("tab", CRONTAB);
+    for (flags, cause) in [
+        ("--to-file ./tab --overwrite", "--to-file: is one of the files to import"),
+        ("--dry-run --report tab", "--report: is one of the files to import"),
+        ("--to-file out.json --report ./out.json", "is the same file as --to-file"),
+        ("--to-file -", "name a file"),
+    ] {
+        let (code, output) = run_in(folder.path(), &format!("import crontab tab --time-zone UTC {flags}"));
+        assert!(code == 2 && output.contains(cause), "{flags}: {output}");
+    }
+    assert_eq!(std::fs::read_to_string(folder.path().join("tab")).expect("the file exists"), CRONTAB);
+}
+
+#[test]
+fn a_job_file_has_only_the_names_of_credentials() {
+    let folder = folder_with("tab", "API_TOKEN=hunter2\n@daily sync\n");
+    let (code, output) =
+        run_in(folder.path(), "import crontab tab --time-zone UTC --to-file jobs.yaml -o wide");
+    assert!(code == 0 && output.contains("{env: API_TOKEN}"), "{output}");
+    let text = std::fs::read_to_string(folder.path().join("jobs.yaml")).expect("the file exists");
+    assert!(
+        text.contains("secret_params") && !text.contains("hunter2") && !output.contains("hunter2"),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_layout_the_time_zone_and_the_user_are_not_guessed() {
+    let folder = folder_with("cron.d/app", "@daily deploy /opt/report\n");
+    for (flags, expected_code, advice) in [
+        ("", 2, "pass --table system"),
+        (" --table system", 2, "--time-zone: is required"),
+        (" --table system --time-zone UTC -g cron", 1, "--node-group deploy=GROUP"),
+        (" --table system --time-zone UTC -g deploy=app", 0, "1 written"),
+    ] {
+        let line = format!("import crontab cron.d/app --to-file jobs.yaml -o wide{flags}");
+        let (code, output) = run_in(folder.path(), &line);
+        assert!(code == expected_code && output.contains(advice), "{flags}: {output}");
+        assert_eq!(folder.path().join("jobs.yaml").exists(), code == 0);
+    }
+}
+
+#[test]
+fn a_job_file_has_the_details_and_leaves_out_suspended_jobs() {
+    let (mut active, mut paused) = (dkron_job("active", "@daily"), dkron_job("paused", "@daily"));
+    active["displayname"] = "Daily date".into();
+    active["owner"] = "platform".into();
+    active["tags"] = json!({ "role": "web:1" });
+    paused["disabled"] = true.into();
+    let folder = folder_with("dkron.json", &json!([active, paused]).to_string());
+    let (code, output) =
+        run_in(folder.path(), "import dkron dkron.json --one-node --time-zone UTC --to-file jobs.json");
+    assert!(code == 1 && output.contains("NOT_FOR_JOB_FILE"), "{output}");
+    let file = std::fs::read(folder.path().join("jobs.json")).expect("the file exists");
+    let file: Value = serde_json::from_slice(&file).expect("the file is JSON");
+    assert_eq!(file["jobs"].as_array().map(Vec::len), Some(1));
+    let job = &file["jobs"][0];
+    assert_eq!(
+        json!([job["description"], job["owner"], job["tags"]]),
+        json!(["Daily date", "platform", ["role=web"]])
+    );
+    assert_eq!(run_in(folder.path(), "apply --check -f jobs.json").0, 0);
+}
+
+#[test]
+fn a_job_file_leaves_out_overdue_jobs() {
+    let rows =
+        "task_id,task_tracker_node_group,trigger_time\noverdue,g,1700000000000\nlater,g,4100000000000\n";
+    let folder = folder_with("lts_wjq_g.csv", rows);
+    let (code, output) = run_in(folder.path(), "import lts lts_wjq_g.csv --to-file jobs.yaml");
+    assert!(code == 1 && output.contains("1 left, 1 written"), "{output}");
+    let text = std::fs::read_to_string(folder.path().join("jobs.yaml")).expect("the file exists");
+    assert!(text.contains("later") && !text.contains("overdue"), "{text}");
+}

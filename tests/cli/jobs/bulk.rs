@@ -1,0 +1,57 @@
+//! Tests that `raftsman job bulk` changes only the selected runs.
+
+use raftsman_test_kit::wait;
+
+use crate::support::DevCluster;
+
+#[test]
+fn a_selection_of_runs_never_removes_a_live_schedule() {
+    let dev = DevCluster::start();
+    let cron = dev.ok("job submit sh --task-id nightly --payload false --cron @yearly -o id");
+    let dead = dev.ok(&format!("job trigger {cron} -o json"));
+    assert!(dead.contains(&format!("{cron}/0")), "{dead}");
+    assert_eq!(dev.run_line(&format!("job wait {cron}/0")).0, 7);
+    let once = dev.ok("job submit sh --task-id once --payload true -o id");
+    dev.ok(&format!("job wait {once}"));
+
+    assert_eq!(dev.ok("job bulk delete --queue finished --dry-run -o id"), once);
+    let (_, _, prompt) = dev.run_line("job bulk delete --queue finished");
+    assert!(prompt.contains("default/once") && !prompt.contains("nightly"), "{prompt}");
+    dev.ok("job bulk delete --queue finished --yes");
+    dev.ok("job bulk cancel --queue dead --yes");
+    dev.ok("group pause default");
+    dev.ok(&format!("job trigger {cron}"));
+    dev.ok("job bulk cancel --queue ready --yes");
+    assert_eq!(dev.ok("job list -o id"), cron);
+    assert_eq!(dev.ok("job list --queue cron -o id"), cron);
+
+    dev.ok("job bulk dismiss -g default --yes");
+    assert_eq!(dev.ok("job list --queue dead -o id"), "");
+    assert!(dev.ok(&format!("job dismiss {cron}/0")).contains("ALREADY_DISMISSED"));
+    assert_eq!(dev.run_line(&format!("job dismiss {cron}/1")).0, 6);
+}
+
+#[test]
+fn failed_jobs_are_retried_by_their_state() {
+    let dev = DevCluster::start();
+    let (_, job, _) = dev.run(&["job", "submit", "sh", "--payload", "sleep 600", "-o", "id"]);
+    let job = job.trim();
+    // Exit code 6 means that the job is not running yet.
+    wait::until("the job to start", || dev.run_line(&format!("job terminate {job}")).0 != 6);
+    assert_eq!(dev.run_line(&format!("job wait {job}")).0, 7);
+    dev.ok("group pause default");
+    for _ in 0..2 {
+        dev.ok("job bulk retry --state failed --yes");
+        assert_eq!(dev.ok("job list --queue ready -o id"), format!("{job}/1"));
+    }
+}
+
+#[test]
+fn a_dry_run_lists_the_feedback_that_would_be_dropped() {
+    let dev = DevCluster::start();
+    assert_eq!(dev.run(&["job", "submit", "echo", "--task-id", "paid", "--feedback", "shop", "--wait"]).0, 0);
+    let preview = || dev.run(&["feedback", "drop", "shop", "--pending", "--dry-run"]).1;
+    assert!(preview().contains("paid") && preview().contains("paid"));
+    assert_eq!(dev.run(&["feedback", "drop", "shop", "--pending"]).0, 0);
+    assert!(!preview().contains("paid"));
+}

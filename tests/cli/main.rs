@@ -1,0 +1,22 @@
+//! Tests the `raftsman` binary through its output and exit code. Each test starts its own processes on ports
+//! that the operating system assigns.
+
+mod alarms;
+mod arguments;
+mod backups;
+mod calendars;
+mod configuration;
+mod dev;
+mod documented_commands;
+mod fail_store;
+mod gates;
+mod http_tasktracker;
+mod imports;
+mod job_files;
+mod jobs;
+mod logs;
+mod output;
+mod secrets;
+mod shell_runner;
+mod support;
+mod workflows;

@@ -1,0 +1,126 @@
+//! Runs three JobTrackers as processes, for the tests of TaskTrackers under faults.
+//!
+//! A failed test prints the last failed command and the end of every process's log.
+
+use std::cell::RefCell;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use raftsman_test_kit::{Process, ports, wait};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::{capture, raftsman};
+
+const COUNT: usize = 3;
+
+/// An initialized cluster. Its processes are killed when it is dropped.
+pub(crate) struct JobTrackers {
+    nodes: Vec<Node>,
+    addresses: String,
+    last_failure: RefCell<String>,
+    directory: TempDir,
+}
+
+struct Node {
+    name: String,
+    command: Command,
+    process: Process,
+}
+
+impl JobTrackers {
+    /// Starts the nodes with these values of `--set`, and creates the cluster.
+    pub(crate) fn start(settings: &[&str]) -> JobTrackers {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let reserve = || [(); COUNT].map(|()| ports::reserve("127.0.0.1").to_string());
+        let (clients, peers) = (reserve(), reserve());
+        // An explicit file keeps the nodes from reading this host's configuration.
+        let config = directory.path().join("raftsman.toml");
+        fs::write(&config, "# all defaults\n").expect("the directory is writable");
+        let (addresses, last_failure) = (clients.join(","), RefCell::default());
+        let mut cluster = JobTrackers { nodes: Vec::new(), addresses, last_failure, directory };
+        for (number, (client, peer)) in clients.iter().zip(&peers).enumerate() {
+            let name = format!("n{number}");
+            let mut command = cluster.with_tmpdir(raftsman(&[]));
+            command.args(["jobtracker", "--node-name", &name, "--join", &peers.join(",")]);
+            command.args(["--listen-client", client, "--listen-peer", peer]);
+            command.arg("--config").arg(&config).arg("--data-dir").arg(cluster.directory().join(&name));
+            command.args(settings.iter().flat_map(|setting| ["--set", setting]));
+            let process = Process::spawn(&name, &mut command);
+            cluster.nodes.push(Node { name, command, process });
+        }
+        wait::until("`cluster init` to succeed", || {
+            cluster.assert_all_running();
+            cluster.try_run(&["cluster", "init"]).is_some()
+        });
+        cluster
+    }
+
+    /// Returns the client addresses, separated by commas.
+    pub(crate) fn addresses(&self) -> &str {
+        &self.addresses
+    }
+
+    /// Returns the directory that is every process's `TMPDIR`.
+    pub(crate) fn directory(&self) -> &Path {
+        self.directory.path()
+    }
+
+    /// Makes a command keep its temporary files in the cluster's directory.
+    pub(crate) fn with_tmpdir(&self, mut command: Command) -> Command {
+        command.env("TMPDIR", self.directory());
+        command
+    }
+
+    /// Runs `raftsman` once, and returns its output if it succeeds.
+    pub(crate) fn try_run(&self, arguments: &[&str]) -> Option<String> {
+        let (code, stdout, stderr) = capture(raftsman(&["--addr", &self.addresses]).args(arguments));
+        if code != 0 {
+            self.last_failure.replace(format!("`{}`, exit code {code}: {stderr}", arguments.join(" ")));
+            return None;
+        }
+        Some(stdout)
+    }
+
+    /// Runs `raftsman` until it succeeds, as an operator does during a failover, and returns its JSON output.
+    pub(crate) fn json(&self, arguments: &[&str]) -> Value {
+        let arguments = [arguments, &["-o", "json"]].concat();
+        let output = wait::until("the command to succeed", || self.try_run(&arguments));
+        serde_json::from_str(&output).expect("the output is JSON")
+    }
+
+    /// Returns the first run of a job.
+    pub(crate) fn run_of(&self, job: &str) -> Value {
+        self.json(&["job", "runs", job])[0].take()
+    }
+
+    /// Kills the leader and starts it again.
+    pub(crate) fn kill_leader(&mut self) {
+        let leader = wait::until("a leader", || {
+            let status = self.json(&["cluster", "status"]);
+            let listed = status.as_array().expect("the status is a list of nodes");
+            self.nodes.iter().position(|node| {
+                listed.iter().any(|entry| entry["name"] == node.name && entry["role"] == "leader")
+            })
+        });
+        self.assert_all_running();
+        let node = &mut self.nodes[leader];
+        node.process.kill();
+        node.process = Process::spawn(&node.name, &mut node.command);
+    }
+
+    fn assert_all_running(&mut self) {
+        for node in &mut self.nodes {
+            assert_eq!(node.process.exit_status(), None, "JobTracker {} has exited", node.name);
+        }
+    }
+}
+
+impl Drop for JobTrackers {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("last failed command: {}", self.last_failure.borrow());
+        }
+    }
+}

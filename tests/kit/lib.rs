@@ -1,0 +1,12 @@
+//! Shared support for tests, benchmarks and the demo: reserved ports, child processes, logs and waiting.
+//!
+//! Every wait has a deadline and names what it waited for. The crate depends on no product crate, so the unit
+//! tests of every layer can use it.
+
+mod log;
+pub mod ports;
+pub mod process;
+pub mod wait;
+
+pub use log::Log;
+pub use process::{Process, Signal};

@@ -1,0 +1,17 @@
+//! Checks the repository itself: its layers, documentation, monitoring files and released Rust names.
+
+mod architecture;
+mod docs;
+mod monitoring;
+mod old_names;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+fn repository_path(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(repository_path(path)).unwrap_or_else(|error| panic!("cannot read {path}: {error}"))
+}

@@ -1,0 +1,11 @@
+//! Tests authentication, authorization, TLS and the audit log.
+
+mod audit;
+mod browser_requests;
+mod certificates;
+mod reverse_proxies;
+mod roles;
+mod secret_params;
+mod tls;
+mod token_lifetime;
+mod token_scope;

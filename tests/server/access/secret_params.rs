@@ -1,0 +1,112 @@
+//! Tests that secret parameters reach the TaskTracker on every execution and appear in no other response.
+
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman_test_kit::wait;
+use reqwest::{Method, StatusCode};
+use serde_json::{Value, json};
+use tonic::Request;
+
+use crate::support::auth::{cluster_with_auth, create_token};
+use crate::support::cluster::Cluster;
+use crate::support::http_client::send_from_client_ip;
+
+const SECRET: &str = "hunter2-9f1c";
+
+async fn post(cluster: &Cluster, path: &str, token: &str, body: Value) -> Value {
+    let (status, response) = send_from_client_ip(cluster, 0, (Method::POST, path), token, body).await;
+    assert_eq!(status, StatusCode::OK, "{path}: {response}");
+    assert!(!response.to_string().contains(SECRET) || path == "/v1/poll", "{path}: {response}");
+    response
+}
+
+/// A TaskTracker that polls.
+struct Worker<'a> {
+    cluster: &'a Cluster,
+    token: String,
+    polls: u64,
+}
+
+impl Worker<'_> {
+    fn identity(&self) -> Value {
+        json!({ "node_group": "trade", "identity": "w1", "start_number": "7" })
+    }
+
+    /// Polls for the next job, completes it with `action`, and returns it.
+    async fn run(&mut self, action: &str) -> Value {
+        let job = wait::until_async("a job", async || {
+            self.polls += 1;
+            let mut poll = self.identity();
+            (poll["capacity"], poll["poll_number"]) = (1.into(), self.polls.into());
+            let mut response = post(self.cluster, "/v1/poll", &self.token, poll).await;
+            response["jobs"].as_array_mut().and_then(Vec::pop)
+        })
+        .await;
+        let mut done = self.identity();
+        done["results"] = json!([{ "execution": job["execution"], "action": action }]);
+        post(self.cluster, "/v1/complete", &self.token, done).await;
+        job
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn only_the_tasktracker_that_runs_a_job_receives_its_secrets() {
+    let (cluster, admin) = cluster_with_auth(1).await;
+    let worker = json!({ "name": "w1", "role": "TASKTRACKER", "node_groups": ["trade"] });
+    let token = create_token(&cluster, &admin, worker).await;
+    let mut worker = Worker { cluster: &cluster, token, polls: 0 };
+    let job = json!({
+        "task_id": "t1", "node_group": "trade", "kind": "k", "params": { "user": "ann" },
+        "secret_params": { "password": SECRET }, "need_feedback": true, "submit_node_group": "shop",
+        "repeat": { "interval": "20ms" }, "retry": { "retries_max": 3, "fixed": "1ms" },
+    });
+    let id = post(&cluster, "/v1/jobs", &admin, job).await["job_id"]
+        .as_str()
+        .expect("the response has a job id")
+        .to_owned();
+    let params = |job: &Value| job["params"].clone();
+    let expected = json!({ "user": "ann", "password": SECRET });
+    assert_eq!(params(&worker.run("EXECUTE_LATER").await), expected);
+    assert_eq!(params(&worker.run("EXECUTE_SUCCESS").await), expected, "a retry, or the next run");
+    let update = json!({ "job": { "priority": 5 }, "reason": "sooner" });
+    post(&cluster, &format!("/v1/jobs/{id}/update"), &admin, update).await;
+    for _ in 0..3 {
+        assert_eq!(params(&worker.run("EXECUTE_SUCCESS").await), expected, "after an update");
+    }
+
+    // The job is cancelled, so that the request for its result does not wait.
+    post(&cluster, &format!("/v1/jobs/{id}/cancel"), &admin, json!({})).await;
+    let (_, described) =
+        send_from_client_ip(&cluster, 0, (Method::GET, "/openapi.json"), &admin, Value::Null).await;
+    let mut read = 0;
+    for (path, calls) in described["paths"].as_object().expect("the document has paths") {
+        // Streams are skipped. The job log is also read as a page, and the Raft log is checked below.
+        if calls["get"]["responses"]["200"]["content"]["application/json"].is_null() {
+            continue;
+        }
+        let path = path.replace("{job_id}", &id).replace("{number}", "0").replace("{task_id}", "t1");
+        let path = path.replace("{node_group}", if path.contains("feedback") { "shop" } else { "trade" });
+        let (status, response) =
+            send_from_client_ip(&cluster, 0, (Method::GET, &path), &admin, Value::Null).await;
+        assert!(!response.to_string().contains(SECRET), "{path}: {response}");
+        read += usize::from(status.is_success());
+    }
+    assert!(read > 20, "only {read} responses were read");
+    let mut client = ClusterServiceClient::new(cluster.channel(0).await);
+    let mut request = Request::new(pb::ExportLogRequest::default());
+    let bearer = format!("Bearer {admin}").parse().expect("the header is ASCII");
+    request.metadata_mut().insert("authorization", bearer);
+    let mut log = client.export_log(request).await.expect("an admin may export the log").into_inner();
+    while let Some(record) =
+        wait::within("the export", log.message()).await.expect("the stream ends without an error")
+    {
+        assert!(!format!("{record:?}").contains(SECRET), "{record:?}");
+    }
+    let row = cluster.nodes[0].with_state(|machine| {
+        let id = id.parse().expect("the job id is valid");
+        format!("{:?}", machine.tables().job_row(id).expect("the disk works"))
+    });
+    assert!(row.contains("password") && !row.contains(SECRET), "{row}");
+    cluster.stop().await;
+}

@@ -1,0 +1,6 @@
+//! Tests alarms and the delivery of their notifications.
+
+mod delivery;
+mod job_alarms;
+mod notification_targets;
+mod webhook;

@@ -1,0 +1,6 @@
+//! Tests the Rust SDK and the behaviour that other clients rely on.
+
+mod fail_store;
+mod sdk;
+mod sdk_applications;
+mod third_party;

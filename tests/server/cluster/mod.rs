@@ -1,0 +1,10 @@
+//! Tests membership, upgrades, snapshots and the recovery from failures.
+
+mod admin_idempotency;
+mod corruption;
+mod interrupted_operations;
+mod log_export;
+mod membership;
+mod network;
+mod snapshots;
+mod upgrade;

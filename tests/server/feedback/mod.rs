@@ -1,0 +1,4 @@
+//! Tests the delivery of job results to JobClients.
+
+mod polling;
+mod streams;

@@ -1,0 +1,5 @@
+//! Tests gates, debouncing and calendars.
+
+mod api;
+mod jobs;
+mod scenarios;

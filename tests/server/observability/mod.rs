@@ -1,0 +1,6 @@
+//! Tests health checks, metrics, statistics and traces.
+
+mod health_and_metrics;
+mod monitor;
+mod trace_export;
+mod traces;

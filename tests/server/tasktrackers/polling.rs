@@ -1,0 +1,318 @@
+//! Tests that polling TaskTrackers get the same guarantees as those with a session stream: at any JobTracker,
+//! across a leader change, and when responses are lost.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use raftsman::jobtracker::SessionTimes;
+use raftsman::protocol::pb::node_service_client::NodeServiceClient;
+use raftsman::protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
+use raftsman::protocol::{Reason, RpcError, pb};
+use raftsman_test_kit::wait;
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status};
+
+use crate::support::cluster::Cluster;
+use crate::support::dynamic_client::long_sessions;
+use crate::support::raw_grpc::job;
+
+type Client = TaskTrackerServiceClient<Channel>;
+
+/// A polling TaskTracker. It retries each request at each JobTracker in turn until one responds.
+struct Poller {
+    clients: Vec<Client>,
+    turn: usize,
+    request: pb::PollRequest,
+}
+
+impl Poller {
+    async fn of(cluster: &Cluster, identity: &str, start_number: u64) -> Poller {
+        let mut clients = Vec::new();
+        for node in 0..cluster.nodes.len() {
+            clients.push(TaskTrackerServiceClient::new(cluster.channel(node).await));
+        }
+        let request = pb::PollRequest {
+            node_group: "trade".into(),
+            identity: identity.into(),
+            start_number,
+            capacity: 4,
+            ..pb::PollRequest::default()
+        };
+        Poller { clients, turn: 0, request }
+    }
+
+    async fn call_any_node<Q: Clone, A>(
+        &mut self,
+        request: Q,
+        call: impl AsyncFn(Client, Request<Q>) -> Result<Response<A>, Status>,
+    ) -> A {
+        let response = wait::until_async("a JobTracker to respond", async || {
+            self.turn += 1;
+            let client = self.clients[self.turn % self.clients.len()].clone();
+            let result = call(client, Request::new(request.clone())).await.map_err(RpcError::from);
+            result.inspect_err(|error| assert!(error.reason.is_retryable(), "{error}"))
+        })
+        .await;
+        response.into_inner()
+    }
+
+    async fn poll(&mut self) -> pb::PollResponse {
+        self.request.poll_number += 1;
+        self.call_any_node(self.request.clone(), async |mut client, request| client.poll(request).await).await
+    }
+
+    /// Polls until jobs arrive, without marking them as running.
+    async fn next_jobs(&mut self) -> Vec<pb::JobPush> {
+        wait::until_async("a job", async || Some(self.poll().await.jobs).filter(|jobs| !jobs.is_empty()))
+            .await
+    }
+
+    async fn take(&mut self) -> pb::JobPush {
+        let job = self.next_jobs().await.remove(0);
+        self.request.running.push(job.execution);
+        job
+    }
+
+    async fn complete(&mut self, execution: u64) -> pb::CompletedOutcome {
+        let action = pb::Action::ExecuteSuccess.into();
+        let result = pb::ExecutionResult { execution, action, ..pb::ExecutionResult::default() };
+        let request = pb::CompleteRequest {
+            node_group: self.request.node_group.clone(),
+            identity: self.request.identity.clone(),
+            start_number: self.request.start_number,
+            results: vec![result],
+        };
+        let response =
+            self.call_any_node(request, async |mut client, request| client.complete(request).await).await;
+        self.request.running.retain(|running| *running != execution);
+        response.answers[0].outcome()
+    }
+
+    async fn report_lines(&mut self, execution: u64, numbers: std::ops::Range<u64>) {
+        let line = |number| pb::BizLogLine {
+            number,
+            level: pb::LogLevel::Info.into(),
+            text: format!("line {number}"),
+            ..Default::default()
+        };
+        let request = pb::ReportRequest {
+            node_group: self.request.node_group.clone(),
+            identity: self.request.identity.clone(),
+            start_number: self.request.start_number,
+            logs: vec![pb::ExecutionLines { execution, lines: numbers.map(line).collect() }],
+            progress: vec![pb::ExecutionProgress { execution, done: 1, total: 2 }],
+        };
+        self.call_any_node(request, async |mut client, request| client.report(request).await).await;
+    }
+}
+
+async fn submit(cluster: &Cluster, node: usize, task: &str) -> String {
+    let request = pb::SubmitRequest { jobs: vec![job(task)], idempotency: None };
+    let response = cluster.jobs(node).await.submit(request).await.expect("the job is accepted").into_inner();
+    response.results[0].job_id.clone()
+}
+
+async fn ended(cluster: &Cluster, node: usize, job_id: &str) -> pb::WaitResponse {
+    let target = Some(pb::wait_request::Target::JobId(job_id.to_owned()));
+    let waited = cluster.jobs(node).await.wait(pb::WaitRequest { target, timeout: None }).await;
+    waited.expect("the job exists").into_inner()
+}
+
+async fn lines(cluster: &Cluster, node: usize, run_id: &str) -> Vec<String> {
+    let target = Some(pb::get_logs_request::Target::RunId(run_id.to_owned()));
+    let request = pb::GetLogsRequest { target, ..pb::GetLogsRequest::default() };
+    let page = cluster.jobs(node).await.get_logs(request).await.expect("the job exists").into_inner();
+    let is_business_log = |entry: &pb::JobLogEntry| entry.r#type() == pb::JobLogType::Biz;
+    page.entries.into_iter().filter(is_business_log).map(|entry| entry.text).collect()
+}
+
+fn short_sessions(times: &mut SessionTimes) {
+    times.stop_working_after = Duration::from_secs(3);
+    times.reclaim_after = Duration::from_secs(5);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn job_is_polled_reported_and_completed_at_any_jobtracker() {
+    let cluster = Cluster::of(3).await;
+    let mut poller = Poller::of(&cluster, "w1", 7).await;
+    let id = submit(&cluster, 0, "t1").await;
+    let lost = poller.next_jobs().await;
+    let again = poller.take().await;
+    assert_eq!(
+        (lost.len(), &lost[0]),
+        (1, &again),
+        "a job that no poll has named is redelivered as the same execution"
+    );
+    assert_eq!((again.task_id.as_str(), &again.payload[..]), ("t1", &b"hi"[..]));
+    assert_eq!(poller.poll().await.jobs, []);
+    poller.report_lines(again.execution, 1..3).await;
+    poller.report_lines(again.execution, 2..4).await;
+    assert_eq!(poller.complete(again.execution).await, pb::CompletedOutcome::Accepted);
+    assert_eq!(
+        poller.complete(again.execution).await,
+        pb::CompletedOutcome::Accepted,
+        "a retried result is accepted again"
+    );
+    assert_eq!(ended(&cluster, 1, &id).await.state(), pb::JobState::Succeeded);
+    assert_eq!(lines(&cluster, 2, &again.run_id).await, ["line 1", "line 2", "line 3"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn next_leader_keeps_the_executions_that_polls_name() {
+    let cluster = Cluster::of(3).await;
+    let mut poller = Poller::of(&cluster, "w1", 7).await;
+    let ids = [submit(&cluster, 0, "t1").await, submit(&cluster, 0, "t2").await];
+    let first = poller.take().await;
+    let session = poller.poll().await.session_id;
+    let second = poller.take().await;
+    let old = cluster.leader().await;
+    cluster.nodes[old].shutdown().await;
+    // The next leader accepts the result, although no poll has reached it yet.
+    assert_eq!(poller.complete(first.execution).await, pb::CompletedOutcome::Accepted);
+    let response = poller.poll().await;
+    assert_eq!((response.session_id, response.jobs), (session, vec![]));
+    assert_eq!(poller.complete(second.execution).await, pb::CompletedOutcome::Accepted);
+    let other = (old + 1) % 3;
+    for id in ids {
+        let ended = ended(&cluster, other, &id).await;
+        assert_eq!(
+            (ended.state(), ended.run.expect("the job has a run").attempts.len()),
+            (pb::JobState::Succeeded, 1)
+        );
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn silent_poller_is_fenced() {
+    let cluster = Cluster::with(1, |options| short_sessions(&mut options.sessions)).await;
+    let mut frozen = Poller::of(&cluster, "w1", 7).await;
+    let id = submit(&cluster, 0, "t1").await;
+    let lost = frozen.take().await;
+    let mut other = Poller::of(&cluster, "w2", 8).await;
+    let taken_over = other.take().await;
+    assert_eq!((taken_over.run_id, taken_over.reclaims), (lost.run_id, 1));
+    assert!(taken_over.execution > lost.execution);
+    let is_checked = Cell::new(false);
+    let check_frozen = async {
+        assert_eq!(
+            frozen.complete(taken_over.execution).await,
+            pb::CompletedOutcome::Stale,
+            "the execution belongs to another TaskTracker"
+        );
+        assert_eq!(frozen.complete(lost.execution).await, pb::CompletedOutcome::Stale);
+        frozen.request.running = vec![lost.execution];
+        let response = frozen.poll().await;
+        assert_eq!(response.stop.iter().map(|stop| stop.execution).collect::<Vec<_>>(), [lost.execution]);
+        is_checked.set(true);
+    };
+    // The new owner keeps polling, so that its session survives however long the checks take.
+    let keep_polling = wait::until_async("the checks of the fenced TaskTracker", async || {
+        other.poll().await;
+        is_checked.get()
+    });
+    tokio::join!(check_frozen, keep_polling);
+    assert_eq!(other.complete(taken_over.execution).await, pb::CompletedOutcome::Accepted);
+    assert_eq!(ended(&cluster, 0, &id).await.state(), pb::JobState::Succeeded);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn terminate_and_drain_reach_a_poller() {
+    // With long sessions, a poll returns only when it has something to deliver.
+    let cluster = Cluster::with(1, long_sessions).await;
+    let mut poller = Poller::of(&cluster, "w1", 7).await;
+    submit(&cluster, 0, "t1").await;
+    let job = poller.take().await;
+    let request =
+        pb::TerminateRequest { run_id: job.run_id.clone(), reason: "wrong day".into(), ..Default::default() };
+    let (response, polled) = {
+        let mut jobs = cluster.jobs(0).await;
+        tokio::join!(jobs.terminate(request), poller.poll())
+    };
+    response.expect("the run is executing");
+    let stop = polled.stop;
+    assert_eq!((stop.len(), stop[0].execution, stop[0].reason.as_str()), (1, job.execution, "wrong day"));
+    let mut nodes = NodeServiceClient::new(cluster.channel(0).await);
+    let drain = pb::DrainTaskTrackerRequest { identity: "w1".into(), leave: true, ..Default::default() };
+    nodes.drain_task_tracker(drain).await.expect("the TaskTracker exists");
+    let order = poller.poll().await.drain.expect("the TaskTracker is drained");
+    assert!(order.leave);
+    poller.complete(job.execution).await;
+    (poller.request.draining, poller.request.leave) = (true, true);
+    poller.poll().await;
+    let r#type = pb::NodeType::Tasktracker.into();
+    let listed = nodes.list_nodes(pb::ListNodesRequest { r#type, ..Default::default() }).await;
+    let listed = listed.expect("the nodes are listed").into_inner().nodes;
+    assert_eq!(listed.iter().map(|node| node.online).collect::<Vec<_>>(), [false]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn identity_is_in_use_while_its_holder_polls_and_free_after_it_disconnects() {
+    // No poll or session times out during the test, so only the disconnect can free the identity.
+    let cluster = Cluster::with(1, long_sessions).await;
+    let mut holder = Poller::of(&cluster, "w1", 7).await;
+    submit(&cluster, 0, "t1").await;
+    holder.take().await;
+    let mut client = holder.clients[0].clone();
+    let rival = pb::PollRequest { start_number: 8, running: Vec::new(), ..holder.request.clone() };
+    let rejected = client.poll(rival.clone()).await.expect_err("the identity is in use");
+    assert_eq!(RpcError::from(rejected).reason, Reason::IdentityInUse);
+
+    // The changed capacity shows that the leader has received the poll. Dropping the poll then disconnects.
+    holder.request.capacity = 5;
+    let mut nodes = NodeServiceClient::new(cluster.channel(0).await);
+    let has_arrived = wait::until_async("the poll to reach the leader", async || {
+        let listed = nodes.list_nodes(pb::ListNodesRequest::default()).await;
+        listed.expect("the nodes are listed").into_inner().nodes.iter().any(|node| node.capacity == 5)
+    });
+    tokio::select! {
+        response = holder.poll() => panic!("the poll returned with nothing to deliver: {response:?}"),
+        () = has_arrived => {}
+    }
+    // The rival's first accepted poll returns with the reclaimed job.
+    wait::until_async("the identity to be free", async || {
+        let result = client.poll(rival.clone()).await.map_err(RpcError::from);
+        result.inspect_err(|error| assert_eq!(error.reason, Reason::IdentityInUse))
+    })
+    .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn invalid_request_names_fields_by_their_paths_in_that_request() {
+    let cluster = Cluster::of(1).await;
+    let poller = Poller::of(&cluster, "w1", 7).await;
+    let mut client = poller.clients[0].clone();
+    let fields = |status: Status| {
+        let error = RpcError::from(status);
+        assert_eq!(error.reason, Reason::InvalidArgument, "{error}");
+        error.violations.into_iter().map(|violation| violation.field.into_owned()).collect::<Vec<_>>()
+    };
+    let invalid = pb::PollRequest { start_number: 0, capacity: 100_000, ..poller.request.clone() };
+    assert_eq!(
+        fields(client.poll(invalid).await.expect_err("the request is rejected")),
+        ["start_number", "capacity"]
+    );
+    let nameless = client.poll(pb::PollRequest::default()).await;
+    assert_eq!(fields(nameless.expect_err("the request is rejected")), ["node_group", "identity"]);
+    let (node_group, identity) = (poller.request.node_group.clone(), poller.request.identity.clone());
+    let complete = |results| pb::CompleteRequest {
+        node_group: node_group.clone(),
+        identity: identity.clone(),
+        start_number: 7,
+        results,
+    };
+    let nothing = client.complete(complete(Vec::new())).await;
+    assert_eq!(fields(nothing.expect_err("the request is rejected")), ["results"]);
+    let no_action = pb::ExecutionResult { execution: 7, ..Default::default() };
+    let no_action = client.complete(complete(vec![no_action])).await;
+    assert_eq!(fields(no_action.expect_err("the request is rejected")), ["results[0].action"]);
+    let logs = vec![pb::ExecutionLines { execution: 7, lines: vec![pb::BizLogLine::default()] }];
+    let report = pb::ReportRequest { node_group, identity, start_number: 7, logs, ..Default::default() };
+    let report = client.report(report).await;
+    assert_eq!(fields(report.expect_err("the request is rejected")), ["logs.lines.number"]);
+    cluster.stop().await;
+}
