@@ -18,7 +18,7 @@ PREFIX ?= /usr/local
 RAFTSMAN := "$(CARGO_TARGET_DIR)/release/raftsman"
 SIMULATION := "$(CARGO_TARGET_DIR)/simulation/release/raftsman-simulation"
 # Binaries with failpoints are stored apart from the shipped ones.
-FAULT_BINARIES = $(CARGO_TARGET_DIR)/failpoints
+FAULT_BINARIES = "$(CARGO_TARGET_DIR)/failpoints"
 # The seed of randomized runs. By default it is derived from the commit.
 SEED ?= $(shell printf '%d' "0x$$(git rev-parse --short=6 HEAD 2>/dev/null || echo 1)")
 
@@ -212,7 +212,7 @@ fault-binaries: setup
 
 # It has its own target directory, because its RUSTFLAGS would invalidate everything in the shared one.
 simulation-binary:
-	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/simulation RUSTFLAGS="--cfg tokio_unstable" \
+	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)/simulation" RUSTFLAGS="--cfg tokio_unstable" \
 		cargo build --release -p raftsman-simulation --features simulation
 
 # The former name of `fault-binaries`.

@@ -29,10 +29,15 @@ EOF
 
 profile=${PROFILE:-dist}
 
+[[ $profile =~ ^(dev|release|dist)$ ]] || { echo "unknown PROFILE \"$profile\"; use dev, release or dist" >&2; exit 2; }
+[[ -z ${BINARY:-} || -x $BINARY ]] || { echo "BINARY \"$BINARY\" is not an executable file" >&2; exit 2; }
+
 run_cargo() {
     if [ "$profile" = dev ]; then
+        scripts/build/setup.sh
         cargo "$1" --profile dev "${@:2}"
     else
+        scripts/build/setup.sh --no-libraries
         scripts/build/with-static-rocksdb.sh cargo "$1" --profile "$profile" -p raftsman -p raftsman-benches --features raftsman-benches/jemalloc "${@:2}"
     fi
 }

@@ -2,7 +2,7 @@
 # Chooses the RocksDB of development builds and writes it to .cargo/config.toml, where make, plain cargo and editors find it.
 #
 # The first of these is used: the directory in ROCKSDB_LIB_DIR; conda-forge's build of the locked version, if micromamba, mamba or conda
-# can fetch it; a build from source. RAFTSMAN_ROCKSDB=source skips conda-forge. The choice holds until the locked version changes.
+# can fetch it; a build from source. RAFTSMAN_ROCKSDB=source skips conda-forge.
 set -eu
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -35,7 +35,8 @@ can_use_prebuilt() {
 }
 
 if [ -e "$config" ] && [ "$(head -n 1 "$config")" != "$marker" ]; then
-    grep -q ROCKSDB_LIB_DIR "$config" || log "keeping your own $config; without ROCKSDB_LIB_DIR in its [env] table, cargo compiles RocksDB"
+    [ -d "$(sed -n 's/^ROCKSDB_LIB_DIR *= *"\(.*\)"/\1/p' "$config")" ] \
+        || log "keeping your own $config; set ROCKSDB_LIB_DIR in its [env] table to an existing directory, or delete the file"
     exit 0
 fi
 
@@ -47,6 +48,7 @@ else
     directory=$("$root/scripts/build/rocksdb-cache.sh")
 fi
 
+case $directory in /*) ;; *) directory=$PWD/$directory ;; esac
 escaped=$(printf '%s' "$directory" | sed 's/["\\]/\\&/g')
 if [ -e "$directory/librocksdb.so" ] || [ -e "$directory/librocksdb.dylib" ]; then
     flags="[\"-C\", \"link-arg=-Wl,-rpath,$escaped\"]"

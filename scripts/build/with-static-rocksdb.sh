@@ -7,6 +7,8 @@ set -eu
 
 [ $# != 0 ] || { echo "usage: with-static-rocksdb.sh COMMAND [ARGUMENT...]" >&2; exit 2; }
 ROCKSDB_LIB_DIR=${ROCKSDB_LIB_DIR:-$("$(dirname "$0")/rocksdb-cache.sh")}
+[ -e "$ROCKSDB_LIB_DIR/librocksdb.a" ] || { echo "$ROCKSDB_LIB_DIR has no librocksdb.a; correct or unset ROCKSDB_LIB_DIR" >&2; exit 1; }
+ROCKSDB_LIB_DIR=$(cd "$ROCKSDB_LIB_DIR" && pwd)
 # Even an empty RUSTFLAGS replaces the flags of .cargo/config.toml, so the binary gets no library path of this machine.
 export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 RUSTFLAGS="${RUSTFLAGS:-}"
 exec "$@"
