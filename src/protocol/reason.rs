@@ -263,7 +263,7 @@ mod tests {
              The trailer `x-raftsman-outcome: not-applied` guarantees that the call was not and will not be applied. Without it,\n\
              the outcome of a failed mutating call is unknown. Retry with the same request id or sequence number, so that the\n\
              call is applied only once.\n\n\
-             <!-- generated from src/protocol/reason.rs: UPDATE_EXPECT=1 cargo test --lib wire::reason -->\n",
+             <!-- generated from src/protocol/reason.rs: UPDATE_EXPECT=1 cargo test --lib reason -->\n",
         );
         for reason in Reason::ALL {
             let retry_advice = if reason.is_retryable() { "retryable" } else { "not retryable" };
