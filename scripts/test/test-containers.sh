@@ -80,6 +80,10 @@ if has helm; then
     ! helm template raftsman "$chart" > /dev/null 2>&1 || { say "the chart installs an open cluster without being told" >&2; exit 1; }
     ! helm template raftsman "$chart" --set insecure=true | grep prometheus \
         || { say "the NetworkPolicy admits Prometheus although serviceMonitor is disabled" >&2; exit 1; }
+    init_job() { helm template raftsman "$chart" --set "insecure=true,image.tag=$1" --show-only templates/init.yaml | grep '^  name:'; }
+    first=$(init_job v1)
+    [[ $first == "$(init_job v1)" && $first != "$(init_job v2)" ]] \
+        || { say "the name of the immutable init Job does not follow its pod" >&2; exit 1; }
     say "chart: ok"
 else
     say "SKIPPED the chart: there is no helm"

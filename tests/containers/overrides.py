@@ -53,6 +53,16 @@ def main() -> None:
     expect("a TaskTracker's extra volume", mounts(stopped).get("scripts"), "/scripts")
     expect("a node group with YAML syntax", container(stopped)["args"][2], "--node-group=night: #2")
 
+    pods = {name: item["spec"]["template"] for (_, name), item in objects.items() if "template" in item["spec"]}
+    for suffix, seconds in {"": 125, "-stopped": 5416, "-2": 135, "-plain": 40, "-slow": 900}.items():
+        expect(f"the grace period of raftsman{suffix}", pods[f"raftsman{suffix}"]["spec"]["terminationGracePeriodSeconds"], seconds)
+    with_token = [name for name, pod in pods.items() if pod["spec"]["automountServiceAccountToken"]]
+    expect("pods with a Kubernetes token", with_token, ["raftsman-stopped"])
+    pod = pods["raftsman-stopped"]
+    expect("a TaskTracker's service account", pod["spec"]["serviceAccountName"], "reports")
+    expect("a TaskTracker's annotations", pod["metadata"]["annotations"], {"example.com/role": "reports"})
+    expect("a TaskTracker's label", pod["metadata"]["labels"]["example.com/identity"], "true")
+
     prometheus = {
         "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}},
         "podSelector": {"matchLabels": {"app.kubernetes.io/name": "prometheus"}},

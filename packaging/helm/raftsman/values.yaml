@@ -66,8 +66,12 @@ serviceMonitor:
 # `token` key contains a token with the tasktracker role. For example:
 #   - {name: scripts, nodeGroup: default, replicas: 2, args: ["--runner", "shell", "--script-from-payload", "--kind", "sh"]}
 #   - {name: orders, nodeGroup: trade, replicas: 2, args: ["--runner", "http", "--url", "http://orders/jobs"]}
-# Optional keys: replicas (default: 1), image, resources, env, extraVolumes and extraVolumeMounts.
+# Optional keys: replicas (default: 1), image, resources, env, extraVolumes, extraVolumeMounts, podAnnotations, podLabels,
+# serviceAccountName, automountServiceAccountToken (default: false) and terminationGracePeriodSeconds (default: --drain-timeout plus 15).
 taskTrackers: []
+
+# The grace period of the JobTrackers. Defaults to scheduler.drain_timeout plus 35 seconds.
+terminationGracePeriodSeconds: null
 
 podAnnotations: {}
 podLabels: {}

@@ -38,9 +38,8 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- join "," $all }}
 {{- end }}
 
-{{- /* The pods do not use the Kubernetes API, and the environment variables for Services could be mistaken for settings. */ -}}
+{{- /* The environment variables for Services could be mistaken for settings. */ -}}
 {{- define "raftsman.pod" -}}
-automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true

@@ -26,9 +26,10 @@ spec:
       annotations: {{ toYaml . | nindent 8 }}
       {{- end }}
     spec:
+      automountServiceAccountToken: false
       {{- include "raftsman.pod" . | nindent 6 }}
       # Allows time to transfer leadership, finish the requests in flight and close the databases.
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ include "raftsman.jobtrackerGracePeriod" . }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}

@@ -15,10 +15,18 @@ spec:
     metadata:
       labels: {{ include "raftsman.labels" $ | nindent 8 }}
         app.kubernetes.io/component: {{ .name | quote }}
+        {{- with .podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- with .podAnnotations }}
+      annotations: {{ toYaml . | nindent 8 }}
+      {{- end }}
     spec:
+      {{- with .serviceAccountName }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
+      automountServiceAccountToken: {{ .automountServiceAccountToken | default false }}
       {{- include "raftsman.pod" $ | nindent 6 }}
-      # Longer than the 25 s that running jobs get to finish.
-      terminationGracePeriodSeconds: 40
+      # Longer than the time that running jobs get to finish.
+      terminationGracePeriodSeconds: {{ include "raftsman.tasktrackerGracePeriod" . }}
       containers:
         - name: tasktracker
           image: {{ .image | default (include "raftsman.image" $) }}
