@@ -38,6 +38,10 @@ seldom='^rocksdb/((options|table/(adaptive|cuckoo|plain)|test_util|tools|trace_r
 checksum=rocksdb/util/crc32c.cc
 # It grows when this script makes another library of the same sources.
 recipe=3
+# On macOS, fsync leaves data in the drive's cache. RocksDB uses F_FULLFSYNC only with this definition, which its package omits.
+case $compiler in
+    *-darwin*) recipe=$recipe-fullfsync; export CXXFLAGS="${CXXFLAGS:-} -DHAVE_FULLFSYNC" ;;
+esac
 dir=$cache/$version-$features-$recipe-$compiler
 archive=$dir/librocksdb.a
 
