@@ -83,11 +83,21 @@ def test_submit_is_retried_on_the_next_jobtracker_with_the_same_key() -> None:
     }
 
 
+NOT_APPLIED = {"x-raftsman-outcome": "not-applied", "retry-after": "5"}
+
+
+def test_no_retry_starts_just_before_the_deadline() -> None:
+    responses: list[Any] = [(503, error_body("NO_LEADER"), NOT_APPLIED), HANG_UP]
+    with jobtracker(lambda _: responses.pop(0)) as tracker, pytest.raises(NotApplied):
+        JobClient(tracker.address, request_timeout=5.049).submit("k")
+    assert responses == [HANG_UP]
+
+
 @pytest.mark.parametrize(
     ("response", "kind", "maybe_done", "message"),
     [
         (HANG_UP, OutcomeUnknown, True, "request outcome unknown"),
-        ((503, error_body("NO_LEADER"), {"x-raftsman-outcome": "not-applied"}), NotApplied, False, "request not applied"),
+        ((503, error_body("NO_LEADER"), NOT_APPLIED), NotApplied, False, "request not applied"),
         ((400, error_body("INVALID_ARGUMENT", "bad", task_id="is empty")), Rejected, False, "bad"),
         ((401, error_body("UNAUTHENTICATED")), NotAllowed, False, "RAFTSMAN_TOKEN_FILE"),
         ((409, error_body("JOB_EXISTS", "live job 4.0 has this task id")), Conflict, False, "on_conflict='REPLACE'"),
@@ -99,7 +109,7 @@ def test_failures_map_to_exception_types_with_hints(
     response: Any, kind: type[RaftsmanError], maybe_done: bool, message: str
 ) -> None:
     with jobtracker(lambda _: response) as tracker, pytest.raises(kind, match=message) as failure:
-        JobClient(tracker.address, request_timeout=0.3).submit("k")
+        JobClient(tracker.address, request_timeout=3).submit("k")
     assert failure.value.maybe_done is maybe_done
     if kind is Rejected and "bad" in message:
         assert failure.value.fields == {"task_id": "is empty"}

@@ -23,6 +23,8 @@ from ._request import ATTEMPT_TIMEOUT, Request
 LONG_POLL_TIMEOUT = 2.5
 #: The range of the exponential backoff that applies after every JobTracker has been tried without success.
 _BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
+#: A retry needs this many seconds before the deadline. With less it could time out, and turn "not applied" into "unknown".
+_ATTEMPT_TIME_MIN = 0.05
 #: The upper limit, in seconds, for a delay that a `Retry-After` header requests.
 _RETRY_AFTER_MAX = 5.0
 #: How long, in seconds, a JobTracker that gave no response is not chosen for being the leader. It may be reachable only for
@@ -178,7 +180,7 @@ class Retries:
         if self._attempts and self._attempts % count == 0:
             delay = max(delay, self._backoff * random.uniform(0.5, 1))  # noqa: S311
             self._backoff, self._setup_failures = min(2 * self._backoff, _BACKOFF_MAX), 0
-        if time.monotonic() + delay >= self._deadline:
+        if time.monotonic() + delay + _ATTEMPT_TIME_MIN >= self._deadline:
             raise _final_error(error.error, self._maybe_done) from None
         return delay
 
