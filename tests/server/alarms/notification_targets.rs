@@ -121,8 +121,10 @@ async fn new_target_gets_no_earlier_recoveries() {
     wait_for_alarm(&old, "a", "raised").await;
     let _tracker = RawTracker::attach(cluster.channel(0).await, "a", 4).await;
     wait_for_alarm(&old, "a", "recovered").await;
-    let new = add_webhook(&cluster, "new", &[]).await;
+    // A target's age is known to within one scan. This notification proves that a scan began after the recovery.
     raise(&cluster, 0, &["b"]).await;
+    wait_for_alarm(&old, "b", "raised").await;
+    let new = add_webhook(&cluster, "new", &[]).await;
     wait_for_alarm(&new, "b", "raised").await;
     assert_eq!(subjects(&new), ["b"]);
     cluster.stop().await;
