@@ -1,7 +1,7 @@
 //! `raftsman cluster limits`: shows and changes the cluster-wide limits, such as retention periods.
 
 use raftsman_client::JobClient;
-use raftsman_domain::Millis;
+use raftsman_domain::{Millis, parse_size};
 use raftsman_protocol::{display_limit_meaning, is_limit_name, limit_display_name, pb};
 
 use super::GlobalOptions;
@@ -10,7 +10,7 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::json::{JsonObject, to_json};
 use super::common::output::{Row, Shape, column, wide};
 
-/// The size suffixes. A number without a suffix is in bytes.
+/// The units in which sizes are shown.
 const SIZE_UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
 #[derive(Debug, clap::Args)]
@@ -95,10 +95,9 @@ fn parse(change: &str, limits: &[pb::Limit]) -> Result<pb::LimitChange, String> 
     Ok(pb::LimitChange { name: limit.map_or(name, |limit| limit.name.as_str()).into(), value })
 }
 
+/// A number without a unit is in bytes.
 fn bytes(text: &str) -> Option<u64> {
-    let unit = SIZE_UNITS.iter().find_map(|(unit, size)| Some((text.strip_suffix(unit)?, *size)));
-    let (number, size) = unit.unwrap_or((text.strip_suffix('B').unwrap_or(text), 1));
-    number.parse::<u64>().ok()?.checked_mul(size)
+    text.parse().ok().or_else(|| parse_size(text))
 }
 
 #[cfg(test)]
@@ -136,6 +135,8 @@ mod tests {
             ("kept=3d", 259_200_000, "259200s"),
             ("bytes=64KiB", 65_536, "64KiB"),
             ("bytes=1000", 1000, "1000B"),
+            ("bytes=20gib", 20 << 30, "20GiB"),
+            ("bytes=20 GB", 20_000_000_000, "19531250KiB"),
             ("runs=5", 5, "5"),
         ] {
             let parsed = parse(change, &limits).expect(change);
@@ -144,7 +145,7 @@ mod tests {
                 limits.iter().find(|limit| limit.name == parsed.name).expect("the limit exists").unit();
             assert_eq!(show(unit, value), again);
         }
-        for wrong in ["kept", "kept=3", "bytes=1MB", "runs=many", "runs=-1"] {
+        for wrong in ["kept", "kept=3", "bytes=1M", "runs=many", "runs=-1"] {
             assert!(parse(wrong, &limits).is_err(), "{wrong}");
         }
     }

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use ::config::ValueKind;
-use raftsman_domain::Millis;
+use raftsman_domain::{Millis, parse_size};
 use raftsman_net::tls::Mode as TlsMode;
 
 /// A type that a setting can have.
@@ -73,9 +73,7 @@ impl std::str::FromStr for Size {
     type Err = String;
     fn from_str(text: &str) -> Result<Size, String> {
         let wrong = || format!("is {text:?}; expected a size such as 512KiB, 64MiB or 2GiB");
-        let (name, unit) = SIZE_UNITS.iter().find(|(name, _)| text.ends_with(name)).ok_or_else(wrong)?;
-        let count: u64 = text.trim_end_matches(name).parse().map_err(|_| wrong())?;
-        count.checked_mul(*unit).map(Size).ok_or_else(wrong)
+        parse_size(text).map(Size).ok_or_else(wrong)
     }
 }
 
@@ -285,6 +283,8 @@ mod tests {
         assert_eq!(read::<Millis>("600s"), Ok("\"10m\"".into()));
         assert_eq!(read::<Millis>("0s"), Ok("\"0ms\"".into()));
         assert_eq!(read::<Size>("1024KiB"), Ok("\"1MiB\"".into()));
+        assert_eq!(read::<Size>("20 gib"), Ok("\"20GiB\"".into()));
+        assert_eq!(read::<Size>("2kB"), Ok("\"2000B\"".into()));
         assert_eq!(read::<Size>("1000B"), Ok("\"1000B\"".into()));
         assert_eq!(read::<Vec<String>>("a:1, b:2"), Ok("[\"a:1\", \"b:2\"]".into()));
         assert_eq!(read::<Vec<String>>(" [ 'a:1', \"b:2\" ]"), Ok("[\"a:1\", \"b:2\"]".into()));
@@ -301,7 +301,7 @@ mod tests {
         expect_test::expect![[r#"
             is "soon"; expected a duration such as "250ms", "10s", "5m", "2h" or "7d"
             is 10; expected a duration such as "250ms", "10s", "5m", "2h" or "7d"
-            is "64MB"; expected a size such as 512KiB, 64MiB or 2GiB
+            is "64M"; expected a size such as 512KiB, 64MiB or 2GiB
             is "99999999999GiB"; expected a size such as 512KiB, 64MiB or 2GiB
             is "localhost"; expected an IP address and port such as "127.0.0.1:5870" or "[::1]:5870"
             is -1; expected a non-negative integer
@@ -311,7 +311,7 @@ mod tests {
             &[
                 read::<Millis>("soon").unwrap_err(),
                 Millis::read(&ValueKind::I64(10)).unwrap_err(),
-                read::<Size>("64MB").unwrap_err(),
+                read::<Size>("64M").unwrap_err(),
                 read::<Size>("99999999999GiB").unwrap_err(),
                 read::<SocketAddr>("localhost").unwrap_err(),
                 u64::read(&ValueKind::I64(-1)).unwrap_err(),
