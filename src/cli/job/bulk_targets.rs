@@ -40,7 +40,7 @@ impl Targets {
         }
         let (ids, skipped) = match action {
             pb::JobAct::Terminate | pb::JobAct::Dismiss => (selected.ids, Vec::new()),
-            pb::JobAct::Retry => (with_failed_runs(client, selected.ids, filter).await?, Vec::new()),
+            pb::JobAct::Retry => (with_last_runs(client, selected.ids, filter).await?, Vec::new()),
             pb::JobAct::Cancel | pb::JobAct::Delete => {
                 let active = active_jobs(client, &selected.ids, filter.queue()).await?;
                 let is_skipped = |id: &String| id.contains('/') && active.contains(job_of(id));
@@ -142,24 +142,26 @@ async fn active_jobs(
     Ok(active)
 }
 
-/// Replaces each job that `--state failed` selected by its last run, because a job id stands for its last dead run.
-async fn with_failed_runs(
+/// Replaces each job that `--state failed` or `--state skipped` selected by its last run, because a job id
+/// stands for its last dead run.
+async fn with_last_runs(
     client: &JobClient,
     ids: Vec<String>,
     filter: pb::ListJobsRequest,
 ) -> Result<Vec<String>, Failure> {
-    let failed = i32::from(pb::JobState::Failed);
-    if filter.queue() != pb::Queue::Unspecified || !filter.states.contains(&failed) {
+    let mut states = [pb::JobState::Failed, pb::JobState::Skipped].map(i32::from).to_vec();
+    states.retain(|state| filter.states.contains(state));
+    if filter.queue() != pb::Queue::Unspecified || states.is_empty() {
         return Ok(ids);
     }
-    let filter = pb::ListJobsRequest { states: vec![failed], ..filter };
-    let failed_jobs: BTreeSet<String> = select(client, filter.clone()).await?.ids.into_iter().collect();
+    let filter = pb::ListJobsRequest { states, ..filter };
+    let ended_jobs: BTreeSet<String> = select(client, filter.clone()).await?.ids.into_iter().collect();
     let runs = select(client, pb::ListJobsRequest { queue: pb::Queue::Finished.into(), ..filter }).await?;
     // Runs are listed in ascending order, so the map keeps each job's last run. If the list is truncated,
     // that run may be missing.
     let last: BTreeMap<&str, &String> = runs.ids.iter().map(|run| (job_of(run), run)).collect();
     let last_run = |id: String| match last.get(id.as_str()) {
-        Some(run) if failed_jobs.contains(&id) && !runs.more => (*run).clone(),
+        Some(run) if ended_jobs.contains(&id) && !runs.more => (*run).clone(),
         Some(_) | None => id,
     };
     Ok(ids.into_iter().map(last_run).collect())
