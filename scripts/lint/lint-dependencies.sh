@@ -24,7 +24,7 @@ cargo deny --all-features check --hide-inclusion-graph licenses bans sources
 # Checks every lock file. The arguments are options of cargo-deny.
 check_advisories() {
     for workspace in . jepsen-style-tests/fuzz proto/generator; do
-        cargo fetch --quiet --manifest-path "$workspace/Cargo.toml"
+        cargo fetch --quiet --locked --manifest-path "$workspace/Cargo.toml"
         echo -n "$workspace/Cargo.lock: "
         cargo deny --offline --workspace --manifest-path "$workspace/Cargo.toml" "$@" check --allow advisory-not-detected advisories
     done
