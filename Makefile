@@ -34,7 +34,7 @@ unexport MAKEFLAGS
 .PHONY: dev demo build test lint fix install setup
 .PHONY: proto package release
 .PHONY: test-slow test-upgrade-all test-console test-sdk test-examples test-upgrade test-package test-containers test-monitoring test-git long
-.PHONY: jepsen jepsen-long simulation test-damage failpoints planted soak fuzz fuzz-http
+.PHONY: jepsen jepsen-long simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
 .PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner jst fault-binaries simulation-binary hurt
 .DEFAULT_GOAL := help
@@ -143,12 +143,13 @@ long: setup ## run the randomized and crash tests for much longer than `make tes
 
 # The simulation uses the same seeds for every commit, so a failure is caused by the commit. `make simulation FROM=` tries new
 # seeds. SEED selects the real cluster runs and failpoints.
-SIMULATION_SECONDS := 90
+SIMULATION_SECONDS := 70
 CLUSTER_SECONDS := 270
 jepsen: jepsen-simulated jepsen-clusters ## run the simulation, real clusters under faults and failpoints; 8 min, needs root (SEED=)
 
 # Each half needs about one core, so `make -j2 jepsen` runs them side by side. This one uses virtual time and can yield the CPU.
 jepsen-simulated: simulation-binary
+	nice -n 19 $(SIMULATION) --liveness --seeds 0..48
 	nice -n 19 $(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds $(SIMULATION_SECONDS) --at-least 40 --from 0 --minimise
 
 jepsen-clusters: build fault-binaries
@@ -163,6 +164,9 @@ jepsen-long: jepsen ## run `make jepsen` with more seeds and workloads; 30 min, 
 simulation: simulation-binary ## simulate whole clusters on virtual time, each seed twice (FROM=, TO= or SECONDS=)
 	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --twice --minimise \
 		$(if $(SECONDS),--seconds $(SECONDS) --from $(or $(FROM),0) --at-least 40,--seeds $(or $(FROM),0)..$(or $(TO),100))
+
+liveness: simulation-binary ## require simulated clusters to run jobs under permanent disk and network faults (FROM=0, TO=1000)
+	$(SIMULATION) --liveness --seeds $(or $(FROM),0)..$(or $(TO),1000)
 
 test-damage: $(if $(BINARY),,build) jst ## combine a corrupt file, a lagging node and a leader restart; seconds per run (RUNS=200, JOBS=4, FROM=0, BINARY=)
 	"$(DEBUG)/jst" damage --runs $(or $(RUNS),200) --jobs $(or $(JOBS),4) --seed $(or $(FROM),0) --binary $(or $(BINARY),$(RAFTSMAN))

@@ -211,6 +211,21 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="RaftsmanGateHalted",alertstate="firing",severity="warning",job="r",node_group="g",gate="orders"}', value: 1}
 
+  - name: a disk that stays slow and an old backup are reported, and one slow sync is not
+    interval: 15s
+    input_series:
+      - {series: 'raftsman_disk_sync_seconds{job="r",instance="n1"}', values: "0x7 15+15x20"}
+      - {series: 'raftsman_disk_sync_seconds{job="r",instance="n2"}', values: "0x4 3 0x20"}
+      - {series: 'raftsman_backup_age_seconds{job="r",instance="n2"}', values: "0+15x30"}
+      - {series: 'raftsman_backup_age_max_seconds{job="r",instance="n2"}', values: "120x30"}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 2m45s, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 4m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="RaftsmanDiskSlow",alertstate="firing",severity="warning",job="r",instance="n1"}', value: 1}
+          - {labels: 'ALERTS{alertname="RaftsmanBackupStale",alertstate="firing",severity="warning",job="r",instance="n2"}', value: 1}
+
   - name: a TaskTracker that no leader hears
     interval: 15s
     input_series:

@@ -128,6 +128,24 @@ groups:
           summary: "JobTracker {{ $labels.instance }} is predicted to have less than 10% free disk space within 4 hours"
           description: "Submits are rejected when the leader or a majority of the JobTrackers has less than 10% free."
           runbook_url: docs/operations/monitoring.md#raftsmandiskfills
+      - alert: RaftsmanDiskSlow
+        expr: raftsman_disk_sync_seconds >= 0.5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of JobTracker {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer to sync"
+          description: "Every write waits for the disks of a majority, so another slow or failed JobTracker may delay all jobs."
+          runbook_url: docs/operations/monitoring.md#raftsmandiskslow
+
+      # Backups
+      - alert: RaftsmanBackupStale
+        expr: raftsman_backup_age_seconds > raftsman_backup_age_max_seconds
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "JobTracker {{ $labels.instance }} has written no backup for {{ $value | humanizeDuration }}"
+          description: "Its backup directory may be full, read-only or unresponsive."
+          runbook_url: docs/operations/monitoring.md#raftsmanbackupstale
 
       # Certificates
       - alert: RaftsmanCertificateEnds

@@ -864,6 +864,8 @@ export default {
   'resolved': 'Resolved',
   'local.to': 'local to {name}',
   'rule': 'Rule',
+  'rule.slow_disk': 'Slow disk',
+  'rule.backup_stale': 'Backup too old',
   'rule.calendar_expiry': 'Calendar runs out',
   'rule.job_failed': 'Job failed',
   'rule.run_failures': 'One-shot jobs failed',

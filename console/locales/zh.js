@@ -866,6 +866,8 @@ export default {
   'resolved': '恢复时间',
   'local.to': '仅限节点 {name}',
   'rule': '规则',
+  'rule.slow_disk': '磁盘缓慢',
+  'rule.backup_stale': '备份过旧',
   'rule.calendar_expiry': '日历到期',
   'rule.job_failed': '任务失败',
   'rule.run_failures': '一次性任务失败',

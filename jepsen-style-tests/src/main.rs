@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Parser as _;
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 
 use commands::negative_control::NegativeControl;
 use commands::run::RunConfig;
@@ -26,6 +27,8 @@ use workload::Workload;
 
 /// The exit code of an inconclusive test run.
 const UNKNOWN: u8 = 2;
+/// The duration of a sync when `--liveness` makes all disks slow.
+const SLOW_SYNC_MS: u32 = 1_000;
 
 /// Injects faults into real Raftsman clusters and checks the recorded histories.
 #[derive(clap::Parser, Debug)]
@@ -72,6 +75,14 @@ struct RunArgs {
     /// Nemeses to enable, separated by commas. Default: those of the workload.
     #[arg(long, value_enum, value_delimiter = ',')]
     nemesis: Vec<Nemesis>,
+    /// Keep a majority healthy, make other disk and network faults last for the whole --time, and require jobs
+    /// to run meanwhile. The seed selects the faults.
+    #[arg(long, conflicts_with_all = ["nemesis", "explicit_faults"])]
+    liveness: bool,
+    /// The number of JobTrackers.
+    #[arg(long, default_value_t = cluster::topology::NODES_DEFAULT)]
+    #[arg(value_parser = PossibleValuesParser::new(["3", "5"]).try_map(|count| count.parse::<usize>()))]
+    nodes: usize,
     /// Seed for all random choices. Default: a random seed.
     #[arg(long)]
     seed: Option<u64>,
@@ -168,8 +179,15 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
 }
 
 impl RunArgs {
-    fn into_config(self) -> anyhow::Result<RunConfig> {
+    fn into_config(mut self) -> anyhow::Result<RunConfig> {
         let seed = self.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
+        if self.liveness {
+            self.explicit_faults.push(nemesis::permanent::plan(
+                seed,
+                Duration::from_secs(self.time),
+                SLOW_SYNC_MS,
+            ));
+        }
         let use_defaults = self.nemesis.is_empty() && self.explicit_faults.is_empty();
         let nemeses = if use_defaults { self.workload.nemeses().to_vec() } else { self.nemesis };
         let name = format!("{}-{seed}", self.workload.name());
@@ -181,6 +199,7 @@ impl RunArgs {
         Ok(RunConfig {
             workload: self.workload,
             nemeses,
+            nodes: self.nodes,
             seed,
             time: Duration::from_secs(self.time),
             binary: binary(self.binary)?,

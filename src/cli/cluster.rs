@@ -1,11 +1,13 @@
 //! `raftsman cluster`: shows the status of the cluster and changes its membership, leader and feature level.
 
+mod replace;
+
 use std::io::Write as _;
 use std::io::{self, BufRead as _, IsTerminal as _};
 use std::time::Duration;
 
 use clap::Subcommand;
-use raftsman_client::ClientError;
+use raftsman_client::{ClientError, JobClient};
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman_protocol::{Reason, pb};
 use serde_json::json;
@@ -86,6 +88,17 @@ enum Subcommands {
         #[arg(long)]
         yes: bool,
     },
+    /// Replace a voter with a new JobTracker
+    ///
+    /// Start the new JobTracker with an empty data directory first. It may have the name and the
+    /// address of the old one. The command adds it, waits until it has caught up, promotes it and
+    /// removes the old member, which may be down, running or the leader. Run the same command again
+    /// to resume after an interruption. Repeating a finished replacement has no effect.
+    ///
+    /// Example:
+    ///   raftsman cluster replace n3 n4:5871 --yes
+    #[command(verbatim_doc_comment)]
+    Replace(replace::Replace),
     /// Show the state digest of one JobTracker
     ///
     /// The digest is a hash of the tables of the JobTracker at --addr. At the same log index, all
@@ -139,7 +152,7 @@ enum Subcommands {
     },
 }
 
-const COLUMNS: [Column; 16] = [
+const COLUMNS: [Column; 17] = [
     column("NAME"),
     column("ROLE"),
     column("STATE"),
@@ -156,6 +169,7 @@ const COLUMNS: [Column; 16] = [
     wide("VERSION"),
     wide("FEATURE_LEVEL_MAX"),
     wide("BUILD_COMMIT"),
+    wide("SYNC_LATENCY"),
 ];
 
 impl ClusterCommand {
@@ -168,6 +182,7 @@ impl ClusterCommand {
             Subcommands::Add { peer_address } => add(global, peer_address).await,
             Subcommands::Promote { node } => promote(global, node).await,
             Subcommands::Remove { node, yes } => remove(global, node, yes).await,
+            Subcommands::Replace(replace) => replace.run(global).await,
             Subcommands::Digest { at_least } => digest(global, at_least).await,
             Subcommands::Limits(limits) => limits.run(global).await,
             Subcommands::FinishUpgrade => finish_upgrade(global).await,
@@ -283,6 +298,10 @@ fn row(node: &pb::ClusterNode) -> Row<JsonObject> {
             node.version.clone(),
             node.feature_level_max.to_string(),
             node.build_commit.clone(),
+            node.sync_latency
+                .and_then(|time| Duration::try_from(time).ok())
+                .map(|time| format!("{:.1}ms", time.as_secs_f64() * 1e3))
+                .unwrap_or_default(),
         ],
         json: json::to_json(node),
     }
@@ -304,10 +323,7 @@ async fn digest(global: &GlobalOptions, at_least_index: u64) -> CommandResult {
 
 async fn add(global: &GlobalOptions, peer_address: String) -> CommandResult {
     let client = global.connect.client().await?;
-    let call = async |via, request| cluster(via).add_node(request).await;
-    let response =
-        client.call(pb::AddNodeRequest { peer_address, idempotency: new_idempotency() }, call).await?;
-    let node = response.node.unwrap_or_default();
+    let node = add_node(&client, peer_address).await?;
     print_stderr(format!(
         "{} joined as a learner; run `raftsman cluster promote {}` when it has caught up",
         node.name, node.name
@@ -317,21 +333,31 @@ async fn add(global: &GlobalOptions, peer_address: String) -> CommandResult {
 
 async fn promote(global: &GlobalOptions, node: String) -> CommandResult {
     let client = global.connect.client().await?;
-    let call = async |via, request| cluster(via).promote_node(request).await;
-    print_voters(
-        global,
-        client.call(pb::PromoteNodeRequest { node, idempotency: new_idempotency() }, call).await?.voters,
-    )
+    print_voters(global, promote_node(&client, node).await?)
 }
 
 async fn remove(global: &GlobalOptions, node: String, yes: bool) -> CommandResult {
     let client = global.connect.client().await?;
     confirm(&format!("remove {node} from the cluster"), yes)?;
+    print_voters(global, remove_node(&client, node).await?)
+}
+
+async fn add_node(client: &JobClient, peer_address: String) -> Result<pb::JobTrackerAddress, ClientError> {
+    let call = async |via, request| cluster(via).add_node(request).await;
+    let request = pb::AddNodeRequest { peer_address, idempotency: new_idempotency() };
+    Ok(client.call(request, call).await?.node.unwrap_or_default())
+}
+
+/// Returns the voters after the promotion.
+async fn promote_node(client: &JobClient, node: String) -> Result<Vec<String>, ClientError> {
+    let call = async |via, request| cluster(via).promote_node(request).await;
+    Ok(client.call(pb::PromoteNodeRequest { node, idempotency: new_idempotency() }, call).await?.voters)
+}
+
+/// Returns the voters after the removal.
+async fn remove_node(client: &JobClient, node: String) -> Result<Vec<String>, ClientError> {
     let call = async |via, request| cluster(via).remove_node(request).await;
-    print_voters(
-        global,
-        client.call(pb::RemoveNodeRequest { node, idempotency: new_idempotency() }, call).await?.voters,
-    )
+    Ok(client.call(pb::RemoveNodeRequest { node, idempotency: new_idempotency() }, call).await?.voters)
 }
 
 async fn finish_upgrade(global: &GlobalOptions) -> CommandResult {
@@ -358,14 +384,36 @@ async fn finish_upgrade(global: &GlobalOptions) -> CommandResult {
 
 async fn transfer_leader(global: &GlobalOptions, to: Option<String>) -> CommandResult {
     let client = global.connect.client().await?;
-    let get_status = async |via, request| cluster(via).status(request).await;
-    // The client retries when the leader changes, and this request itself changes the leader. Sending the
-    // term prevents a retry from transferring leadership a second time.
-    let term = client.read(pb::StatusRequest {}, get_status).await?.term;
+    print_address(global, &move_leadership(&client, to).await?)
+}
+
+/// Returns the new leader. Fails unless that is `to` or, by default, another node than before.
+async fn move_leadership(client: &JobClient, to: Option<String>) -> Result<pb::JobTrackerAddress, Failure> {
+    // The client retries when the leader changes, and this request itself changes the leader. Sending the term
+    // prevents a retry from choosing a second successor. A transfer to a named node is safe to repeat.
+    let to = to.filter(|to| !to.is_empty());
+    let before = if to.is_none() { confirmed_status(client).await? } else { pb::StatusResponse::default() };
     let call = async |via, request| cluster(via).transfer_leader(request).await;
-    let request = pb::TransferLeaderRequest { node: to.unwrap_or_default(), term };
-    let response = client.call(request, call).await?;
-    print_address(global, &response.leader.unwrap_or_default())
+    let request = pb::TransferLeaderRequest { node: to.clone().unwrap_or_default(), term: before.term };
+    let outcome = match (client.call(request, call).await?.leader, to) {
+        (Some(leader), Some(to)) if leader.name == to || leader.node_id == to => return Ok(leader),
+        (Some(leader), None) if leader.node_id != before.leader_id => return Ok(leader),
+        (Some(leader), _) => format!("{} is the leader", leader.name),
+        (None, _) => "no leader is known".into(),
+    };
+    Err(Failure::Conflict(format!(
+        "an election overlapped with the transfer, and {outcome}; run the command again"
+    )))
+}
+
+/// Returns a status that includes every committed change, because a linearizable read on the same node precedes it.
+async fn confirmed_status(client: &JobClient) -> Result<pb::StatusResponse, ClientError> {
+    let call = async |via, request| {
+        let mut service = cluster(via);
+        service.get_limits(pb::GetLimitsRequest::default()).await?;
+        service.status(request).await
+    };
+    client.read(pb::StatusRequest {}, call).await
 }
 
 /// Asks the user to confirm a destructive action. Without a terminal, `--yes` is required.

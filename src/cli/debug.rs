@@ -172,8 +172,14 @@ async fn collect_from_cluster(global: &GlobalOptions, all: &mut BundleContents) 
             .map(|(channel, _)| channel)
             .map_err(|failure| to_one_line_error(failure).to_string());
         for (path, file) in [("/metrics", "metrics.txt"), ("/readyz", "readyz.txt")] {
-            let body =
-                async { http_get::get(&mut connection.clone().map_err(anyhow::Error::msg)?, path).await };
+            let body = async {
+                http_get::get(
+                    &mut connection.clone().map_err(anyhow::Error::msg)?,
+                    path,
+                    global.connect.request_timeout,
+                )
+                .await
+            };
             let body = body.await.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
             all.add(&format!("nodes/{name}/{file}"), body);
         }

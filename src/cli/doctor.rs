@@ -1,11 +1,15 @@
 //! `raftsman doctor`: diagnoses a running cluster or the data of a stopped JobTracker, and suggests fixes.
 
+mod alarms;
 mod connections;
+mod headroom;
+mod members;
 mod single_sign_on;
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use raftsman_client::{ClientError, JobClient};
 use raftsman_jobtracker::backup::{DataDirCheckError, DataDirReport, check_data_dir};
 use raftsman_protocol::pb::access_service_client::AccessServiceClient;
 use raftsman_protocol::pb::alarm_service_client::AlarmServiceClient;
@@ -14,10 +18,10 @@ use serde_json::json;
 
 use super::GlobalOptions;
 use super::common::builds;
-use super::common::connect::{cluster, nodes};
+use super::common::connect::{gates, nodes};
 use super::common::failure::{CommandResult, Failure};
-use super::common::http_get;
 use super::common::output::{Column, Row, Shape, column, counted};
+use alarms::RaisedAlarms;
 
 /// The maximum healthy replication lag in entries. A follower further behind would be slow to take over.
 const LAG_MAX: u64 = 10_000;
@@ -26,6 +30,7 @@ const CERTIFICATE_DAYS_MIN: f64 = 14.0;
 /// From a day after a token expires to a week before, like the default of the alarm `token_expiry`.
 const TOKEN_SECONDS_LEFT: RangeInclusive<i64> = -86_400..=7 * 86_400;
 const DISK_FREE_MIN: f64 = 0.15;
+const DISK_FIX: &str = "free up disk space; submits are rejected below limits.disk_free_min_percent";
 const CLOCK_SKEW_MAX: f64 = 1.0;
 /// The maximum number of invariant violations that are listed. One bug often causes thousands.
 const VIOLATIONS_MAX: usize = 20;
@@ -34,10 +39,12 @@ const DAMAGE_FIX: &str = "check the disk, then start the node; it repairs itself
 
 /// Diagnose a running cluster, or the data of a stopped JobTracker, and suggest fixes
 ///
-/// Checks for a missing leader, unreachable or lagging JobTrackers, low disk space, clock skew,
-/// expiring certificates and tokens, mixed releases, node groups without TaskTrackers, and raised
-/// alarms. It tests the connections between JobTrackers in each direction and shows their round-trip
-/// times. With an admin token, it also tests the single sign-on settings against the provider. With
+/// Checks for a missing leader, unreachable or lagging JobTrackers, unpromoted learners, stalled or
+/// full disks, clock skew, expiring certificates and tokens, mixed releases or time zone data, node
+/// groups without TaskTrackers, too many gates, and raised alarms. It tests the connections between
+/// JobTrackers in each direction and shows their round-trip times.
+///
+/// With an admin token, it also tests the single sign-on settings against the provider. With
 /// --data-dir it instead reads all data of a stopped node, and verifies that the log has no gaps and
 /// that the tables are consistent. Exits 8 if any check fails.
 ///
@@ -121,59 +128,68 @@ fn row(finding: &Finding) -> Row {
 
 async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> {
     let client = global.connect.client().await?;
-    let ask = async |via, request| cluster(via).status(request).await;
-    let mut status = client.read(pb::StatusRequest {}, ask).await?;
+    let mut status = members::status(&global.connect, &client).await?;
     builds::fill_in_missing(&global.connect, &mut status).await;
     let mut findings = check_cluster(&status);
-    let (mut views, mut channels) = (Vec::new(), Vec::new());
-    for node in status.nodes.iter().filter(|node| node.health() == pb::NodeHealth::Up) {
-        let metrics = async {
-            let (mut channel, view) = global.connect.member(node).await?;
-            views.push(view);
-            channels.push((node.name.clone(), channel.clone()));
-            http_get::get(&mut channel, "/metrics").await.map_err(Failure::from)
-        };
-        findings.extend(match metrics.await {
-            Ok(metrics) => check_node(&node.name, &String::from_utf8_lossy(&metrics)),
-            Err(error) => vec![Finding::failed(
-                "metrics",
-                &node.name,
-                error.message().trim().to_owned(),
-                format!("check that clients can reach {}", node.client_address),
-            )],
-        });
+    if !status.nodes.is_empty() {
+        findings.push(headroom::check_voters(&status.nodes));
     }
-    findings.extend(connections::findings(&views));
-    findings.extend(single_sign_on::findings(channels).await);
+    let ((of_members, local_alarms), of_state) =
+        tokio::join!(members::findings(&global.connect, &status), check_state(&client, &status));
+    findings.extend(of_members);
+    let cluster_alarms = match of_state {
+        Ok((found, alarms)) => {
+            findings.extend(found);
+            alarms
+        }
+        // The other findings probably name the cause, so they must still be printed.
+        Err(ClientError::NotDone(error)) => {
+            let found = format!("cannot read the node groups and alarms: {error}");
+            findings.push(Finding::failed("reads", "", found, "check the leader's disk and its connections"));
+            None
+        }
+        Err(error) => return Err(error.into()),
+    };
+    findings.extend(alarms::findings(&[vec![cluster_alarms], local_alarms].concat()));
+    Ok(findings)
+}
+
+/// Checks the replicated state. The reads are concurrent, so together they take at most one request timeout.
+async fn check_state(
+    client: &JobClient,
+    status: &pb::StatusResponse,
+) -> Result<(Vec<Finding>, RaisedAlarms), ClientError> {
     if status.leader_id.is_empty() {
-        return Ok(findings);
+        return Ok((Vec::new(), None));
     }
-    let stale = pb::Consistency::Stale.into();
-    let request = pb::ListNodeGroupsRequest { consistency: stale, ..Default::default() };
-    let groups =
-        client.read(request, async |via, request| nodes(via).list_node_groups(request).await).await?;
-    findings.extend(groups.node_groups.iter().map(check_group));
+    let consistency = pb::Consistency::Stale.into();
+    let request = pb::ListNodeGroupsRequest { consistency, ..Default::default() };
+    let groups = client.read(request, async |via, request| nodes(via).list_node_groups(request).await);
+    let request = pb::ListGatesRequest { consistency, ..Default::default() };
+    let gates = client.read(request, async |via, request| gates(via).list_gates(request).await);
+    let call = async |via, request| AccessServiceClient::new(via).list_tokens(request).await;
+    let tokens = client.read(pb::ListTokensRequest {}, call);
+    let request = pb::ListAlarmsRequest { raised_only: true, ..Default::default() };
+    let alarms =
+        client.read(request, async |via, request| AlarmServiceClient::new(via).list_alarms(request).await);
+    let (groups, gates, tokens, alarms, lacks_history_limit) =
+        tokio::join!(groups, gates, tokens, alarms, super::limits::lacks_history_limit(client));
+    let (groups, alarms) = (groups?.node_groups, alarms?.alarms);
+
+    let mut findings: Vec<Finding> = groups.iter().map(check_group).collect();
+    findings.extend(headroom::check_groups(groups.len()));
+    // Older releases have no gates.
+    findings.extend(gates.ok().and_then(|listed| headroom::check_gates(&listed.gates)));
     // A missing limit is no failure, because the exit status of a healthy cluster must not change with an upgrade.
-    if super::limits::lacks_history_limit(&client).await.unwrap_or(false) {
+    if lacks_history_limit.unwrap_or(false) {
         findings.push(Finding::passed("history", "", super::limits::NO_HISTORY_LIMIT));
     }
-    let call = async |via, request| AccessServiceClient::new(via).list_tokens(request).await;
     // Only admins may list tokens, and the first release has none. Other callers see the alarm.
-    if let Ok(listed) = client.read(pb::ListTokensRequest {}, call).await {
+    if let Ok(listed) = tokens {
         let now = status.time.map_or(0, |time| time.seconds);
         findings.extend(listed.tokens.iter().filter_map(|token| check_token(token, now)));
     }
-    let request = pb::ListAlarmsRequest { raised_only: true, ..Default::default() };
-    let call = async |via, request| AlarmServiceClient::new(via).list_alarms(request).await;
-    let alarms = client.read(request, call).await?.alarms;
-    if alarms.is_empty() {
-        findings.push(Finding::passed("alarms", "", "no alarms are raised"));
-    }
-    findings.extend(alarms.iter().map(|alarm| {
-        let fix = format!("see {} in `raftsman help alarms`", alarm.rule);
-        Finding::failed("alarms", &alarm.subject, format!("{}: {}", alarm.rule, alarm.text), fix)
-    }));
-    Ok(findings)
+    Ok((findings, Some(alarms)))
 }
 
 fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
@@ -182,6 +198,10 @@ fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
         Some(leader) => {
             Finding::passed("leader", "", format!("{} is the leader in term {}", leader.name, status.term))
         }
+        None if status.cluster_id.is_empty() => {
+            let fix = "this JobTracker is not part of a cluster; pass a member to --addr, or run `raftsman cluster init`";
+            Finding::failed("leader", "", "no leader is known", fix)
+        }
         None => {
             let fix = "restart the unreachable nodes; if their disks are lost, see `raftsman help backup`";
             Finding::failed("leader", "", "no leader is known", fix)
@@ -189,6 +209,12 @@ fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
     }];
     for node in &status.nodes {
         findings.push(match node.health() {
+            _ if node.disk_stalled_for.is_some() => Finding::failed(
+                "node",
+                &node.name,
+                &node.note,
+                "check its disk and the kernel log; if the disk does not recover, run `raftsman cluster replace`",
+            ),
             pb::NodeHealth::Up => Finding::subject(
                 node.lag <= LAG_MAX,
                 "node",
@@ -206,7 +232,7 @@ fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
                 "node",
                 &node.name,
                 if node.note.is_empty() { "unreachable" } else { &node.note },
-                "start or replace the node; see `raftsman help operations`",
+                "start the node, or check its network and disk; if it is lost, run `raftsman cluster replace`",
             ),
         });
     }
@@ -221,7 +247,7 @@ fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
     findings
 }
 
-/// Checks a node's metrics for disk, clock and certificate problems.
+/// Checks a node's metrics for disk, backup, clock and certificate problems.
 fn check_node(name: &str, metrics: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let (Some(free), Some(size)) =
@@ -229,15 +255,16 @@ fn check_node(name: &str, metrics: &str) -> Vec<Finding> {
     {
         let part = free / size.max(1.0);
         let is_low = max_sample(metrics, "raftsman_disk_low").is_some_and(|low| low > 0.0);
-        let (found, fix) = (
-            format!("{:.0} % free", part * 100.0),
-            "free up disk space; submits are rejected below 10 % free",
-        );
-        findings.push(Finding::subject(part >= DISK_FREE_MIN && !is_low, "disk", name, found, fix));
+        let found = format!("{:.0} % free", part * 100.0);
+        findings.push(Finding::subject(part >= DISK_FREE_MIN && !is_low, "disk", name, found, DISK_FIX));
     }
-    if max_sample(metrics, "raftsman_disk_damage_found").is_some_and(|found| found > 0.0) {
+    findings.extend(check_backups(name, metrics));
+    if max_sample(metrics, "raftsman_disk_files_missing").is_some_and(|missing| missing > 0.0) {
+        let fix = "run `raftsman snapshot save` now, and then restart one node at a time";
+        findings.push(Finding::failed("data", name, "database files have been deleted", fix));
+    } else if max_sample(metrics, "raftsman_disk_damage_found").is_some_and(|found| found > 0.0) {
         let found =
-            "the node found damaged files at startup and has been repaired; check its disk and its log";
+            "the node found damaged or deleted files and has been repaired; check its disk and its log";
         findings.push(Finding::passed("data", name, found));
     }
     let skew = max_sample(metrics, "raftsman_clock_skew_seconds").unwrap_or_default();
@@ -275,6 +302,16 @@ fn check_node(name: &str, metrics: &str) -> Vec<Finding> {
         findings.push(Finding::failed("TLS files", name, found, fix));
     }
     findings
+}
+
+/// Reports failed backups. The counters prove that the last attempt failed only if none has succeeded.
+fn check_backups(name: &str, metrics: &str) -> Option<Finding> {
+    let count = |outcome| max_sample(metrics, &format!("raftsman_backups_total{{outcome=\"{outcome}\"}}"));
+    let failed = count("failed").filter(|failed| *failed > 0.0)?;
+    let succeeded = count("success").unwrap_or_default();
+    let found = format!("scheduled backups since it started: {failed} failed, {succeeded} succeeded");
+    let fix = "check its backup.dir; its log gives the reason";
+    Some(Finding::subject(succeeded > 0.0, "backups", name, found, fix))
 }
 
 /// Returns the largest absolute value among the samples of a metric.
@@ -346,7 +383,7 @@ fn check_data(found: &DataDirReport) -> Vec<Finding> {
             "disk",
             "",
             format!("{} % free", found.disk.free_percent()),
-            "free up disk space; submits are rejected below 10 % free",
+            DISK_FIX,
         ),
     ];
     findings.extend(found.damage.iter().map(|damage| Finding::failed("data", "", damage, DAMAGE_FIX)));
@@ -366,6 +403,39 @@ mod tests {
     pub(super) fn shown(findings: &[Finding]) -> String {
         let channel = |finding: &Finding| row(finding).cells[..4].join(" | ");
         findings.iter().map(channel).collect::<Vec<_>>().join("\n")
+    }
+
+    #[test]
+    fn failed_backups_are_reported() {
+        let is_wrong = |(failed, succeeded): (u32, u32)| {
+            let metrics = format!(
+                "raftsman_backups_total{{outcome=\"failed\"}} {failed}\n\
+                 raftsman_backups_total{{outcome=\"success\"}} {succeeded}\n"
+            );
+            let finding = check_node("n1", &metrics).into_iter().find(|finding| finding.check == "backups");
+            finding.map(|finding| finding.fix.is_some())
+        };
+        assert_eq!([(0, 0), (0, 3), (2, 0), (2, 3)].map(is_wrong), [None, None, Some(true), Some(false)]);
+    }
+
+    #[test]
+    fn disk_advice_names_the_setting_instead_of_its_default() {
+        let findings = check_node("n1", "raftsman_disk_free_bytes 14\nraftsman_disk_size_bytes 100\n");
+        let fix = findings[0].fix.as_ref().unwrap();
+        assert!(fix.contains("limits.disk_free_min_percent") && !fix.contains('%'), "{fix}");
+    }
+
+    #[test]
+    fn stalled_disk_is_named_with_its_node() {
+        let node = pb::ClusterNode {
+            name: "n1".into(),
+            health: pb::NodeHealth::Up.into(),
+            disk_stalled_for: Some(prost_types::Duration { seconds: 9, nanos: 0 }),
+            note: "its disk has been stalled for 9.0 s".into(),
+            ..Default::default()
+        };
+        let findings = check_cluster(&pb::StatusResponse { nodes: vec![node], ..Default::default() });
+        assert_eq!(shown(&findings[1..2]), "node | n1 | wrong | its disk has been stalled for 9.0 s");
     }
 
     #[test]

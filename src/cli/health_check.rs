@@ -20,7 +20,7 @@ pub(super) struct Check {
 impl Check {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let check = async {
-            let mut health = HealthClient::new(global.connect.direct_channel().await?);
+            let mut health = HealthClient::new(global.connect.first_channel().await?);
             let response = health.check(HealthCheckRequest::default()).await;
             response.map_err(|status| unavailable(status.message()))
         };

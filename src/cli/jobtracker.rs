@@ -1,6 +1,7 @@
 //! `raftsman jobtracker`: runs one JobTracker until it receives a shutdown signal.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use raftsman_jobtracker::config::{ConfigSources, Flag, LoadedConfig, LogFormat, load};
@@ -216,7 +217,20 @@ impl RunningNode {
         tokio::select! {
             () = self.stop() => Ok(()),
             () = shutdown_signal() => Err(Failure::Interrupted),
+            error = self.kill_if_disk_hangs() => Err(Failure::Failed(error)),
         }
+    }
+
+    /// Kills this process once its disk hangs, because even `exit` would wait for RocksDB's threads. No acknowledged write is lost.
+    async fn kill_if_disk_hangs(&self) -> anyhow::Error {
+        const WAIT_MAX: Duration = Duration::from_secs(10);
+        tokio::time::sleep(WAIT_MAX / 2).await;
+        while self.tracker.raft().disk_health().stalled_for < WAIT_MAX {
+            tokio::time::sleep(WAIT_MAX / 10).await;
+        }
+        raftsman_log::error!("the disk does not respond; exiting without closing the databases");
+        let killed = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
+        anyhow::anyhow!("the disk does not respond, and the process could not end itself: {killed:?}")
     }
 
     /// Transfers leadership, finishes in-flight requests and closes the storage.

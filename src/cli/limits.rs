@@ -1,7 +1,8 @@
 //! `raftsman cluster limits`: shows and changes the cluster-wide limits, such as retention periods.
 
 use raftsman_client::JobClient;
-use raftsman_domain::{Millis, parse_size};
+use raftsman_domain::Millis;
+use raftsman_protocol::size::parse_size;
 use raftsman_protocol::{display_limit_meaning, is_limit_name, limit_display_name, pb};
 
 use super::GlobalOptions;

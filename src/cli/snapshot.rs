@@ -1,7 +1,8 @@
 //! `raftsman snapshot`: saves the whole state of a cluster to a file, inspects such a file, and restores it.
 
+use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Write as _;
+use std::io::{Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -9,9 +10,10 @@ use anyhow::Context as _;
 use clap::{Subcommand, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 use raftsman_client::ClientError;
-use raftsman_domain::{Clock, SystemClock};
+use raftsman_domain::{Clock, SystemClock, TaskId, Timestamp};
 use raftsman_jobtracker::backup::{
-    self, MissedPolicy, OverdueCounts, OverdueItem, SnapshotFileError, SnapshotState, SnapshotSummary,
+    self, Inventory, MissedPolicy, OverdueCounts, OverdueItem, SnapshotFileError, SnapshotState,
+    SnapshotSummary,
 };
 use raftsman_protocol::pb;
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
@@ -22,6 +24,7 @@ use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
 use super::common::fencing_floor::FencingFloor;
 use super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, write_raw};
+use super::common::shutdown::register_shutdown_signal;
 use super::jobtracker::Settings;
 
 /// Back up and restore a cluster
@@ -102,29 +105,36 @@ enum MissedRuns {
     /// misfire policy
     #[value(alias = "run_once")]
     RunOnce,
+    /// Suspend one-shot jobs and their workflows for review; see `raftsman job list --held`. Periodic jobs are
+    /// treated as with `skip`
+    Hold,
     /// List the runs without restoring
     List,
 }
 
 const SUMMARY_COLUMNS: [Column; 2] = [column("FIELD"), column("VALUE")];
-const DUE_COLUMNS: [Column; 4] = [column("ID"), column("NODE_GROUP"), column("DUE"), column("STATE")];
+const DUE_COLUMNS: [Column; 5] =
+    [column("ID"), column("NODE_GROUP"), column("DUE"), column("STATE"), column("TASK_ID")];
 
 impl SnapshotCommand {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         match self.subcommand {
-            Subcommands::Save { file, stale } => save(global, &file, stale).await,
+            Subcommands::Save { file, stale } if file == Path::new("-") => save(global, &file, stale).await,
+            Subcommands::Save { file, stale } => cancel_on_signal(save(global, &file, stale)).await,
             Subcommands::Inspect { file } => {
                 let found = inspect(file.clone()).await?;
                 show(global, &file, &found)
             }
-            Subcommands::Restore(restore) => restore.run(global).await,
+            Subcommands::Restore(restore) => cancel_on_signal(restore.run(global)).await,
         }
     }
 }
 
 async fn save(global: &GlobalOptions, file: &Path, stale: bool) -> CommandResult {
     let rejected = |status: tonic::Status| ClientError::Refused(status.into());
-    let mut client = ClusterServiceClient::new(global.connect.direct_channel().await?);
+    let connect = &global.connect;
+    let channel = if stale { connect.direct_channel().await? } else { connect.ready_channel().await? };
+    let mut client = ClusterServiceClient::new(channel);
     let parts = client.save_snapshot(pb::SaveSnapshotRequest { stale }).await;
     let mut parts = parts.map_err(rejected)?.into_inner();
     let progress = progress("{spinner} {binary_bytes} saved  {binary_bytes_per_sec}");
@@ -149,6 +159,15 @@ async fn save(global: &GlobalOptions, file: &Path, stale: bool) -> CommandResult
     unfinished.persist(file).map_err(|error| error.error)?;
     File::open(folder)?.sync_all()?;
     show(global, file, &found)
+}
+
+/// Drops the command on SIGTERM, so that it removes its incomplete files.
+async fn cancel_on_signal(command: impl Future<Output = CommandResult>) -> CommandResult {
+    let signal = register_shutdown_signal().await;
+    tokio::select! {
+        result = command => result,
+        () = signal => Err(Failure::Interrupted),
+    }
 }
 
 /// Verifies the whole file on a blocking thread, so that Ctrl-C still works.
@@ -210,7 +229,9 @@ fn show(global: &GlobalOptions, file: &Path, found: &SnapshotSummary) -> Command
         ("checksums".into(), format!("valid ({} parts and the whole file, {bytes} bytes)", content.parts)),
     ];
     let tables = content.inventory.tables.iter();
-    facts.extend(tables.map(|(name, table)| (format!("table {name}"), counted(table.rows, "row", "rows"))));
+    facts.extend(tables.map(|(name, table)| {
+        (format!("table {}", Inventory::display_name(name)), counted(table.rows, "row", "rows"))
+    }));
     facts.extend(content.inventory.queues.iter().map(|(group, queue)| {
         let counts = [
             ("waiting", queue.waiting),
@@ -235,25 +256,14 @@ fn show(global: &GlobalOptions, file: &Path, found: &SnapshotSummary) -> Command
 impl Restore {
     async fn run(self, global: &GlobalOptions) -> CommandResult {
         let now = SystemClock.wall();
-        let listed = self.missed == MissedRuns::List;
-        let (found, counts, due) = read(self.file.clone(), move |file| {
-            let mut due = Vec::new();
-            let collect = |one| {
-                if listed {
-                    due.push(one)
-                }
-            };
-            backup::scan_overdue(file, now, collect).map(|(found, counts)| (found, counts, due))
-        })
-        .await?;
         let missed = match self.missed {
-            MissedRuns::List => {
-                let rows: Vec<Row> = due.iter().map(row).collect();
-                return Ok(global.output().print(Shape::Many, &DUE_COLUMNS, &rows)?);
-            }
+            MissedRuns::List => return list_overdue(global, self.file, now).await,
+            MissedRuns::Hold => MissedPolicy::Hold,
             MissedRuns::Skip => MissedPolicy::Skip,
             MissedRuns::RunOnce => MissedPolicy::RunLate,
         };
+        let (found, counts) =
+            read(self.file.clone(), move |file| backup::scan_overdue(file, now, drop)).await?;
         let options = self.settings.load()?.config.node_options(&super::jobtracker::host_name());
         let data_dir = options.data_dir.display().to_string();
         print_stderr(format!(
@@ -281,6 +291,12 @@ impl Restore {
                  directories, using `raftsman cluster add`.",
                 options.name
             ));
+            if missed == MissedPolicy::Hold {
+                print_stderr(
+                    "Review the held jobs with `raftsman job list --held`. Release them with `raftsman job \
+                     bulk resume --held`, or drop them with `raftsman job bulk cancel --held`.",
+                );
+            }
         }
         let jobs = found.content.inventory.tables.get("jobs").map_or(0, |table| table.rows);
         let count_of = |was| counts.get(&was).copied().unwrap_or_default();
@@ -297,40 +313,69 @@ impl Restore {
     }
 }
 
+async fn list_overdue(global: &GlobalOptions, file: PathBuf, now: Timestamp) -> CommandResult {
+    let (items, task_ids) = read(file, move |mut file| {
+        let mut items = Vec::new();
+        backup::scan_overdue(&file, now, |item| items.push(item))?;
+        // A pipe cannot be read twice, so its list has no task ids.
+        let task_ids = if file.rewind().is_ok() { backup::task_ids(&file, &items)? } else { BTreeMap::new() };
+        Ok((items, task_ids))
+    })
+    .await?;
+    let rows: Vec<Row> =
+        items.iter().map(|item| row(item, task_ids.get(&item.job).map_or("", TaskId::as_str))).collect();
+    Ok(global.output().print(Shape::Many, &DUE_COLUMNS, &rows)?)
+}
+
 /// Summarizes the runs that were in flight or have become due, and how the restore handles them.
 fn describe_missed(counts: &OverdueCounts, missed: MissedPolicy) -> String {
     if counts.is_empty() {
         return "no runs were in flight or have become due since".into();
     }
     let counted: Vec<String> =
-        counts.iter().map(|(was, count)| format!("{count} {}", state_label(*was))).collect();
+        counts.iter().map(|(was, count)| format!("{count} {}", state_label(*was, *count == 1))).collect();
     let handling = match missed {
         MissedPolicy::Skip => "none of which will run; see --missed",
+        MissedPolicy::Hold => "of which one-shot jobs will be held for review, and the rest will not run",
         MissedPolicy::RunLate => "which will run late",
     };
     format!("{}, {handling}", counted.join(", "))
 }
 
-fn state_label(was: SnapshotState) -> &'static str {
+fn state_label(was: SnapshotState, is_singular: bool) -> &'static str {
     match was {
         SnapshotState::Executing => "executing",
         SnapshotState::Ready => "ready",
         SnapshotState::Waiting => "now due",
+        SnapshotState::Scheduled if is_singular => "schedule with missed occurrences",
         SnapshotState::Scheduled => "schedules with missed occurrences",
     }
 }
 
-fn row(scan_overdue: &OverdueItem) -> Row {
-    let was = match scan_overdue.was {
+fn row(item: &OverdueItem, task_id: &str) -> Row {
+    let was = match item.was {
         SnapshotState::Executing => "executing",
         SnapshotState::Ready => "ready",
         SnapshotState::Waiting => "waiting",
         SnapshotState::Scheduled => "scheduled",
     };
-    let OverdueItem { id, node_group, scan_overdue, .. } = scan_overdue;
+    let OverdueItem { id, node_group, due, .. } = item;
     Row {
         id: id.clone(),
-        cells: vec![id.clone(), node_group.clone(), scan_overdue.to_string(), was.into()],
-        json: json!({ "id": id, "node_group": node_group, "due": scan_overdue.to_string(), "was": was }),
+        cells: vec![id.clone(), node_group.clone(), due.to_string(), was.into(), task_id.into()],
+        json: json!({ "id": id, "node_group": node_group, "due": due.to_string(), "was": was, "task_id": task_id }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_missed_schedule_is_singular() {
+        for (count, expected) in [(1, "1 schedule with"), (2, "2 schedules with")] {
+            let text = describe_missed(&[(SnapshotState::Scheduled, count)].into(), MissedPolicy::Hold);
+            assert!(text.starts_with(expected), "{text}");
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Retries a call until it succeeds or its deadline passes. Each attempt sends the same request, over another
 //! connection or to a new leader if necessary, so the call must be idempotent.
 
+use std::error::Error;
 use std::time::Duration;
 
 use raftsman_connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, Target};
@@ -132,12 +133,26 @@ impl RetryingCaller {
             }
             maybe_done |= rpc_error.certainty == Certainty::Unknown;
             let pause = rpc_error.retry_after.unwrap_or_else(|| backoff.next_delay());
+            let is_last = Instant::now() + pause >= deadline;
+            let rpc_error = if is_last { self.with_root_cause(rpc_error) } else { rpc_error };
             let error =
                 if maybe_done { ClientError::Unknown(rpc_error) } else { ClientError::NotDone(rpc_error) };
-            if Instant::now() + pause >= deadline || gives_up(&error) {
+            if is_last || gives_up(&error) {
                 return Err(error);
             }
             self.pause(pause).await;
+        }
+    }
+
+    /// Reports a missing leader instead of its symptoms. A JobTracker holds a call while it waits for a leader, so
+    /// the deadline usually expires first. The certainty is unchanged, because a new leader may still apply the call.
+    fn with_root_cause(&self, rpc_error: RpcError) -> RpcError {
+        let is_symptom =
+            matches!(rpc_error.reason, Reason::DeadlineExceeded | Reason::OutcomeUnknown | Reason::NotLeader);
+        if is_symptom && self.link.is_leaderless() {
+            RpcError { reason: Reason::NoLeader, message: "no leader was found in time".into(), ..rpc_error }
+        } else {
+            rpc_error
         }
     }
 
@@ -165,16 +180,19 @@ impl RetryingCaller {
         };
         match result {
             Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) => {
+            Ok(Err(status)) if !is_local_timeout(&status) => {
                 if is_connection_lost(&status) {
                     self.link.report_broken(target);
                 }
                 Err(status.into())
             }
-            Err(_) => Err(RpcError::unknown(
-                Reason::DeadlineExceeded,
-                format!("no response within {:?}", self.request_timeout),
-            )),
+            Ok(Err(_)) | Err(_) => {
+                target.check_health();
+                Err(RpcError::unknown(
+                    Reason::DeadlineExceeded,
+                    format!("no response within {:?}", self.request_timeout),
+                ))
+            }
         }
     }
 
@@ -197,10 +215,20 @@ impl RetryingCaller {
     }
 
     pub(super) fn unreachable_error(&self) -> RpcError {
-        let addresses: Vec<String> = self.link.addresses().iter().map(ToString::to_string).collect();
+        let describe = |address| match self.link.why_out_of_service(&address) {
+            Some(why) => format!("{address} ({why})"),
+            None => address.to_string(),
+        };
+        let addresses: Vec<String> = self.link.addresses().into_iter().map(describe).collect();
         let message = format!("no JobTracker is reachable at {}", addresses.join(", "));
         RpcError::not_applied(Reason::NoJobTracker, message)
     }
+}
+
+/// Whether the channel enforced the call's deadline, which tonic reports like a broken connection.
+fn is_local_timeout(status: &Status) -> bool {
+    std::iter::successors(status.source(), |&error| error.source())
+        .any(<dyn Error>::is::<tonic::TimeoutExpired>)
 }
 
 /// Converts a permanent error. The outcome is unknown if the rejection does not rule out that an earlier

@@ -391,6 +391,22 @@ async fn call_fails_over_when_the_leader_hangs_or_dies() {
 }
 
 #[tokio::test]
+async fn timeout_without_a_leader_names_that_cause_and_leaves_the_outcome_unknown() {
+    let (node, _jobs, client) = one_leader(&[]).await;
+    let caller = &client.0.caller;
+    let time_out = async || {
+        let deadline = tokio::time::Instant::now() + Duration::from_millis(20);
+        let error = caller.call::<(), _>(deadline, |_| std::future::pending()).await.unwrap_err();
+        (error.reason(), error.is_unknown())
+    };
+    assert_eq!(time_out().await, (Some(Reason::DeadlineExceeded), true));
+    let unavailable = pb::subscribe_response::Leadership::Unavailable(pb::Unavailable { term: 1 });
+    node.leadership.0.send_modify(|update| update.leadership = Some(unavailable));
+    wait::until_async("the update", async || caller.link.is_leaderless()).await;
+    assert_eq!(time_out().await, (Some(Reason::NoLeader), true));
+}
+
+#[tokio::test]
 async fn stale_read_uses_the_configured_node_and_other_reads_use_the_leader() {
     let (follower, leader) = (FakeJobs::default(), FakeJobs::default());
     (follower.0.lock().submits, leader.0.lock().submits) = (1, 2);

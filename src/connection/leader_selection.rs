@@ -1,9 +1,10 @@
 //! Chooses the JobTracker to use from leadership updates and connection states. It does no I/O.
 //!
 //! The highest term wins, whichever JobTracker reports it. The leader is used while its connection is up.
-//! Otherwise any connected JobTracker is used, because followers forward to the leader.
+//! Otherwise any connected JobTracker is used, because followers forward to the leader. A JobTracker outside any
+//! cluster, such as one whose disk was replaced, is the last resort.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -66,6 +67,28 @@ pub struct Leader {
     pub term: u64,
 }
 
+/// The latest leadership update of a connected JobTracker.
+#[derive(Debug, PartialEq, Eq)]
+enum Report {
+    Leader(Address),
+    NoLeader,
+    NoCluster,
+}
+
+impl Report {
+    fn of(update: &pb::SubscribeResponse) -> Option<Report> {
+        match update.leadership.as_ref()? {
+            pb::subscribe_response::Leadership::Available(available) => {
+                Address::parse(&available.leader.as_ref()?.client_address).ok().map(Report::Leader)
+            }
+            pb::subscribe_response::Leadership::Unavailable(unavailable) => {
+                let is_new = unavailable.term == 0 && update.jobtrackers.is_empty();
+                Some(if is_new { Report::NoCluster } else { Report::NoLeader })
+            }
+        }
+    }
+}
+
 /// The known JobTrackers, their connection states and the leader.
 #[derive(Debug, Default)]
 pub(super) struct Roster {
@@ -73,6 +96,9 @@ pub(super) struct Roster {
     configured: Vec<Address>,
     /// Every address with whether its connection is up.
     addresses: BTreeMap<Address, bool>,
+    /// The configured addresses whose first connection attempt has not ended yet.
+    untried: BTreeSet<Address>,
+    reports: BTreeMap<Address, Report>,
     leader: Option<Leader>,
     /// The highest term that any JobTracker has reported.
     term: u64,
@@ -82,7 +108,8 @@ impl Roster {
     pub(super) fn new(addresses: impl IntoIterator<Item = Address>) -> Roster {
         let configured: Vec<Address> = addresses.into_iter().collect();
         let addresses = configured.iter().map(|address| (address.clone(), false)).collect();
-        Roster { configured, addresses, leader: None, term: 0 }
+        let untried = configured.iter().cloned().collect();
+        Roster { configured, addresses, untried, ..Roster::default() }
     }
 
     pub(super) fn addresses(&self) -> impl Iterator<Item = &Address> {
@@ -95,14 +122,18 @@ impl Roster {
 
     pub(super) fn up(&mut self, address: &Address) {
         self.addresses.insert(address.clone(), true);
+        self.untried.remove(address);
     }
 
     /// Marks a connection as down. The leader stays known, because other JobTrackers may still reach it.
     pub(super) fn down(&mut self, address: &Address) {
         self.addresses.insert(address.clone(), false);
+        self.untried.remove(address);
+        self.reports.remove(address);
     }
 
     pub(super) fn apply_update(&mut self, from: &Address, reported: pb::SubscribeResponse) {
+        self.reports.extend(Report::of(&reported).map(|report| (from.clone(), report)));
         for known in &reported.jobtrackers {
             self.learn(&known.client_address);
         }
@@ -152,21 +183,45 @@ impl Roster {
         Some(address)
     }
 
-    /// Returns the first configured address whose connection is up, whether or not it is the leader.
+    /// Returns the first configured member whose connection is up, whether or not it is the leader.
     pub(super) fn first_configured(&self) -> Option<&Address> {
-        self.configured.iter().find(|address| self.addresses.get(address).copied().unwrap_or(false))
+        self.configured.iter().find(|address| self.is_connected_member(address))
     }
 
     /// Returns the leader if its connection is up. Otherwise `salt` selects one of the connected JobTrackers,
     /// if there is any.
     pub(super) fn choose(&self, salt: usize) -> Option<Address> {
-        let is_up = |address: &Address| self.addresses.get(address).copied().unwrap_or(false);
-        if let Some(leader) = self.leader.as_ref().filter(|leader| is_up(&leader.address)) {
+        if let Some(leader) = self.leader.as_ref().filter(|leader| self.is_connected_member(&leader.address))
+        {
             return Some(leader.address.clone());
         }
-        let up: Vec<&Address> =
-            self.addresses.iter().filter(|(_, up)| **up).map(|(address, _)| address).collect();
+        let mut up: Vec<&Address> =
+            self.addresses().filter(|address| self.is_connected_member(address)).collect();
+        if up.is_empty() && self.untried.is_empty() {
+            up.extend(self.addresses().filter(|address| self.is_up(address)));
+        }
         up.get(salt % up.len().max(1)).copied().cloned()
+    }
+
+    /// Whether the connected members agree that there is no leader. A leader's own report overrides those of its
+    /// followers.
+    pub(super) fn is_leaderless(&self) -> bool {
+        let names_leader = |report: &Report| match report {
+            Report::Leader(leader) => {
+                self.reports.get(leader).is_none_or(|own| matches!(own, Report::Leader(_)))
+            }
+            Report::NoLeader | Report::NoCluster => false,
+        };
+        self.reports.values().any(|report| *report == Report::NoLeader)
+            && !self.reports.values().any(names_leader)
+    }
+
+    fn is_up(&self, address: &Address) -> bool {
+        self.addresses.get(address).copied().unwrap_or(false)
+    }
+
+    fn is_connected_member(&self, address: &Address) -> bool {
+        self.is_up(address) && self.reports.get(address) != Some(&Report::NoCluster)
     }
 }
 
@@ -245,6 +300,31 @@ mod tests {
         assert!(roster.leader().is_none());
         roster.apply_update(&address(3), available(2, 8));
         assert!(roster.leader().is_none(), "term 8 is stale after term 9");
+    }
+
+    #[test]
+    fn node_without_a_cluster_is_the_last_resort() {
+        let mut roster = Roster::new([1, 2].map(address));
+        roster.up(&address(1));
+        roster.apply_update(&address(1), unavailable(0));
+        assert_eq!(roster.choose(0), None, "the other address may still lead to a member");
+        roster.up(&address(2));
+        roster.apply_update(&address(2), available(1, 7));
+        assert_eq!((roster.choose(0), roster.first_configured()), (Some(address(2)), Some(&address(2))));
+        roster.down(&address(2));
+        assert_eq!(roster.choose(0), Some(address(1)));
+        assert!(!roster.is_leaderless());
+    }
+
+    #[test]
+    fn cluster_is_leaderless_unless_a_member_names_a_leader_that_does_not_deny_it() {
+        let mut roster = three_up();
+        roster.apply_update(&address(1), unavailable(7));
+        assert!(roster.is_leaderless());
+        roster.apply_update(&address(2), available(3, 7));
+        assert!(!roster.is_leaderless());
+        roster.apply_update(&address(3), unavailable(7));
+        assert!(roster.is_leaderless());
     }
 
     #[test]

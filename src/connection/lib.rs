@@ -105,6 +105,12 @@ impl Target {
         self.address == other.address && self.connection.number == other.connection.number
     }
 
+    /// Starts a health check, which closes the connection if the JobTracker does not respond.
+    #[doc(hidden)]
+    pub fn check_health(&self) {
+        self.connection.check_requested.notify_one();
+    }
+
     /// Awaits `pending` while monitoring this connection. A long wait triggers health checks, and a failed
     /// check closes the connection. Waiting callers thus detect an unresponsive peer, so keepalive pings can
     /// be rare.
@@ -116,7 +122,7 @@ impl Target {
         let health_checks = async {
             loop {
                 tokio::time::sleep(HEALTH_CHECK_AFTER).await;
-                self.connection.check_requested.notify_one();
+                self.check_health();
             }
         };
         tokio::select! {
@@ -167,6 +173,8 @@ struct State {
     foreign: BTreeSet<Address>,
     connections: BTreeMap<Address, (GrpcChannel, Arc<Connection>)>,
     followed: BTreeSet<Address>,
+    /// The errors of JobTrackers that respond but serve no clients, such as removed ones.
+    out_of_service: BTreeMap<Address, String>,
     connections_made: u64,
 }
 
@@ -192,6 +200,7 @@ impl ClusterConnection {
             foreign: BTreeSet::new(),
             connections: BTreeMap::new(),
             followed: BTreeSet::new(),
+            out_of_service: BTreeMap::new(),
             connections_made: 0,
         };
         let view = watch::Sender::new(ClusterView::default());
@@ -250,6 +259,18 @@ impl ClusterConnection {
     /// Returns all known addresses, for use in messages.
     pub fn addresses(&self) -> Vec<Address> {
         self.shared.state.lock().roster.addresses().cloned().collect()
+    }
+
+    /// Returns the reason that the JobTracker at `address` last gave for serving no clients.
+    #[doc(hidden)]
+    pub fn why_out_of_service(&self, address: &Address) -> Option<String> {
+        self.shared.state.lock().out_of_service.get(address).cloned()
+    }
+
+    /// Whether the connected JobTrackers report that their cluster has no leader.
+    #[doc(hidden)]
+    pub fn is_leaderless(&self) -> bool {
+        self.shared.state.lock().roster.is_leaderless()
     }
 
     /// Reports a transport error on `target`. Its connection is closed and then re-established.
@@ -354,6 +375,7 @@ impl Shared {
         let channel = match channel::connect(&self.config, address).await {
             Ok(channel) => channel,
             Err(error) => {
+                self.state.lock().out_of_service.remove(address);
                 let why = root_cause(error.as_ref());
                 if !is_ordinary_failure(error.as_ref()) {
                     self.record_rejection(RpcError::not_applied(Reason::NoJobTracker, why.clone()));
@@ -374,6 +396,8 @@ impl Shared {
                     self.record_rejection(RpcError::not_applied(Reason::NoJobTracker, text));
                 } else if [Code::Unauthenticated, Code::PermissionDenied].contains(&status.code()) {
                     self.record_rejection(status.into());
+                } else if !status.details().is_empty() {
+                    self.state.lock().out_of_service.insert(address.clone(), status.message().to_owned());
                 }
                 return format!("cannot subscribe: {why}");
             }
@@ -450,6 +474,7 @@ impl Shared {
             if let Some(new) = new {
                 state.connections.insert(from.clone(), new);
                 state.roster.up(from);
+                state.out_of_service.remove(from);
                 self.rejection.send_replace(None);
             }
             if self.config.addresses.contains(from) {

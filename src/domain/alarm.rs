@@ -86,6 +86,10 @@ rules! {
     JobStale 20 "job_stale" "ms";
     /// A calendar that jobs use covers less than 30 more days.
     CalendarExpiry 21 "calendar_expiry" "ms";
+    /// The disk of a JobTracker syncs slowly, or a sync has not returned.
+    SlowDisk 22 "slow_disk" "ms";
+    /// The newest scheduled backup of a JobTracker is too old.
+    BackupStale 23 "backup_stale" "ms";
 }
 
 impl AlarmRule {

@@ -24,7 +24,6 @@ mod route;
 mod run_overrides;
 mod schedule;
 mod secret_params;
-mod size;
 mod spelling;
 mod time;
 pub mod workflow;
@@ -55,8 +54,6 @@ pub use route::{Labels, Route};
 pub use run_overrides::RunOverrides;
 pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedule};
 pub use secret_params::SecretParams;
-#[doc(hidden)]
-pub use size::parse_size;
 pub use spelling::{edit_distance, nearest_name};
 pub use time::{Clock, Millis, SystemClock, Timestamp};
 pub use work_calendar::{CalendarDay, Day, ShiftProgress, WorkCalendar};

@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
-use raftsman_domain::{Millis, NodeGroup, Timestamp};
+use raftsman_domain::{AlarmRule, Millis, NodeGroup, Timestamp};
 use raftsman_raft::Role;
 use raftsman_state_machine::schema::stats::Histogram;
 use raftsman_state_machine::{LoadSnapshot, Rows, StateMachine};
 
 use super::JobTracker;
+use super::alarm::TargetView;
 use super::group_status::{NodeGroupStatus, group_statuses};
 use super::leader::AdmissionQueue;
 use super::node_state::gate_labels::{GateSample, sample_gates, with_bounded_labels};
@@ -54,7 +55,11 @@ pub const METRICS: &[Metric] = &[
     ),
     g("raftsman_uptime_seconds", "", "Seconds since this JobTracker started."),
     g("raftsman_runtime_tasks", "", "Number of live tasks in the async runtime."),
-    g("raftsman_raft_is_leader", "", "1 if this JobTracker is the leader, otherwise 0."),
+    g(
+        "raftsman_raft_is_leader",
+        "",
+        "Whether this JobTracker is the leader and a majority acknowledges it (1 or 0).",
+    ),
     g("raftsman_raft_term", "", "The highest Raft term that this JobTracker has seen."),
     g("raftsman_raft_last_log_index", "", "Index of the last entry in this JobTracker's Raft log."),
     g("raftsman_raft_commit_index", "", "Index of the last Raft log entry known to be committed."),
@@ -109,13 +114,13 @@ pub const METRICS: &[Metric] = &[
     g(
         "raftsman_certificate_error",
         "port",
-        "1 while the TLS files of a port (`client` or `peer`) cannot be loaded or peers would \
+        "Is 1 while the TLS files of a port (`client` or `peer`) cannot be loaded or peers would \
          reject them, otherwise 0. The log has the reason.",
     ),
     g(
         "raftsman_certificate_untrusted",
         "port",
-        "1 while the certificate of a port (client, peer) is not issued by a CA that this node trusts. `raftsman_certificate_days` is then 0.",
+        "Is 1 while the certificate of a port (client, peer) is not issued by a CA that this node trusts. `raftsman_certificate_days` is then 0.",
     ),
     c(
         "raftsman_calls_total",
@@ -140,20 +145,48 @@ pub const METRICS: &[Metric] = &[
     g(
         "raftsman_disk_damage_found",
         "",
-        "1 if this process found damaged files at startup, even if they have been repaired \
+        "Is 1 if this process has found damaged or deleted files, even if they have been repaired \
          since, otherwise 0.",
+    ),
+    g(
+        "raftsman_disk_files_missing",
+        "",
+        "Is 1 while a file of this JobTracker's databases is missing from its disk, otherwise 0.",
     ),
     g(
         "raftsman_disk_repair_pending",
         "",
-        "1 while this JobTracker is waiting for a repair and does not count towards any \
+        "Is 1 while this JobTracker is waiting for a repair and does not count towards any \
          quorum, otherwise 0.",
     ),
     g(
         "raftsman_disk_low",
         "",
-        "1 if this JobTracker has less free disk space than `limits.disk_free_min_percent`, \
+        "Is 1 if this JobTracker has less free disk space than `limits.disk_free_min_percent`, \
          otherwise 0.",
+    ),
+    g(
+        "raftsman_disk_sync_seconds",
+        "",
+        "The median duration of the recent syncs of the Raft log or, if that is longer, how long this \
+         JobTracker has been waiting for its disk.",
+    ),
+    g(
+        "raftsman_backup_age_seconds",
+        "",
+        "Age of this JobTracker's newest scheduled backup or, if it has none, the time since its first \
+         attempt. Absent without `backup.dir`.",
+    ),
+    g(
+        "raftsman_backup_age_max_seconds",
+        "",
+        "The age at which `backup_stale` is raised. Absent without `backup.dir`.",
+    ),
+    c(
+        "raftsman_backups_total",
+        "outcome",
+        "Scheduled backups since this process started. `outcome` is `success` or `failed`. Absent \
+         without `backup.dir`.",
     ),
     g("raftsman_disk_free_bytes", "", "Free bytes on the file system of the data directory."),
     g("raftsman_disk_size_bytes", "", "Total size of the file system of the data directory, in bytes."),
@@ -310,15 +343,17 @@ pub const METRICS: &[Metric] = &[
 
 /// Renders the metrics in the Prometheus text format.
 pub async fn render(tracker: &JobTracker) -> String {
-    let cluster = match tracker.leader() {
-        Some(leader) => Some((leader, ClusterMetrics::read(tracker).await)),
-        None => None,
-    };
+    let stored = tracker.unless_disk_stalls(StoredMetrics::read(tracker.clone())).await;
     let recorder: PrometheusRecorder = PrometheusBuilder::new().build_recorder();
     metrics::with_local_recorder(&recorder, || {
         describe();
         node(tracker);
-        if let Some((leader, cluster)) = cluster {
+        backups(tracker);
+        match stored {
+            Some(stored) => stored.record(tracker),
+            None => raised_alarms(tracker.raised_local_alarms()),
+        }
+        if let Some(leader) = tracker.leader() {
             for (name, queue) in [
                 ("drain", AdmissionQueue::Completion),
                 ("request", AdmissionQueue::Request),
@@ -326,7 +361,6 @@ pub async fn render(tracker: &JobTracker) -> String {
             ] {
                 gauge!("raftsman_lane_bytes", "lane" => name).set(leader.admission.used(queue) as f64);
             }
-            cluster.record(&mut tracker.group_labels().lock());
         }
         let process = metrics_process::Collector::default();
         process.describe();
@@ -351,7 +385,8 @@ fn node(tracker: &JobTracker) {
     gauge!("raftsman_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
     let (id, name) = (raft.id.to_string(), tracker.name().to_owned());
     gauge!("raftsman_node_info", "peer" => id, "name" => name).set(1.0);
-    gauge!("raftsman_raft_is_leader").set(f64::from(u8::from(raft.role == Role::Leader)));
+    gauge!("raftsman_raft_is_leader")
+        .set(f64::from(u8::from(raft.role == Role::Leader && tracker.raft().has_quorum())));
     gauge!("raftsman_raft_term").set(raft.term as f64);
     gauge!("raftsman_raft_last_log_index").set(raft.last_log_index as f64);
     gauge!("raftsman_raft_commit_index").set(raft.committed_index as f64);
@@ -364,25 +399,12 @@ fn node(tracker: &JobTracker) {
     for skew in tracker.raft().clock_skews() {
         gauge!("raftsman_clock_skew_seconds", "peer" => skew.node.to_string()).set(skew.ms as f64 / 1000.0);
     }
-    let paused = tracker.time_paused_for().unwrap_or(Millis::ZERO);
-    gauge!("raftsman_time_stands_seconds").set(seconds(paused.get()));
     gauge!("raftsman_disk_damage_found").set(f64::from(u8::from(tracker.found_damage())));
+    gauge!("raftsman_disk_files_missing")
+        .set(f64::from(u8::from(tracker.disk_monitor().has_missing_files())));
     gauge!("raftsman_disk_repair_pending").set(f64::from(u8::from(tracker.raft().awaits_repair().is_some())));
+    gauge!("raftsman_disk_sync_seconds").set(tracker.raft().disk_health().delay().as_secs_f64());
     gauge!("raftsman_disk_low").set(f64::from(u8::from(tracker.is_disk_low())));
-    gauge!("raftsman_login_sessions").set(tracker.login_session_count() as f64);
-    gauge!("raftsman_finished_bytes")
-        .set(tracker.with_state(|machine| machine.tables().history_bytes()) as f64);
-    for (rule, raised) in tracker.raised_alarms() {
-        gauge!("raftsman_alarm_raised", "rule" => rule.as_str()).set(raised as f64);
-    }
-    for target in tracker.target_views() {
-        for (outcome, count) in [("sent", target.sent), ("failed", target.failed)] {
-            let name = target.name.to_string();
-            let reported =
-                counter!("raftsman_alarm_notifications_total", "target" => name, "outcome" => outcome);
-            reported.absolute(count);
-        }
-    }
     let (clients, peers) = (tracker.client_connections(), tracker.peer_connections());
     gauge!("raftsman_client_connections").set(clients.in_use() as f64);
     gauge!("raftsman_peer_connections").set(peers.in_use() as f64);
@@ -420,6 +442,65 @@ fn node(tracker: &JobTracker) {
     counter!("raftsman_log_syncs_total").absolute(written.log_syncs);
     counter!("raftsman_log_appended_bytes_total").absolute(written.log_bytes);
     counter!("raftsman_state_rows_written_total").absolute(written.state_rows);
+}
+
+fn backups(tracker: &JobTracker) {
+    let Some(backup) = tracker.backup_age() else { return };
+    gauge!("raftsman_backup_age_seconds").set(seconds(backup.age.get()));
+    gauge!("raftsman_backup_age_max_seconds").set(seconds(backup.age_max.get()));
+    let status = tracker.backups().lock();
+    for (outcome, count) in [("success", status.succeeded), ("failed", status.failed)] {
+        counter!("raftsman_backups_total", "outcome" => outcome).absolute(count);
+    }
+}
+
+fn raised_alarms(counts: Vec<(AlarmRule, usize)>) {
+    for (rule, raised) in counts {
+        gauge!("raftsman_alarm_raised", "rule" => rule.as_str()).set(raised as f64);
+    }
+}
+
+/// The values that come from the tables. A scrape omits them while the disk hangs.
+struct StoredMetrics {
+    time_paused_for: Millis,
+    login_sessions: usize,
+    finished_bytes: u64,
+    alarms: Vec<(AlarmRule, usize)>,
+    targets: Vec<TargetView>,
+    cluster: Option<ClusterMetrics>,
+}
+
+impl StoredMetrics {
+    async fn read(tracker: JobTracker) -> StoredMetrics {
+        let cluster =
+            if tracker.leader().is_some() { Some(ClusterMetrics::read(&tracker).await) } else { None };
+        raftsman_storage::blocking_in_place(|| StoredMetrics {
+            time_paused_for: tracker.time_paused_for().unwrap_or(Millis::ZERO),
+            login_sessions: tracker.login_session_count(),
+            finished_bytes: tracker.with_state(|machine| machine.tables().history_bytes()),
+            alarms: tracker.raised_alarms(),
+            targets: tracker.target_views(),
+            cluster,
+        })
+    }
+
+    fn record(self, tracker: &JobTracker) {
+        gauge!("raftsman_time_stands_seconds").set(seconds(self.time_paused_for.get()));
+        gauge!("raftsman_login_sessions").set(self.login_sessions as f64);
+        gauge!("raftsman_finished_bytes").set(self.finished_bytes as f64);
+        raised_alarms(self.alarms);
+        for target in self.targets {
+            for (outcome, count) in [("sent", target.sent), ("failed", target.failed)] {
+                let name = target.name.to_string();
+                let reported =
+                    counter!("raftsman_alarm_notifications_total", "target" => name, "outcome" => outcome);
+                reported.absolute(count);
+            }
+        }
+        if let Some(cluster) = self.cluster {
+            cluster.record(&mut tracker.group_labels().lock());
+        }
+    }
 }
 
 /// The cluster-wide values that the leader reports.
@@ -606,7 +687,8 @@ mod tests {
 
 Each JobTracker serves `GET /metrics` on its client port. Only the leader reports cluster-wide values, so sums over all
 nodes are correct. Counters with a `node_group` label count from the creation of the cluster and continue across leader
-changes. The standard `process_*` metrics (memory, CPU time, threads, file descriptors) are exported too.
+changes. The standard `process_*` metrics (memory, CPU time, threads, file descriptors) are exported too. While its disk hangs,
+a node omits the metrics that it reads from its tables, including the cluster-wide ones.
 
 At most 256 node groups get their own `node_group` value: those that were busiest when the node first reported them. The
 remaining groups are aggregated as `other`.

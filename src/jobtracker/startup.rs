@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use super::alarm;
-use super::background::{disk_guard, log_compaction, quota_refresh, stats_reporter};
+use super::background::{disk_guard, log_compaction, quota_refresh, state_compaction, stats_reporter};
 use super::leader::{self, LeaderContext, LeaderHandle};
 #[cfg(feature = "server")]
 use super::node::{Certificates, ClientPort, peer_dialer};
@@ -23,7 +23,7 @@ use super::node::{
     JobTracker, ListenAddresses, NodeEnvironment, NodeError, NodeOptions, PeerPort, TaskInputs,
 };
 #[cfg(feature = "server")]
-use super::{auth, traces};
+use super::{auth, backup, traces};
 
 impl JobTracker {
     /// Opens the data directory and starts Raft. The client port is bound, but the caller must serve it.
@@ -74,8 +74,11 @@ impl JobTracker {
         tokio::spawn(lead(tracker.clone(), context, published, on_fatal));
         tokio::spawn(stats_reporter::report(tracker.clone()));
         tokio::spawn(disk_guard::watch(tracker.clone()));
+        tokio::spawn(state_compaction::watch(tracker.clone()));
         tokio::spawn(quota_refresh::watch(tracker.clone()));
         alarm::start(&tracker);
+        #[cfg(feature = "server")]
+        tokio::spawn(backup::schedule::run(tracker.clone()));
         #[cfg(feature = "server")]
         traces::start(&tracker);
         #[cfg(feature = "server")]

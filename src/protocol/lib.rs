@@ -26,6 +26,9 @@ mod payload;
 mod reason;
 mod rpc_error;
 mod run_overrides;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod size;
 mod time;
 #[doc(hidden)]
 pub mod unary;

@@ -4,7 +4,8 @@
 //! every second until the membership is correct. A recipient verifies that the member responds there, uses
 //! that address from then on, and relays the announcement to the leader, which commits it. The node id
 //! identifies the member, because it is stored in the data directory and every request names its recipient.
-//! Older releases ignore the announcement.
+//! Older releases ignore the announcement. It also goes to the addresses in `node.join`, because the membership
+//! has no valid address left when all members move at once.
 //!
 //! A copy of a data directory has the same id. A member that still responds at its recorded address therefore
 //! keeps that address, and a node that finds its own id there stops: two nodes with one id could vote twice
@@ -31,6 +32,32 @@ use super::transport::peers::{ConnectionKind, Peers};
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of each handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl RaftNode {
+    /// Announces this node's address to `addresses` whenever the membership has a different one, until Raft stops.
+    pub fn announce_address_to(&self, mut addresses: Vec<String>) {
+        addresses.retain(|address| *address != self.identity().node.peer_addr);
+        if !addresses.is_empty() {
+            let announcing = announce_to(self.shared.core.clone(), self.shared.peers.clone(), addresses);
+            tokio::spawn(self.shared.stop.clone().run_until_cancelled_owned(announcing));
+        }
+    }
+}
+
+async fn announce_to(core: Arc<dyn RaftCore>, peers: Arc<Peers>, addresses: Vec<String>) {
+    let me = Member { id: peers.identity.id, node: peers.identity.node.clone() };
+    loop {
+        tokio::time::sleep(ANNOUNCE_INTERVAL).await;
+        let stored = core.metrics().membership_config;
+        let membership = stored.membership();
+        if differs_from_membership(membership, &me) && find_original(&peers, membership, &me).await.is_none()
+        {
+            // Every handshake carries its sender's address, and a node of another cluster rejects it.
+            join_all(addresses.iter().map(|address| handshake(&peers, address, None, HANDSHAKE_TIMEOUT)))
+                .await;
+        }
+    }
+}
 
 /// Returns whether the membership records a different address or name for this member.
 fn differs_from_membership(membership: &Membership, member: &Member) -> bool {

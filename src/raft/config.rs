@@ -4,6 +4,7 @@
 //! elections or prevent snapshots from being installed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use raftsman_domain::{FieldError, Millis};
 
@@ -14,6 +15,8 @@ const HEARTBEATS_PER_ELECTION_MIN: u64 = 3;
 const APPEND_ENTRIES_MAX: u64 = 300;
 /// The log is purged in batches of this many entries, because range deletions are expensive.
 const PURGE_BATCH_ENTRIES: u64 = 1_024;
+/// A node that cannot apply entries still stores them and votes, until this many commits wait. The queue holds no payloads.
+const UNAPPLIED_COMMITS_MAX: u64 = 1 << 20;
 
 /// The Raft settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,13 +112,13 @@ impl RaftConfig {
 
     /// The longest round trip between members at which replication is reliable with these timers.
     pub fn round_trip_max(&self) -> Millis {
-        Millis::new(self.heartbeat_deadline().get().saturating_mul(3) / 4)
+        // A pre-vote on a new connection needs two round trips within the timeout.
+        Millis::new(self.election_timeout_min.get().saturating_mul(9) / 20)
     }
 
-    /// How long a follower may take to acknowledge a heartbeat. Heartbeats to one follower are sent one at a time, so this must
-    /// stay below the election timeout. openraft also checks its timers five times per deadline.
-    fn heartbeat_deadline(&self) -> Millis {
-        Millis::new(self.election_timeout_min.get().saturating_mul(3) / 5)
+    /// A leader that waits longer than this for its disk or for a majority invites the followers to take over.
+    pub(super) fn stall_timeout(&self) -> Duration {
+        2 * Duration::from(self.election_timeout_max)
     }
 
     /// Validates the settings and converts them to openraft's configuration. `check` is stricter than
@@ -124,9 +127,7 @@ impl RaftConfig {
         self.check()?;
         let config = openraft::Config {
             cluster_name: cluster_name.to_owned(),
-            // Used only as the heartbeat deadline. The `heartbeat` module sends the heartbeats.
-            heartbeat_interval: self.heartbeat_deadline().get(),
-            enable_heartbeat: false,
+            heartbeat_interval: self.heartbeat.get(),
             election_timeout_min: self.election_timeout_min.get(),
             election_timeout_max: self.election_timeout_max.get(),
             // openraft's default of 200 ms is too short to install a snapshot of any real size.
@@ -144,9 +145,10 @@ impl RaftConfig {
             allow_log_reversion: Some(true),
             // Replicate an entry while the leader is still writing it.
             broadcast_submitted_on_append: Some(true),
-            // A restarted leader's tables are behind its log, so it must win an election instead of resuming
-            // its term.
+            // A restarted leader's tables are behind its log, and it may have been replaced, so it gets no head
+            // start in the election.
             enable_leader_restore: Some(false),
+            state_machine_channel_size: Some(UNAPPLIED_COMMITS_MAX),
             ..openraft::Config::default()
         };
         config.validate().map(Arc::new).map_err(|error| vec![FieldError::new("raft", error.to_string())])
@@ -167,7 +169,7 @@ mod tests {
     #[test]
     fn defaults_are_valid() {
         let config = RaftConfig::default().to_openraft("test").expect("the defaults must be valid");
-        assert_eq!((config.heartbeat_interval, config.election_timeout_min), (300, 500));
+        assert_eq!((config.heartbeat_interval, config.election_timeout_min), (100, 500));
         assert_eq!(config.enable_leader_restore, Some(false));
         assert_eq!(config.enable_pre_vote, Some(true));
     }

@@ -17,8 +17,8 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, InitializeError, LinearizableReadError, RaftError};
 use openraft::metrics::{RaftDataMetrics, RaftMetrics, RaftServerMetrics};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{ChangeMembers, Raft, ReadPolicy};
@@ -44,11 +44,11 @@ pub(super) type InstallFuture = BoxFuture<'static, Result<Vote, RaftStopped>>;
 
 /// The openraft operations that this module needs, independent of the storage types.
 pub(super) trait RaftCore: Send + Sync + 'static {
-    fn append(&self, request: Append) -> BoxFuture<'_, Result<AppendEntriesResponse<Types>, RaftStopped>>;
+    fn append(&self, request: Append) -> BoxFuture<'_, Result<AppendResult<Types>, RaftStopped>>;
     fn stream_append(
         &self,
         requests: BoxStream<'static, Append>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<Types>, RaftStopped>>;
+    ) -> BoxStream<'static, Result<AppendResult<Types>, RaftStopped>>;
     fn vote(&self, request: VoteRequest<Types>) -> BoxFuture<'_, Result<VoteResponse<Types>, RaftStopped>>;
     fn pre_vote(
         &self,
@@ -75,7 +75,6 @@ pub(super) trait RaftCore: Send + Sync + 'static {
     fn add_learner(&self, id: NodeId, node: Node) -> BoxFuture<'_, Result<(), WriteError>>;
     fn change_membership(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), WriteError>>;
     fn trigger_transfer(&self, to: NodeId) -> BoxFuture<'_, Result<(), RaftStopped>>;
-    fn trigger_heartbeat(&self) -> BoxFuture<'_, Result<(), RaftStopped>>;
     fn trigger_snapshot(&self) -> BoxFuture<'_, Result<(), RaftStopped>>;
     fn purge_log(&self, upto: u64) -> BoxFuture<'_, Result<(), RaftStopped>>;
     fn shutdown(&self) -> BoxFuture<'_, ()>;
@@ -83,6 +82,8 @@ pub(super) trait RaftCore: Send + Sync + 'static {
     fn metrics(&self) -> RaftMetrics<Types>;
     /// Waits until [`RaftCore::metrics`] has caught up with the server metrics, or Raft has stopped.
     fn sync_metrics(&self) -> BoxFuture<'_, ()>;
+    /// Waits until the log has an entry at `index`, synced or not, or Raft has stopped.
+    fn wait_for_entry(&self, index: u64) -> BoxFuture<'_, ()>;
     fn data_metrics(&self) -> RaftDataMetrics<Types>;
     fn watch_server(&self) -> WatchReceiverOf<Types, RaftServerMetrics<Types>>;
     /// Watches the last applied log id.
@@ -134,14 +135,14 @@ where
     SM: RaftStateMachine<Types>,
     I: SnapshotSink<Snapshot = SM::SnapshotData>,
 {
-    fn append(&self, request: Append) -> BoxFuture<'_, Result<AppendEntriesResponse<Types>, RaftStopped>> {
+    fn append(&self, request: Append) -> BoxFuture<'_, Result<AppendResult<Types>, RaftStopped>> {
         self.raft.append_entries(request).map(only_fatal).boxed()
     }
 
     fn stream_append(
         &self,
         requests: BoxStream<'static, Append>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<Types>, RaftStopped>> {
+    ) -> BoxStream<'static, Result<AppendResult<Types>, RaftStopped>> {
         self.raft.stream_append(requests).boxed()
     }
 
@@ -226,10 +227,6 @@ where
         async move { self.raft.trigger().transfer_leader(to).await }.boxed()
     }
 
-    fn trigger_heartbeat(&self) -> BoxFuture<'_, Result<(), RaftStopped>> {
-        async { self.raft.trigger().heartbeat().await }.boxed()
-    }
-
     fn trigger_snapshot(&self) -> BoxFuture<'_, Result<(), RaftStopped>> {
         async { self.raft.trigger().snapshot().await }.boxed()
     }
@@ -255,6 +252,10 @@ where
                 && all.membership_config == server.membership_config
         })
         .boxed()
+    }
+
+    fn wait_for_entry(&self, index: u64) -> BoxFuture<'_, ()> {
+        self.wait_for_metrics(move |metrics| metrics.last_log_index >= Some(index)).boxed()
     }
 
     fn data_metrics(&self) -> RaftDataMetrics<Types> {

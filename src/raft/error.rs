@@ -172,7 +172,10 @@ impl From<WriteError> for MembershipError {
             ClientWriteError::ChangeMembershipError(
                 error @ (ChangeMembershipError::EmptyMembership(_)
                 | ChangeMembershipError::UnsupportedMembershipTransition(_)
-                | ChangeMembershipError::NodeMetadataChanged(_)),
+                | ChangeMembershipError::NodeMetadataChanged(_)
+                | ChangeMembershipError::UnprovenReadWriteIntersection(_)
+                | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+                | ChangeMembershipError::UserDefined(_)),
             ) => MembershipError::Rejected(error.to_string()),
         }
     }
@@ -182,9 +185,9 @@ impl From<RaftError<Types, InitializeError<Types>>> for MembershipError {
     fn from(error: RaftError<Types, InitializeError<Types>>) -> MembershipError {
         match error {
             RaftError::APIError(InitializeError::NotAllowed(_)) => MembershipError::AlreadyInitialized,
-            RaftError::APIError(error @ InitializeError::NotInMembers(_)) => {
-                MembershipError::Rejected(error.to_string())
-            }
+            RaftError::APIError(
+                error @ (InitializeError::NotInMembers(_) | InitializeError::InvalidMembership(_)),
+            ) => MembershipError::Rejected(error.to_string()),
             RaftError::Fatal(_) => MembershipError::Stopped,
         }
     }

@@ -16,7 +16,8 @@ pub fn peer(data: &[u8]) {
     match which % 9 {
         0 => append(rest),
         1 => check_round_trip(rest, |message: pb::VoteRequest| {
-            let candidacy = convert::vote_request_in(message.candidacy).ok()?;
+            let candidacy =
+                convert::vote_request_in(message.candidacy, raftsman_storage::Vote::new(0, 0)).ok()?;
             Some(pb::VoteRequest { candidacy: Some(convert::vote_request_out(&candidacy)) })
         }),
         2 => check_round_trip(rest, |message: pb::VoteResponse| {
@@ -35,8 +36,8 @@ pub fn peer(data: &[u8]) {
             Some(pb::TransferLeaderResponse { refused, ..Default::default() })
         }),
         5 => check_round_trip(rest, |message: pb::AppendResponse| {
-            let result = convert::stream_result_in(message).ok()?;
-            let result = Some(convert::stream_result_out(&result));
+            let result = convert::append_result_in(message).ok()?;
+            let result = Some(convert::append_result_out(&result));
             Some(pb::AppendResponse { result, ..Default::default() })
         }),
         6 => snapshot_part(rest),

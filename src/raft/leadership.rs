@@ -8,7 +8,7 @@
 use std::time::Instant;
 
 use openraft::ServerState;
-use openraft::alias::StoredMembershipOf;
+use openraft::alias::{StoredMembershipOf, WatchReceiverOf};
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use raftsman_storage::{LogId, Node, NodeId, Types};
@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::core::RaftCore;
+use super::health::Health;
 use super::transport::peers::Peers;
 
 /// The leader of a term.
@@ -70,32 +71,56 @@ fn observe(metrics: &RaftServerMetrics<Types>, applied: Option<&LogId>, since: I
 pub(super) async fn publish_changes(
     core: std::sync::Arc<dyn RaftCore>,
     peers: std::sync::Arc<Peers>,
+    health: std::sync::Arc<Health>,
     sender: watch::Sender<Leadership>,
     stop: CancellationToken,
 ) {
     let mut server = core.watch_server();
     let mut applied = core.watch_applied();
+    let (mut vote, mut elected_term) = (health.vote.clone(), health.elected_term.subscribe());
     let mut membership = None;
     loop {
         let metrics = server.borrow_watched().clone();
         if membership.as_ref() != Some(&metrics.membership_config) {
             apply_membership(&peers, &metrics.membership_config);
+            health.voters.lock().set_members(metrics.membership_config.membership().get_joint_config());
             membership = Some(metrics.membership_config.clone());
         }
         // A task that this change wakes may read the metrics, and must not find an earlier state there.
         core.sync_metrics().await;
         let last_applied = *applied.borrow_and_update();
-        let seen = observe(&metrics, last_applied.as_ref(), peers.local_clock.monotonic());
+        let mut seen = observe(&metrics, last_applied.as_ref(), peers.local_clock.monotonic());
+        if health.has_term_ended(seen.term) {
+            (seen.leader, seen.am_leader) = (None, false);
+        }
         let awaits_first_entry = metrics.state == ServerState::Leader && !seen.am_leader;
         publish(&sender, seen);
         tokio::select! {
-            changed = server.changed() => if changed.is_err() { break },
+            is_running = wait_for_change(&mut server, &metrics) => if !is_running { break },
+            Ok(()) = vote.changed() => {}
+            Ok(()) = elected_term.changed() => {}
             changed = applied.changed(), if awaits_first_entry => if changed.is_err() { break },
             () = stop.cancelled() => break,
         }
     }
     let term = sender.borrow().term;
     publish(&sender, Leadership { term, ..Leadership::unknown(peers.local_clock.monotonic()) });
+}
+
+/// Waits for a change other than the time of the last append. Returns `false` if Raft has stopped.
+async fn wait_for_change(
+    server: &mut WatchReceiverOf<Types, RaftServerMetrics<Types>>,
+    old: &RaftServerMetrics<Types>,
+) -> bool {
+    let summary = |metrics: &RaftServerMetrics<Types>| {
+        (metrics.vote, metrics.state, metrics.current_leader, *metrics.membership_config.log_id())
+    };
+    while summary(&server.borrow_watched()) == summary(old) {
+        if server.changed().await.is_err() {
+            return false;
+        }
+    }
+    true
 }
 
 fn publish(sender: &watch::Sender<Leadership>, seen: Leadership) {
@@ -138,6 +163,7 @@ mod tests {
             vote,
             state,
             current_leader: leader,
+            last_leader_contact: None,
             membership_config: stored.clone(),
             committed_membership_config: stored,
         }

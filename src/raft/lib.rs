@@ -5,7 +5,8 @@
 //!
 //! - peer connections (`network`, `peers`, `dial`) and identity checks (`identity`)
 //! - delayed commit notifications (`commit_notification`)
-//! - fast failover after the leader's process exits (`fast_failover`)
+//! - fast failover after the leader exits, falls silent or stalls (`fast_failover`)
+//! - election timing that follows the disk and the connections (`health`)
 //! - handling of members that changed their address (`address_change`) or were removed (`removal`)
 //! - batched read index requests (`read_index`)
 //! - a leadership watch that waits for the first entry of a term (`leadership`)
@@ -24,7 +25,7 @@ mod forward;
 #[cfg(feature = "test-support")]
 #[doc(hidden)]
 pub mod fuzz;
-mod heartbeat;
+mod health;
 mod identity;
 mod leader_contact;
 mod leadership;
@@ -57,6 +58,7 @@ pub use clock::{LocalTime, MajorityClock, Skew};
 pub use config::RaftConfig;
 pub use error::{ForwardError, Member, MembershipError, NotApplied, ProposeError, ReadError, StartError};
 pub use forward::{Digest, ForwardTarget, Forwarded};
+pub use health::DiskHealth;
 pub use identity::{IdentityError, PeerIdentity, PersistClusterId};
 pub use leadership::{Leader, Leadership};
 pub use membership::HandshakeInfo;

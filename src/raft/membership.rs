@@ -13,10 +13,11 @@ use raftsman_state_machine::schema::level;
 use raftsman_storage::{Node, NodeId};
 use tokio_util::sync::CancellationToken;
 
-use super::core::RaftCore;
+use super::core::{MembershipChange, RaftCore};
 use super::error::{Member, MembershipError};
 use super::fast_failover::request_election_state;
 use super::identity::IdentityError;
+use super::leadership::Leader;
 use super::node::RaftNode;
 use super::pb;
 use super::status::{NodeMetrics, Role, is_joint};
@@ -90,7 +91,7 @@ impl RaftNode {
     pub async fn promote(&self, node: NodeId) -> Result<(), MembershipError> {
         self.check_caught_up(node)?;
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([node]));
-        self.shared.core.change_membership(change).await.map_err(MembershipError::from)
+        self.change_members(change).await
     }
 
     fn check_caught_up(&self, node: NodeId) -> Result<(), MembershipError> {
@@ -120,7 +121,15 @@ impl RaftNode {
             (false, true) => ChangeMembers::RemoveNodes(ids),
             (false, false) => return Err(MembershipError::UnknownNode(node)),
         };
-        self.shared.core.change_membership(change).await.map_err(MembershipError::from)
+        self.change_members(change).await
+    }
+
+    async fn change_members(&self, change: MembershipChange) -> Result<(), MembershipError> {
+        self.shared.core.change_membership(change).await.map_err(|error| match error.into() {
+            // A voter change takes two entries. If only the second was rejected, the next leader completes it.
+            MembershipError::NotLeader { .. } => MembershipError::Unknown,
+            other => other,
+        })
     }
 
     /// Transfers leadership to another voter, and returns once that voter leads. A transfer to this node is a
@@ -142,6 +151,22 @@ impl RaftNode {
         self.wait_until_leader(to).await
     }
 
+    /// Returns the leader, unless it is this node and has lost its majority, or another node and is silent.
+    pub fn live_leader(&self) -> Option<Leader> {
+        let leader = self.shared.leadership.borrow().leader.clone()?;
+        let is_live = if leader.id == self.id() { self.has_quorum() } else { !self.is_leader_silent() };
+        is_live.then_some(leader)
+    }
+
+    /// Whether this follower has had no message from its leader for so long that a majority would have replaced
+    /// it. Without a majority, pre-votes fail and the term stays, so Raft keeps naming the last leader.
+    pub fn is_leader_silent(&self) -> bool {
+        let since = self.shared.leadership.borrow().since;
+        let known_for = self.shared.peers.local_clock.monotonic().saturating_duration_since(since);
+        let silence = self.time_since_leader_contact().map_or(known_for, |silence| silence.min(known_for));
+        silence > 2 * Duration::from(self.shared.config.election_timeout_max)
+    }
+
     /// Returns the metrics if this node is the leader. A follower's view of the membership may be stale.
     fn leader_metrics(&self) -> Result<NodeMetrics, MembershipError> {
         let metrics = self.metrics();
@@ -154,7 +179,7 @@ impl RaftNode {
     }
 
     async fn wait_until_leader(&self, to: NodeId) -> Result<(), MembershipError> {
-        let timeout = Duration::from(self.shared.config.election_timeout_max);
+        let timeout = self.election_time_max();
         let mut leadership = self.leadership();
         let leads = leadership.wait_for(|seen| seen.leader.as_ref().is_some_and(|leader| leader.id == to));
         match tokio::time::timeout(timeout, leads).await {
@@ -196,7 +221,7 @@ impl RaftNode {
     /// Transfers leadership to the best successor before a shutdown. Without a successor, the other nodes
     /// elect a leader after this one exits.
     pub async fn transfer_before_shutdown(&self) {
-        self.shared.is_stopping.store(true, Ordering::Relaxed);
+        self.shared.health.is_stopping.store(true, Ordering::Relaxed);
         if self.metrics().role != Role::Leader {
             return;
         }

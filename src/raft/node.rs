@@ -9,7 +9,6 @@
 use std::future::Future;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Once, OnceLock};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -18,11 +17,10 @@ use futures_util::FutureExt;
 use openraft::Raft;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use openraft::storage::RaftStateMachine;
 use raftsman_domain::{Actor, Clock, Timestamp};
 use raftsman_state_machine::schema::command::RequestKey;
 use raftsman_state_machine::{Command, LogEntry};
-use raftsman_storage::{Applied, LogStore, NodeId, Proposal, Types};
+use raftsman_storage::{Applied, LogStore, NodeId, Proposal, SnapshotData, StateMachineAdapter, Types};
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -34,20 +32,19 @@ use super::core::{Append, OpenraftCore, RaftCore};
 use super::error::{ForwardError, Member, NotApplied, ProposeError, ReadError, StartError};
 use super::fast_failover::FastFailover;
 use super::forward::{self, Forwarded};
-use super::heartbeat;
+use super::health::{DiskHealth, Health, stall};
 use super::identity::PeerIdentity;
-use super::leader_contact::LeaderContact;
 use super::leadership::{self, Leader, Leadership};
 use super::membership;
 use super::pb;
 use super::read_index::{self, ReadIndexBatcher};
 use super::removal::{RemovalTracker, poll_voters};
 use super::repair::{self, PendingRepair, RepairGate};
-use super::status::{self, NodeMetrics, PeerStatus};
+use super::status::{self, NodeMetrics, PeerStatus, Role};
 use super::transport::dial::Dial;
 use super::transport::network::Network;
 use super::transport::peers::{CallError, ConnectionKind, Peers};
-use super::transport::snapshot_traits::{SendableSnapshot, SnapshotSink};
+use super::transport::snapshot_traits::SnapshotSink;
 
 /// Why a call ended that [`RaftNode::unless_replaced`] gave up on.
 pub const LEADER_REPLACED: &str = "the leader stopped responding and was replaced";
@@ -78,7 +75,7 @@ pub(super) struct Shared {
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) repair: RepairGate,
     reads: ReadIndexBatcher,
-    leader_contact: Arc<LeaderContact>,
+    pub(super) health: Arc<Health>,
     removal: Arc<RemovalTracker>,
     /// Ensures that the warning about lost acknowledged entries is logged only once.
     lost_entries_warning: Once,
@@ -87,8 +84,6 @@ pub(super) struct Shared {
     pub(super) incarnation: u64,
     /// Set if this node ended consensus because it is a copy of a running member.
     copy_fault: Arc<OnceLock<String>>,
-    /// A shutdown has begun; consensus continues while calls drain.
-    pub(super) is_stopping: AtomicBool,
     /// Cancelled when Raft stops.
     pub(super) stop: CancellationToken,
     tasks: TaskTracker,
@@ -103,7 +98,8 @@ impl Shared {
     pub(super) fn record_append(&self, append: &Append) {
         let committed = append.leader_commit.as_ref().map_or(0, |committed| committed.index);
         let now = self.peers.local_clock.monotonic();
-        self.leader_contact.record(append.vote.leader_id.term, committed, self.applied(), now);
+        self.health.contact.record(append.vote.leader_id.term, committed, self.applied(), now);
+        self.health.record_elected_term(append.vote.leader_id.term);
         self.removal.record_leader_contact();
     }
 
@@ -137,26 +133,24 @@ impl RaftNode {
     ///
     /// # Errors
     /// If the configuration is invalid or the storage cannot be read.
-    pub async fn start<S, I>(
+    pub async fn start(
         setup: RaftSetup,
         log: LogStore,
-        state_machine: S,
-        snapshot_sink: I,
-    ) -> Result<RaftNode, StartError>
-    where
-        S: RaftStateMachine<Types, SnapshotData: SendableSnapshot>,
-        I: SnapshotSink<Snapshot = S::SnapshotData>,
-    {
+        state_machine: StateMachineAdapter,
+        snapshot_sink: impl SnapshotSink<Snapshot = SnapshotData>,
+    ) -> Result<RaftNode, StartError> {
         let RaftSetup { config, identity, clock, dial, repair } = setup;
         let openraft_config = config.to_openraft("raftsman").map_err(StartError::Config)?;
         let id = identity.id;
         let peers = Peers::new(identity, clock, dial);
-        let network = Network::<S::SnapshotData>::new(peers.clone(), log.watch_appended());
+        let health = Arc::new(Health::new(id, config.clone(), &log, state_machine.latency()));
+        let network = Network::<SnapshotData>::new(peers.clone(), health.clone(), log.watch_appended());
         let raft = Raft::new(id, openraft_config, network, log, state_machine);
         let raft = raft.await.map_err(|error| StartError::Storage(error.to_string()))?;
         let node = RaftNode::run(
             Arc::new(OpenraftCore::new(raft.clone(), Arc::new(snapshot_sink))),
             peers,
+            health,
             config,
             repair,
         );
@@ -167,6 +161,7 @@ impl RaftNode {
     fn run(
         core: Arc<dyn RaftCore>,
         peers: Arc<Peers>,
+        health: Arc<Health>,
         config: RaftConfig,
         repair: Option<PendingRepair>,
     ) -> RaftNode {
@@ -177,14 +172,14 @@ impl RaftNode {
         tasks.spawn(leadership::publish_changes(
             core.clone(),
             peers.clone(),
+            health.clone(),
             leadership_sender,
             stop.clone(),
         ));
-        let (me, interval) = (peers.identity.id, config.heartbeat.into());
-        tasks.spawn(heartbeat::send(core.clone(), me, interval, leadership.clone(), stop.clone()));
+        tasks.spawn(stall::measure(health.clone(), core.clone(), leadership.clone(), stop.clone()));
         tasks.spawn(read_index::confirm_batches(core.clone(), read_requests, stop.clone()));
         let removal = Arc::new(RemovalTracker::default());
-        tasks.spawn(poll_voters(core.clone(), peers.clone(), removal.clone(), stop.clone()));
+        tasks.spawn(poll_voters(core.clone(), peers.clone(), health.clone(), removal.clone(), stop.clone()));
         tasks.spawn(membership::complete_joint_consensus(core.clone(), stop.clone()));
         let copy_fault = Arc::new(OnceLock::new());
         tasks.spawn(address_change::announce_own_address(
@@ -193,13 +188,14 @@ impl RaftNode {
             Arc::clone(&copy_fault),
             stop.clone(),
         ));
-        let leader_contact = Arc::new(LeaderContact::default());
-        if config.fast_failover {
-            let (step, timeout) = (config.fast_failover_step.into(), config.election_timeout_min.into());
-            let contact = Arc::clone(&leader_contact);
-            let (core, peers, leadership) = (core.clone(), peers.clone(), leadership.clone());
-            tasks.spawn(FastFailover { core, peers, leadership, contact, step, timeout }.run(stop.clone()));
-        }
+        let fast_failover = FastFailover {
+            core: core.clone(),
+            peers: peers.clone(),
+            leadership: leadership.clone(),
+            health: health.clone(),
+            timeout: config.election_timeout_min.into(),
+        };
+        tasks.spawn(fast_failover.run(stop.clone()));
         tasks.close();
         let incarnation = fastrand::u64(1..);
         RaftNode {
@@ -210,13 +206,12 @@ impl RaftNode {
                 leadership,
                 repair: RepairGate::new(repair, incarnation),
                 reads,
-                leader_contact,
+                health,
                 removal,
                 lost_entries_warning: Once::new(),
                 started,
                 incarnation,
                 copy_fault,
-                is_stopping: AtomicBool::new(false),
                 stop,
                 tasks,
             }),
@@ -295,8 +290,8 @@ impl RaftNode {
             let has_successor =
                 |seen: &Leadership| seen.leader.as_ref().is_some_and(|new| new.term > leader.term);
             let is_running = self.leadership().wait_for(has_successor).await.is_ok();
-            let Shared { leader_contact, peers, config, .. } = &*self.shared;
-            let silence = leader_contact.silence_of(leader.term, peers.local_clock.monotonic());
+            let Shared { health, peers, config, .. } = &*self.shared;
+            let silence = health.contact.silence_of(leader.term, peers.local_clock.monotonic());
             is_running
                 && silence.is_some_and(|silence| silence >= Duration::from(config.election_timeout_min))
         };
@@ -355,7 +350,7 @@ impl RaftNode {
 
     /// Returns the time since the last append or heartbeat from a leader, or `None` if there has been none.
     pub fn time_since_leader_contact(&self) -> Option<Duration> {
-        self.shared.leader_contact.time_since_contact(self.shared.peers.local_clock.monotonic())
+        self.shared.health.contact.time_since_contact(self.shared.peers.local_clock.monotonic())
     }
 
     /// Returns whether the leader has reported that this node is not a member.
@@ -371,11 +366,36 @@ impl RaftNode {
     /// Returns the apply lag: how long ago this node learned of a commit index that it has not applied yet.
     /// It stays small on a follower that keeps up.
     pub fn apply_lag(&self) -> Duration {
-        self.shared.leader_contact.apply_lag(self.shared.applied(), self.shared.peers.local_clock.monotonic())
+        self.shared.health.contact.apply_lag(self.shared.applied(), self.shared.peers.local_clock.monotonic())
     }
 
     pub fn metrics(&self) -> NodeMetrics {
-        NodeMetrics::from_openraft(&self.shared.core.metrics())
+        let mut metrics = NodeMetrics::from_openraft(&self.shared.core.metrics());
+        if self.shared.health.has_term_ended(metrics.term) {
+            metrics.leader = None;
+            if metrics.role == Role::Leader {
+                metrics.role = Role::Follower;
+            }
+        }
+        metrics
+    }
+
+    /// Returns `false` on a leader that no majority has acknowledged for the duration of an election, and `true` on any other node.
+    pub fn has_quorum(&self) -> bool {
+        let mut metrics = self.metrics();
+        let leads_for = self.shared.peers.local_clock.monotonic() - self.shared.leadership.borrow().since;
+        metrics.time_since_quorum_ack.get_or_insert(leads_for);
+        !metrics.has_lost_quorum(self.election_time_max())
+    }
+
+    /// Returns how long one election may take, given the latency of this node's disk.
+    pub fn election_time_max(&self) -> Duration {
+        self.shared.health.election_time_max()
+    }
+
+    /// Returns the latency of this node's disk, without waiting for it.
+    pub fn disk_health(&self) -> DiskHealth {
+        self.shared.health.disk()
     }
 
     /// Returns the cluster time: the time that a majority of the voters' clocks have reached. It never

@@ -16,12 +16,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::core::RaftCore;
 use super::fast_failover::request_election_state;
+use super::health::Health;
 use super::pb;
 use super::transport::peers::Peers;
 
 /// How often each voter is polled for its election state. Polling also keeps connections open and clock
 /// readings fresh, so that both are ready when they are needed.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Tracks whether the leader has reported that this node is not a member. The node may be added again later.
 #[derive(Debug, Default)]
@@ -69,15 +70,17 @@ impl RemovalTracker {
     }
 }
 
-/// Polls the other voters once per [`POLL_INTERVAL`], to measure round trips and to detect this node's
-/// removal.
+/// Polls the other voters once per [`POLL_INTERVAL`], to measure round trips, to learn their health and to detect
+/// this node's removal.
 pub(super) async fn poll_voters(
     core: Arc<dyn RaftCore>,
     peers: Arc<Peers>,
+    health: Arc<Health>,
     removal: Arc<RemovalTracker>,
     stop: CancellationToken,
 ) {
     let mut ticker = tokio::time::interval(POLL_INTERVAL);
+    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             _ = ticker.tick() => {}
@@ -86,16 +89,19 @@ pub(super) async fn poll_voters(
         let (metrics, leader_contacts) = (core.metrics(), removal.leader_contacts());
         let others = other_voters(&metrics.membership_config, peers.identity.id);
         let polls = others.iter().map(|(id, node)| async {
-            // A failed poll needs no handling: it only yields no sample.
             let sent = peers.local_clock.monotonic();
             let response = request_election_state(&peers, *id, &node.peer_addr, POLL_INTERVAL).await;
-            if response.is_ok() {
-                peers
-                    .round_trips
-                    .lock()
-                    .record(*id, peers.local_clock.monotonic().saturating_duration_since(sent));
+            health.voters.lock().record_poll(*id, response.as_ref().ok());
+            let Ok(response) = response.inspect_err(|error| peers.log_failure(*id, error)) else { return };
+            peers.log_success(*id);
+            peers
+                .round_trips
+                .lock()
+                .record(*id, peers.local_clock.monotonic().saturating_duration_since(sent));
+            if let Some(vote) = response.vote.filter(|vote| vote.committed) {
+                health.record_elected_term(vote.term);
             }
-            if response.is_ok_and(|response| reports_removal(&response, metrics.current_term)) {
+            if reports_removal(&response, metrics.current_term) {
                 removal.mark_removed(leader_contacts);
             }
         });

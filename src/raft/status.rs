@@ -11,6 +11,7 @@ use raftsman_storage::{LogId, Membership, NodeId, Types};
 
 use super::error::Member;
 use super::forward::Digest;
+use super::health::{DiskHealth, millis};
 use super::pb;
 
 /// A node's current Raft role.
@@ -62,6 +63,8 @@ pub struct PeerStatus {
     pub applied_index: u64,
     pub snapshot_index: u64,
     pub disk_low: bool,
+    /// Zero from releases that do not report it.
+    pub disk: DiskHealth,
     pub digest: Digest,
     pub version: String,
     /// Empty from releases that do not report it.
@@ -126,7 +129,7 @@ impl NodeMetrics {
             purged_index: index(metrics.purged.as_ref()),
             time_since_quorum_ack: time_since_quorum_ack(metrics),
             voters: membership.voter_ids().filter_map(member).collect(),
-            learners: membership.learner_ids().filter_map(member).collect(),
+            learners: membership.non_write_voter_ids().filter_map(member).collect(),
             is_joint_consensus: is_joint(membership),
             matched: matched.map(|(id, log_id)| (*id, index(log_id.as_ref()))).collect(),
             time_since_ack: time_since_ack
@@ -147,13 +150,14 @@ impl NodeMetrics {
             applied_index: self.applied_index,
             snapshot_index: self.snapshot_index,
             disk_low: false,
+            disk: None,
             damage: String::new(),
             digest: digest.value,
             digest_index: digest.index,
             admin_secret_hash: Default::default(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             build_commit: build_commit().to_owned(),
-            uptime_ms: u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX),
+            uptime_ms: millis(uptime),
             feature_level_max: level::NEWEST,
         }
     }
@@ -189,6 +193,7 @@ impl From<pb::PeerStatusResponse> for PeerStatus {
             applied_index: status.applied_index,
             snapshot_index: status.snapshot_index,
             disk_low: status.disk_low,
+            disk: DiskHealth::from_wire(status.disk.unwrap_or_default()),
             digest: Digest { index: status.digest_index, value: status.digest },
             version: status.version,
             build_commit: status.build_commit,

@@ -15,15 +15,26 @@ use raftsman_state_machine::schema::reply::{CompleteReply, Push};
 /// Milliseconds since the start of the simulation.
 pub(super) type Ms = u64;
 
-pub(super) const HEARTBEAT: Ms = 500;
-pub(super) const STOP_WORKING_AFTER: Ms = 2_100;
-/// This must exceed `STOP_WORKING_AFTER` plus `STOP_GRACE`.
+/// This must exceed the `stop_working_after` of [`Timers::SHORT`] plus `STOP_GRACE`.
 pub(super) const RECLAIM_AFTER: Ms = 3_000;
 /// The maximum time that an interrupted execution takes to stop.
 pub(super) const STOP_GRACE: Ms = 400;
-const WELCOME_TIMEOUT: Ms = 1_500;
-const SILENCE_MAX: Ms = 2_000;
 const REOPEN_PAUSE: Ms = 100;
+
+/// The timers of a session.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timers {
+    pub(super) heartbeat: Ms,
+    pub(super) stop_working_after: Ms,
+    pub(super) welcome_timeout: Ms,
+    pub(super) silence_max: Ms,
+}
+
+impl Timers {
+    /// Shorter than the product's defaults, so that brief faults make them expire.
+    pub(super) const SHORT: Timers =
+        Timers { heartbeat: 500, stop_working_after: 2_100, welcome_timeout: 1_500, silence_max: 2_000 };
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Hello {
@@ -104,6 +115,7 @@ pub(super) struct Tracker {
     pub(super) identity: Identity,
     pub(super) kinds: BTreeSet<Kind>,
     pub(super) capacity: u32,
+    pub(super) timers: Timers,
     /// The incarnation number, which increases with each restart.
     pub(super) start: u64,
     pub(super) alive: bool,
@@ -145,6 +157,7 @@ impl Tracker {
             identity,
             kinds,
             capacity,
+            timers: Timers::SHORT,
             start: 1,
             alive: true,
             frozen_until: 0,
@@ -179,7 +192,7 @@ impl Tracker {
     pub(super) fn restart(&mut self, keeps_fail_store: bool) {
         let mut fresh =
             Tracker::new(self.node_group.clone(), self.identity.clone(), self.kinds.clone(), self.capacity);
-        fresh.start = self.start + 1;
+        (fresh.start, fresh.timers) = (self.start + 1, self.timers);
         if keeps_fail_store {
             fresh.unacked = std::mem::take(&mut self.unacked);
         }
@@ -327,7 +340,7 @@ impl Tracker {
     }
 
     fn is_cut_off(&self, now: Ms) -> bool {
-        self.last_acked_heartbeat.is_some_and(|acked| acked + STOP_WORKING_AFTER <= now)
+        self.last_acked_heartbeat.is_some_and(|acked| acked + self.timers.stop_working_after <= now)
     }
 
     /// Handles timers.
@@ -339,8 +352,10 @@ impl Tracker {
         }
         match self.phase {
             Phase::Detached { reopen_at } if reopen_at <= now => actions.push(TrackerAction::Open),
-            Phase::Greeting { since } if since + WELCOME_TIMEOUT <= now => self.close(now, actions),
-            Phase::Attached if self.received + SILENCE_MAX <= now => self.close(now, actions),
+            Phase::Greeting { since } if since + self.timers.welcome_timeout <= now => {
+                self.close(now, actions)
+            }
+            Phase::Attached if self.received + self.timers.silence_max <= now => self.close(now, actions),
             Phase::Attached if self.heartbeat_at <= now => self.heartbeat(now, actions),
             Phase::Detached { .. } | Phase::Greeting { .. } | Phase::Attached => {}
         }
@@ -348,7 +363,7 @@ impl Tracker {
     }
 
     fn heartbeat(&mut self, now: Ms, actions: &mut Vec<TrackerAction>) {
-        self.heartbeat_at = now + HEARTBEAT;
+        self.heartbeat_at = now + self.timers.heartbeat;
         self.sequence += 1;
         self.sent.insert(self.sequence, now);
         let running = self.running.keys().copied().collect();

@@ -68,7 +68,7 @@ pub use query::lookup::{LogEvent, LogView, Page, RunState, RunView};
 pub use query::overdue::{Overdue, SnapshotState};
 pub use query::queue_depth::QueueHeads;
 pub use query::resolution::Resolution;
-pub use restore::{IdFloor, MissedPolicy, NoIdsLeft, Restore};
+pub use restore::{IdFloor, MissedPolicy, NoIdsLeft, Restore, SKIPPED_BY_RESTORE};
 pub use schema::command::{Command, LogEntry};
 pub use schema::effect::Effect;
 pub use schema::key::Key;

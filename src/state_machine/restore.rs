@@ -5,21 +5,33 @@
 //! All of this happens before the cluster's first entry and outside its log. Nodes that join later receive
 //! the resulting tables.
 
+mod audit;
+mod hold;
+mod workflows;
+
 use raftsman_domain::{JobId, Millis, Position, RunId, SessionId, Timestamp};
 
 use super::StateMachine;
 use super::index::active::Waiter;
 use super::lifecycle::end::{self, RunEnd};
 use super::lifecycle::occurrences;
-use super::lifecycle::workflow::advance;
 use super::lifecycle::workflow::budget::Budget;
+use super::lifecycle::workflow::{advance, control};
 use super::schema::command::{Command, LogEntry, OfflineReason, TrackerOffline};
 use super::schema::key::Key;
 use super::schema::limits::DUE_PER_ENTRY_MAX;
-use super::schema::row::{ActiveRun, FinalState, Recurrence, Row, SkipReason};
+use super::schema::row::{
+    ActiveRun, FinalState, HistoryRow, LoggedOperation, Recurrence, Requester, Row, SkipReason,
+};
 use super::tables::base_store::BaseError;
 use super::tables::digest::Digest;
+use super::tables::row_reader::Rows;
 use super::tables::transaction::{Change, IdGenerator};
+
+/// The stored error of a run that a restore skipped.
+pub const SKIPPED_BY_RESTORE: &str = "it was due before its cluster was restored from a snapshot";
+/// The stored reason in the job log of a periodic job whose occurrences a restore skipped.
+const CONTINUED_BY_RESTORE: &str = "the cluster was restored from a snapshot";
 
 /// The time at which the schedule of id indexes starts: 2026-01-01T00:00:00Z, before the first release.
 const SCHEDULE_START: Timestamp = Timestamp::from_millis(1_767_225_600_000);
@@ -60,6 +72,8 @@ pub enum MissedPolicy {
     /// They are treated as after an outage. Runs that had started run again, and misfire policies decide
     /// about the rest.
     RunLate,
+    /// One-shot jobs, including workflows, are suspended for review. Periodic jobs are treated as with `Skip`.
+    Hold,
 }
 
 impl StateMachine {
@@ -113,6 +127,25 @@ impl StateMachine {
     }
 }
 
+impl Rows<'_> {
+    /// Returns whether a restore skipped this run or range of occurrences. Its stored reason is that of a suspension.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn is_skipped_by_restore(&self, job: JobId, row: &HistoryRow) -> Result<bool, BaseError> {
+        let FinalState::Skipped { reason: SkipReason::Suspended, last, .. } = row.final_state else {
+            return Ok(false);
+        };
+        if row.error == SKIPPED_BY_RESTORE {
+            return Ok(true);
+        }
+        let resumed = self.last_operation(RunId::of_whole(job), LoggedOperation::Resumed)?;
+        Ok(resumed.is_some_and(|(at, requester)| {
+            requester.reason == CONTINUED_BY_RESTORE && (last..=row.ended).contains(&at)
+        }))
+    }
+}
+
 /// A restore in progress.
 #[derive(Debug)]
 pub struct Restore {
@@ -124,6 +157,8 @@ pub struct Restore {
 #[derive(Debug)]
 enum Phase {
     Begin,
+    /// The active runs from this one on remain to be held if they are overdue.
+    Hold(RunId),
     /// The workflows that remain to be stopped. This comes first, so that no step reacts to what the restore ends.
     Workflows(Vec<RunId>),
     Sessions(Vec<SessionId>),
@@ -152,13 +187,12 @@ impl Restore {
         let at = self.at.max(machine.now());
         self.next = match std::mem::replace(&mut self.next, Phase::Done) {
             Phase::Begin if self.missed == MissedPolicy::RunLate => Phase::Sessions(online(machine)?),
-            Phase::Begin => {
-                let indexes = machine.tables.indexes();
-                let ready = indexes.workflows().ready().chain(indexes.gates().ready_workflows());
-                Phase::Workflows(
-                    ready.chain(indexes.workflows().parents().values().flatten().copied()).collect(),
-                )
-            }
+            Phase::Begin if self.missed == MissedPolicy::Hold => Phase::Hold(RunId::default()),
+            Phase::Begin => Phase::Workflows(workflows::to_stop(&machine.tables, at)?),
+            Phase::Hold(from) => match machine.apply_unlogged(at, |change| hold::next_batch(change, from))? {
+                Some(next) => Phase::Hold(next),
+                None => Phase::Workflows(workflows::to_stop(&machine.tables, at)?),
+            },
             Phase::Workflows(mut left) if !left.is_empty() => {
                 let runs = left.split_off(left.len().saturating_sub(DUE_PER_ENTRY_MAX));
                 machine.apply_unlogged(at, |change| {
@@ -273,9 +307,12 @@ fn stop_workflow(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
 /// Finishes a missed run. The error texts are stored in the run's row, so they must not change.
 fn finish_missed_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
     let Some(active) = change.active_run(run)? else { return Ok(()) };
+    if control::follow_suspension(change, run, &active)? {
+        return Ok(());
+    }
     let (final_state, error) = if active.executions == 0 {
         let skipped = FinalState::Skipped { reason: SkipReason::Suspended, last: active.due, count: 1 };
-        (skipped, "it was due before its cluster was restored from a snapshot")
+        (skipped, SKIPPED_BY_RESTORE)
     } else {
         (FinalState::Dead, "it was under way when the snapshot was made from which its cluster was restored")
     };
@@ -292,6 +329,11 @@ fn skip_missed_occurrences(change: &mut Change<'_>, id: JobId) -> Result<(), Bas
         return Ok(());
     }
     let missed_until = now - row.extension.delay;
+    // A cron job can get here twice.
+    if row.resumed != Some(missed_until) && !row.is_exhausted() {
+        let requester = Requester { by: None, reason: CONTINUED_BY_RESTORE.into() };
+        change.log_job(id, LoggedOperation::Resumed, requester)?;
+    }
     row.discard_look_ahead();
     match row.recurrence {
         Recurrence::Planned { ended, .. } => row.resumed = Some(missed_until).filter(|_| !ended),

@@ -1,6 +1,6 @@
 //! Detects damaged files in a data directory. `docs/decisions/disk-damage.md` has the design.
 //!
-//! Startup verifies the log, the state and the snapshot completely. Damage that is found while the node runs
+//! Startup verifies the log, the state and the snapshot completely. Corruption that is found while the node runs
 //! aborts the process, and the next startup handles it. This module only detects damage; `startup_repair` decides how
 //! to handle it.
 
@@ -122,8 +122,9 @@ pub(super) fn read_all(base: &dyn BaseStore) -> Result<(), BaseError> {
 pub(super) fn with_damage_marker(dir: &Path, on_fatal: &OnFatal) -> OnFatal {
     let (marker, on_fatal) = (dir.join(MARKER), Arc::clone(on_fatal));
     Arc::new(move |why| {
+        // A directory that was deleted needs no marker.
         if reports_corruption(why)
-            && let Err(error) = files::replace_file(&marker, why.as_bytes())
+            && let Err(error) = files::ignore_not_found(files::replace_file(&marker, why.as_bytes()))
         {
             raftsman_log::error!(%error, "failed to write the damage marker for the next startup");
         }

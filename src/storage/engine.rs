@@ -5,8 +5,9 @@
 //! acknowledgement.
 
 use std::fmt;
+use std::io;
 use std::ops::Add;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -40,6 +41,19 @@ impl Add for DiskUsage {
         }
     }
 }
+
+/// The result of comparing an open database with its directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FileCheck {
+    Complete,
+    /// The WAL was deleted. Its records were still in memory and are durable again.
+    WalReplaced,
+    /// This file was deleted and cannot be written again.
+    Missing(PathBuf),
+}
+
+/// The keys between two inclusive bounds, which are compacted together. `None` means unbounded.
+pub type CompactionRange = (Option<Vec<u8>>, Option<Vec<u8>>);
 
 /// One operation of a write batch.
 #[derive(Clone, Copy, Debug)]
@@ -80,6 +94,17 @@ pub trait LogEngine: fmt::Debug + Send + Sync + 'static {
 
     /// Allows the engine to free the disk space of a key range that will never be read again.
     fn free_range(&self, from: &[u8], to: &[u8]);
+
+    /// Frees the space that the last [`LogEngine::free_range`] left for a later compaction, if any.
+    fn compact_freed_range(&self) {}
+
+    /// Looks for files that another process has deleted.
+    ///
+    /// # Errors
+    /// If the directory cannot be read, or the disk fails.
+    fn check_files(&self) -> io::Result<FileCheck> {
+        Ok(FileCheck::Complete)
+    }
 
     /// Returns the database's resource usage, or zeros if the engine does not report it.
     fn usage(&self) -> DiskUsage {
@@ -154,6 +179,37 @@ pub trait StateEngine: BaseStore {
     /// If any read has found corruption.
     fn check_reads(&self) -> Result<(), BaseError> {
         Ok(())
+    }
+
+    /// Looks for files that another process has deleted.
+    ///
+    /// # Errors
+    /// If the directory cannot be read, or the disk fails.
+    fn check_files(&self) -> io::Result<FileCheck> {
+        Ok(FileCheck::Complete)
+    }
+
+    /// Splits all keys into ranges that can each be compacted in little time and space.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    fn compaction_ranges(&self) -> Result<Vec<CompactionRange>, BaseError> {
+        Ok(Vec::new())
+    }
+
+    /// Removes the deleted rows in `range` from the files. Does nothing and returns `false` if that might
+    /// write more than `bytes_max`.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    fn compact(&self, _range: &CompactionRange, _bytes_max: u64) -> Result<bool, BaseError> {
+        Ok(true)
+    }
+
+    /// Returns a future that takes as long as a write or flush would block, if the disk runs on simulated
+    /// time. The flusher task awaits it before each of them.
+    fn simulated_delay(&self) -> Option<BoxFuture<'static, ()>> {
+        None
     }
 
     /// Marks this generation as replaced. Its directory is deleted when the last reader is dropped.

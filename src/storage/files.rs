@@ -52,7 +52,7 @@ pub(super) fn remove_dir(path: &Path) {
     }
 }
 
-/// Treats "not found" as success in the result of a removal.
+/// Treats "not found" as success, for example in the result of a removal.
 pub(super) fn ignore_not_found(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }

@@ -15,6 +15,7 @@ mod files;
 #[cfg(feature = "test-support")]
 #[doc(hidden)]
 pub mod fuzz;
+mod latency;
 pub mod log;
 pub mod mem;
 #[cfg(feature = "server")]
@@ -47,7 +48,8 @@ pub use blocking::{blocking, blocking_in_place, run_low_priority, spawn_low_prio
 pub use data_dir::{DataDir, DataDirError, DiskSpace, OnLevel, Repair};
 pub use engine::DiskUsage;
 pub use fatal::OnFatal;
-pub use log::{FlushedIndex, LogError, LogStore};
+pub use latency::{Latency, LatencyReading, StateLatency};
+pub use log::{FlushedIndex, LogError, LogStore, VoteStatus};
 pub use mem::MemBase;
 #[cfg(feature = "server")]
 pub use rocks::{RocksBase, RocksEngines};

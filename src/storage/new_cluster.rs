@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use openraft::storage::RaftLogStorage;
 use raftsman_domain::Timestamp;
+use raftsman_state_machine::schema::audit::{Note, NoteKind};
 use raftsman_state_machine::{BaseError, IdFloor, Inventory, NoIdsLeft, RawRow, StateMachine};
 
 use super::blocking::blocking;
@@ -118,10 +119,12 @@ pub struct StoppedNode {
 pub struct KnownCluster {
     pub cluster_id: String,
     pub node_id: NodeId,
+    /// The record of this node, which may be a learner. It is empty if the node was removed.
+    pub node: Node,
     pub voters: BTreeMap<NodeId, Node>,
     /// The index of the node's last log entry.
     pub last_index: u64,
-    /// The timestamp of the last applied entry.
+    /// The timestamp of the last log entry, applied or not.
     pub time: Timestamp,
 }
 
@@ -166,11 +169,15 @@ impl StoppedNode {
     pub fn cluster(&self) -> Result<KnownCluster, BootstrapError> {
         let (applied, mut members) = self.state.position()?;
         let end = self.end_index();
+        let mut time = self.state.machine().read().now();
         let mut next = applied.map_or(0, |applied| applied.index + 1);
         while next < end {
             let entries = self.log.entries(next, end)?;
             next = entries.last().map_or(end, |last| last.log_id.index + 1);
             for entry in entries {
+                if let Payload::Normal(proposal) = &entry.payload {
+                    time = time.max(proposal.entry().at);
+                }
                 if let Payload::Membership(newer) = entry.payload {
                     members = StoredMembership::new(Some(entry.log_id), newer);
                 }
@@ -180,15 +187,17 @@ impl StoppedNode {
         let voters = membership.voter_ids().filter_map(|id| Some((id, membership.get_node(&id)?.clone())));
         let voters: BTreeMap<NodeId, Node> = voters.collect();
         let cluster_id = self.data_dir.cluster_id().filter(|_| !voters.is_empty());
-        if let Some(damage) = self.damage().filter(|_| !voters.contains_key(&self.data_dir.node_id())) {
+        let node = membership.get_node(&self.data_dir.node_id());
+        if let Some(damage) = self.damage().filter(|_| node.is_none()) {
             return Err(BootstrapError::Unrecoverable(damage.to_owned()));
         }
         Ok(KnownCluster {
             cluster_id: cluster_id.ok_or(BootstrapError::NoCluster)?,
             node_id: self.data_dir.node_id(),
+            node: node.cloned().unwrap_or_default(),
             voters,
             last_index: end.saturating_sub(1).max(applied.map_or(0, |applied| applied.index)),
-            time: self.state.machine().read().now(),
+            time,
         })
     }
 
@@ -214,11 +223,16 @@ impl StoppedNode {
         let (applied, _) = self.state.position()?;
         let applied = applied.map(|applied| applied.leader_id.term);
         let term = [vote.map(|vote| vote.leader_id.term), last, applied].into_iter().flatten().max();
-        let node = known.voters.get(&known.node_id).cloned().unwrap_or_default();
+        let detail = format!(
+            "recovered from cluster {} at log index {}, written at {}",
+            known.cluster_id, known.last_index, known.time
+        );
+        let note = Note { kind: NoteKind::ClusterRecovered, node: known.node.name.clone(), detail };
+        self.state.machine().write().record_origin(floor.now, note)?;
         initialize_raft(
             &self.state,
             self.log,
-            (known.node_id, node),
+            (known.node_id, known.node),
             first_term(term.unwrap_or_default(), first_index),
         )
         .await?;

@@ -69,9 +69,7 @@ impl Salvage {
 
     /// Moves the salvaged log and state into place in the data directory. Both must be closed.
     pub(super) fn finish(self, data_dir: &DataDir) -> Result<(), BootstrapError> {
-        fs::rename(self.dir.path().join("log"), data_dir.log_dir())?;
-        fs::rename(self.dir.path().join("state"), data_dir.state_dir())?;
-        files::sync_dir(data_dir.path())?;
+        data_dir.adopt_files(self.dir.path())?;
         Ok(data_dir.finish_repair()?)
     }
 }

@@ -5,8 +5,8 @@
 //! of the others; a torn record is discarded, as in a WAL. The state has no WAL, so both kinds of crash lose
 //! its unflushed writes.
 //!
-//! A sync takes simulated time. Sync failures and a full disk can be injected. Snapshots are real files in a
-//! temporary directory, and are handled by the same code as RocksDB's snapshots.
+//! A sync takes simulated time. Sync failures, a full disk and a slow or hanging disk can be injected.
+//! Snapshots are real files in a temporary directory, and are handled by the same code as RocksDB's snapshots.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use raftsman_state_machine::{BaseError, BaseStore, RawRow, WriteBuffer};
 use tokio::time::Instant;
@@ -31,6 +32,11 @@ const TABLE: &str = "000001.sst";
 /// The messages of injected disk errors, worded like those of the operating system.
 pub const IO_ERROR: &str = "input/output error";
 pub const NO_SPACE: &str = "no space left on device";
+
+/// The delay of a disk that does not respond until its behaviour changes.
+pub const HANGS: u64 = u64::MAX;
+/// How often a delayed operation checks whether the disk has recovered.
+const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 type Rows = BTreeMap<Vec<u8>, Bytes>;
 
@@ -48,6 +54,10 @@ pub enum Crash {
 pub struct DiskBehavior {
     /// The minimum and maximum duration of a sync, in milliseconds.
     pub sync_ms: (u64, u64),
+    /// An additional delay for each sync of the log, or [`HANGS`].
+    pub log_delay_ms: u64,
+    /// An additional delay for each write and flush of the state, or [`HANGS`].
+    pub state_delay_ms: u64,
     /// Makes all further syncs fail.
     pub fails: bool,
     /// Makes writes fail because the disk is full.
@@ -56,7 +66,7 @@ pub struct DiskBehavior {
 
 impl Default for DiskBehavior {
     fn default() -> DiskBehavior {
-        DiskBehavior { sync_ms: (1, 2), fails: false, full: false }
+        DiskBehavior { sync_ms: (1, 2), log_delay_ms: 0, state_delay_ms: 0, fails: false, full: false }
     }
 }
 
@@ -127,8 +137,9 @@ impl Database {
         }
     }
 
-    fn end_flushes(&mut self, now: Instant) {
-        while let Some((_, count)) = self.flushes.front().filter(|(at, _)| *at <= now).copied() {
+    fn end_flushes(&mut self, now: Instant, delay: Duration) {
+        let has_ended = |at: Instant| now.checked_duration_since(at).is_some_and(|since| since >= delay);
+        while let Some((_, count)) = self.flushes.front().filter(|(at, _)| has_ended(*at)).copied() {
             self.flushes.pop_front();
             self.make_durable(count);
         }
@@ -200,6 +211,19 @@ impl MemDisk {
         inner.states.clear();
     }
 
+    /// Waits for an injected delay. A change of behaviour also affects the operations in progress.
+    async fn wait(&self, delay_ms: fn(DiskBehavior) -> u64) {
+        let began = Instant::now();
+        loop {
+            let delay = Duration::from_millis(delay_ms(self.inner.lock().behavior));
+            let remaining = delay.saturating_sub(began.elapsed());
+            if remaining.is_zero() {
+                return;
+            }
+            tokio::time::sleep(remaining.min(RECOVERY_POLL_INTERVAL)).await;
+        }
+    }
+
     fn state(&self, dir: &Path) -> io::Result<Arc<Mutex<Database>>> {
         let mut inner = self.inner.lock();
         if !dir.exists() {
@@ -239,7 +263,7 @@ impl Engines for MemDisk {
 
 impl fmt::Debug for MemDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MemDisk").field("temper", &self.inner.lock().behavior).finish_non_exhaustive()
+        f.debug_struct("MemDisk").field("behavior", &self.inner.lock().behavior).finish_non_exhaustive()
     }
 }
 
@@ -295,6 +319,7 @@ impl LogEngine for MemLog {
                     inner.random.u64(from..=to)
                 };
                 tokio::time::sleep(Duration::from_millis(latency_ms)).await;
+                disk.wait(|behavior| behavior.log_delay_ms).await;
                 if disk.inner.lock().behavior.fails {
                     return Err(EngineError(IO_ERROR.into()));
                 }
@@ -390,8 +415,9 @@ impl StateEngine for MemState {
 
     fn is_flush_complete(&self) -> Result<bool, BaseError> {
         self.check()?;
+        let delay = Duration::from_millis(self.disk.inner.lock().behavior.state_delay_ms);
         let mut database = self.database.lock();
-        database.end_flushes(Instant::now());
+        database.end_flushes(Instant::now(), delay);
         Ok(database.flushes.is_empty())
     }
 
@@ -400,6 +426,11 @@ impl StateEngine for MemState {
         fs::create_dir(to)
             .and_then(|()| write_table(&to.join(TABLE), &self.database.lock().durable))
             .map_err(storage_error)
+    }
+
+    fn simulated_delay(&self) -> Option<BoxFuture<'static, ()>> {
+        let disk = self.disk.clone();
+        Some(Box::pin(async move { disk.wait(|behavior| behavior.state_delay_ms).await }))
     }
 
     fn mark_obsolete(&self) {

@@ -1,5 +1,9 @@
 //! Tests the commands for snapshots and support archives through the command line.
 
+mod node;
+mod restore;
+mod scheduled;
+
 use std::fs;
 use std::io::Read as _;
 use std::process::Command;

@@ -10,8 +10,11 @@ mod dev;
 mod documented_commands;
 mod fail_store;
 mod gates;
+#[cfg(target_os = "linux")]
+mod hanging_disk;
 mod http_tasktracker;
 mod imports;
+mod incidents;
 mod job_files;
 mod jobs;
 mod logs;

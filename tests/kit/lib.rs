@@ -6,6 +6,7 @@
 mod log;
 pub mod ports;
 pub mod process;
+pub mod sync_delay;
 pub mod wait;
 
 pub use log::Log;

@@ -33,6 +33,7 @@ mod operation;
 mod overlap;
 mod overload_recovery;
 mod overload_rejections;
+mod progress;
 mod reads;
 mod replay;
 mod reply;
@@ -249,6 +250,12 @@ pub(crate) const RULES: &[Rule] = &[
         name: "liveness",
         guarantee: "the cluster recovers after all faults are healed",
         evaluate: liveness::evaluate,
+    },
+    Rule {
+        id: "V2",
+        name: "progress",
+        guarantee: "jobs run while a majority of nodes can reach each other and their disks",
+        evaluate: progress::evaluate,
     },
     Rule {
         id: "X1",

@@ -84,6 +84,7 @@ pub(crate) struct Client {
     kill_signal: Option<KillSignal>,
     /// If true, the client never retries a call.
     without_retries: bool,
+    attempt_timeout: Duration,
 }
 
 /// The outcome of the calls for one operation.
@@ -114,7 +115,16 @@ impl Client {
         rng: Rng,
     ) -> Client {
         let process = shared.processes.fetch_add(1, Ordering::Relaxed);
-        Client { shared, endpoints, rng, process, name, kill_signal: None, without_retries: false }
+        Client {
+            shared,
+            endpoints,
+            rng,
+            process,
+            name,
+            kill_signal: None,
+            without_retries: false,
+            attempt_timeout: ATTEMPT_TIMEOUT,
+        }
     }
 
     /// Lets a nemesis kill this client. Its replacement opens new connections and inherits only the id of the
@@ -126,6 +136,11 @@ impl Client {
     /// Disables retries.
     pub(crate) fn without_retries(self) -> Client {
         Client { without_retries: true, ..self }
+    }
+
+    /// Gives each attempt of [`Client::submit`] more time. Other requests still carry the normal deadline.
+    pub(crate) fn with_submit_timeout(self, attempt_timeout: Duration) -> Client {
+        Client { attempt_timeout, ..self }
     }
 
     /// Creates a client that calls only this JobTracker.
@@ -145,9 +160,11 @@ impl Client {
             let result = response.results.first().map_or(Value::Null, responses::submitted);
             (json!({ "answer": result }), position(response.committed.as_ref()), None)
         };
+        let attempt_timeout = self.attempt_timeout;
         self.call(op, encode, |channel, idempotency| {
-            let request = pb::SubmitRequest { jobs: vec![job.clone()], idempotency };
-            async move { jobs(channel).submit(timed(request)).await }
+            let mut request = Request::new(pb::SubmitRequest { jobs: vec![job.clone()], idempotency });
+            request.set_timeout(attempt_timeout);
+            async move { jobs(channel).submit(request).await }
         })
         .await
     }
@@ -382,7 +399,7 @@ impl Client {
             let endpoint = self.endpoints[number % self.endpoints.len()].clone();
             let idempotency = pb::Idempotency { request_id: req.into(), ..pb::Idempotency::default() };
             let tried = tokio::select! {
-                tried = timeout(ATTEMPT_TIMEOUT, attempt(endpoint.channel, Some(idempotency))) => Some(tried),
+                tried = timeout(self.attempt_timeout, attempt(endpoint.channel, Some(idempotency))) => Some(tried),
                 () = killed(self.kill_signal.clone()) => None,
             };
             let Some(tried) = tried else {

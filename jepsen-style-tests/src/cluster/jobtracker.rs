@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use raftsman_test_kit::sync_delay::SyncDelay;
 use rustix::process::Signal;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
@@ -38,6 +39,8 @@ pub(crate) struct JobTracker {
     pub(crate) throttle: String,
     /// The file that sets the offset of the wall clock, if the process uses libfaketime.
     pub(crate) clock: Option<std::path::PathBuf>,
+    /// Present if a nemesis of the test run delays syncs.
+    pub(crate) sync_delay: Option<SyncDelay>,
     spec: ProcessSpec,
     /// The binary for the next start.
     program: Mutex<PathBuf>,
@@ -77,6 +80,9 @@ pub(crate) struct Options {
     pub(crate) groups: [&'static str; TRACKERS.len()],
     /// Whether additional JobTrackers join the cluster temporarily.
     pub(crate) has_guests: bool,
+    /// The number of JobTrackers, without guests.
+    pub(crate) nodes: usize,
+    pub(crate) delays_syncs: bool,
 }
 
 impl JobTracker {
@@ -115,11 +121,17 @@ impl JobTracker {
         if let Some(file) = &clock {
             fs::write(file, crate::host::clock_skew::NO_OFFSET)?;
         }
+        let sync_delay = options.delays_syncs.then(|| SyncDelay::new(dir, &host.name)).transpose()?;
+        for (name, path) in sync_delay.iter().flat_map(SyncDelay::environment) {
+            // The last value of a variable applies, so it must include any other preloaded library.
+            let earlier = env.iter().rfind(|(other, _)| other == name).map(|(_, value)| format!(":{value}"));
+            env.push((name.into(), format!("{}{}", text(path), earlier.unwrap_or_default())));
+        }
         let throttle = host.namespace.clone();
         let name = host.name.clone();
         let spec = ProcessSpec { host, program: options.binary.clone(), args, env, log: log.to_owned() };
         let (program, state) = (Mutex::new(options.binary.clone()), Mutex::new(None));
-        Ok(JobTracker { name, client, peer, disk, throttle, clock, spec, program, state, faults })
+        Ok(JobTracker { name, client, peer, disk, throttle, clock, sync_delay, spec, program, state, faults })
     }
 
     /// Sets the binary for later starts.

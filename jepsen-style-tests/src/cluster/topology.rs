@@ -1,4 +1,4 @@
-//! The cluster under test, on one host: three JobTrackers, the TaskTrackers and the network between them.
+//! The cluster under test, on one host: three or five JobTrackers, the TaskTrackers and their network.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,9 +17,11 @@ use crate::history::recorder::FaultRecorder;
 use crate::host::network::Network;
 use crate::host::sandbox::Sandbox;
 
-pub(crate) const NODES: [&str; 3] = ["n1", "n2", "n3"];
-/// The JobTrackers that the membership nemesis adds temporarily.
-pub(crate) const GUESTS: [&str; 2] = ["n4", "n5"];
+/// The names of the JobTrackers. Guests take the first unused ones.
+const NODES: [&str; 7] = ["n1", "n2", "n3", "n4", "n5", "n6", "n7"];
+pub(crate) const NODES_DEFAULT: usize = 3;
+/// The number of JobTrackers that the membership nemesis adds temporarily.
+const GUESTS: usize = 2;
 pub(crate) const TRACKERS: [&str; 3] = ["w1", "w2", "w3"];
 /// A second process with the identity `w1`.
 pub(crate) const TWIN: &str = "w1b";
@@ -33,7 +35,7 @@ const AGREE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Cluster {
     pub(crate) network: Arc<Network>,
     pub(crate) nodes: Vec<Arc<JobTracker>>,
-    /// One for each of [`GUESTS`], or none.
+    /// The temporary members, if the test run changes the membership.
     pub(crate) guests: Vec<Arc<JobTracker>>,
     pub(crate) trackers: Vec<Arc<Tracker>>,
     pub(crate) twin: Arc<Tracker>,
@@ -60,13 +62,14 @@ impl Cluster {
         options: &Options,
         effects: PathBuf,
     ) -> anyhow::Result<Arc<Cluster>> {
-        let guests: &[&str] = if options.has_guests { &GUESTS } else { &[] };
-        let names = NODES.into_iter().chain(TRACKERS).chain([TWIN]).chain(CLIENTS);
+        let (members, unused) = NODES.split_at(options.nodes);
+        let guests: &[&str] = if options.has_guests { &unused[..GUESTS] } else { &[] };
+        let names = members.iter().copied().chain(TRACKERS).chain([TWIN]).chain(CLIENTS);
         let names: Vec<&str> = names.chain(guests.iter().copied()).collect();
         let network = Network::build(sandbox, &names).await?;
         let faults = Arc::new(FaultRecorder::create(&run_dir.join("nemesis.jsonl"))?);
         let mut nodes = Vec::new();
-        for name in NODES.iter().chain(guests) {
+        for name in members.iter().chain(guests) {
             let dir = run_dir.join("nodes").join(name);
             std::fs::create_dir_all(&dir)?;
             let log = dir.join("jobtracker.log");
@@ -74,7 +77,7 @@ impl Cluster {
             let node = JobTracker::make(host, sandbox.dir(), &log, options, Arc::clone(&faults)).await?;
             nodes.push(Arc::new(node));
         }
-        let guests = nodes.split_off(NODES.len());
+        let guests = nodes.split_off(members.len());
         let addresses: Vec<&str> = nodes.iter().map(|node| node.client.as_str()).collect();
         let environment = TrackerEnvironment {
             addresses: addresses.join(","),
@@ -162,6 +165,9 @@ impl Cluster {
         for node in &self.nodes {
             node.signal(Signal::CONT).await;
             node.disk.free()?;
+            if let Some(delay) = &node.sync_delay {
+                delay.clear()?;
+            }
             if node.clock.is_some() {
                 crate::host::clock_skew::offset(node, 0)?;
             }

@@ -21,6 +21,7 @@ pub(crate) struct RunRequest {
     pub(crate) workload: Workload,
     pub(crate) nemeses: Vec<Nemesis>,
     pub(crate) explicit_faults: Vec<PlannedFault>,
+    pub(crate) nodes: usize,
     pub(crate) seed: u64,
     pub(crate) time: Duration,
     pub(crate) env: Vec<(String, String)>,
@@ -63,7 +64,7 @@ impl RunRequest {
         let program = std::env::current_exe().context("cannot find the path of the jst binary")?;
         let mut command = tokio::process::Command::new(program);
         command.args(["run", "--workload", &self.workload.name(), "--seed", &self.seed.to_string()]);
-        command.args(["--time", &self.time.as_secs().to_string()]);
+        command.args(["--time", &self.time.as_secs().to_string(), "--nodes", &self.nodes.to_string()]);
         if !self.nemeses.is_empty() {
             let nemeses: Vec<String> = self.nemeses.iter().map(|nemesis| nemesis.name()).collect();
             command.args(["--nemesis", &nemeses.join(",")]);

@@ -10,17 +10,20 @@ use tokio::time::Instant;
 
 use crate::checker::Verdict;
 use crate::cluster::binary_info;
+use crate::cluster::topology::NODES_DEFAULT;
 use crate::commands::child_run::{RunOutcome, RunRequest};
 use crate::commands::doctor::probe_nemeses;
 use crate::commands::failpoints::FailpointsArgs;
 use crate::commands::soak::{NemesisDeck, plan_run};
-use crate::nemesis::Nemesis;
+use crate::nemesis::{Nemesis, permanent};
 use crate::workload::Workload;
 
 /// The duration of fault injection. Startup, draining and the final reads take about as long again.
 const TIME: Duration = Duration::from_secs(25);
 /// A test run starts only if this much of the time budget remains.
 const RUN_DURATION_MAX: Duration = Duration::from_secs(80);
+/// With syncs of this duration on all disks, an election and the first jobs fit well within [`TIME`].
+const SLOW_SYNC_MS: u32 = 300;
 const FAILPOINTS: usize = 10;
 const FAILPOINTS_TIME_S: u64 = 70;
 /// The workloads of workflows, gates and calendars share one short test run, in which the leader is killed twice and a
@@ -102,6 +105,11 @@ impl CiArgs {
             Err(error) => count.skip(format!("{FAILPOINTS} failpoints: {error:#}")),
         }
         self.workflows(binary, count).await?;
+        if [Nemesis::SyncDelay, Nemesis::Partition].iter().all(|nemesis| allowed.contains(nemesis)) {
+            self.cluster_test(binary, "liveness", &self.liveness_request(), count).await?;
+        } else {
+            count.skip("liveness: it needs sync-delay and partition".into());
+        }
         let mut workloads = Workload::ALL.to_vec();
         Rng::with_seed(self.seed).shuffle(&mut workloads);
         let mut deck = NemesisDeck::of(self.seed, allowed.to_vec());
@@ -115,14 +123,28 @@ impl CiArgs {
                 workload,
                 nemeses: drawn.nemeses,
                 explicit_faults: Vec::new(),
+                nodes: NODES_DEFAULT,
                 seed,
                 time: TIME,
                 env: Vec::new(),
                 write_back: false,
             };
-            self.cluster_test(binary, &request, count).await?;
+            self.cluster_test(binary, &workload.name(), &request, count).await?;
         }
         Ok(())
+    }
+
+    fn liveness_request(&self) -> RunRequest {
+        RunRequest {
+            workload: Workload::Submit,
+            nemeses: Vec::new(),
+            explicit_faults: vec![permanent::plan(self.seed, TIME, SLOW_SYNC_MS)],
+            nodes: if Rng::with_seed(self.seed).bool() { 5 } else { 3 },
+            seed: self.seed,
+            time: TIME,
+            env: Vec::new(),
+            write_back: false,
+        }
     }
 
     /// Tests a sample of failpoints, and repeats it once if the verdict is unknown. A failpoint that a slow host
@@ -163,10 +185,11 @@ impl CiArgs {
     async fn cluster_test(
         &self,
         binary: &Path,
+        kind: &str,
         request: &RunRequest,
         count: &mut TestCounts,
     ) -> anyhow::Result<()> {
-        let name = format!("{}-{}", request.workload.name(), request.seed);
+        let name = format!("{kind}-{}", request.seed);
         let mut outcome = request.run(binary, &self.dir.join(&name)).await?;
         let mut label = name.clone();
         if outcome.verdict == Verdict::Unknown {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use raftsman_test_kit::sync_delay::SyncDelay;
 use rustix::process::Signal;
 use tokio::time::{Instant, timeout};
 
@@ -108,6 +109,11 @@ impl TestBed {
             Nemesis::DiskFull => self.full().await,
             Nemesis::DiskSlow => self.slow().await,
             Nemesis::Wipe | Nemesis::Corrupt | Nemesis::Members => self.emptied().await,
+            Nemesis::SyncDelay => Ok(SyncDelay::new(&self.dir, "doctor")?.clear()?),
+            Nemesis::Permanent => {
+                SyncDelay::new(&self.dir, "doctor")?;
+                self.partition().await
+            }
             Nemesis::Clock => self.clock().await,
             Nemesis::CpuStarve => self.starve().await,
             // Clients are tasks of the harness.

@@ -21,6 +21,7 @@ use crate::clients::job_actions::ActionKind;
 use crate::clients::logical_client::{
     CallOutcome, Client, JobHandle, KillSignal, NodeChannel, SharedClientState,
 };
+use crate::clients::probes;
 use crate::cluster::binary_info::failpoints;
 use crate::cluster::fenced_store::FencedStoreServer;
 use crate::cluster::jobtracker::{JobTracker, Options, Releases};
@@ -63,6 +64,8 @@ const PAGE_ROWS: i32 = 500;
 pub(crate) struct RunConfig {
     pub(crate) workload: Workload,
     pub(crate) nemeses: Vec<Nemesis>,
+    /// The number of JobTrackers.
+    pub(crate) nodes: usize,
     pub(crate) seed: u64,
     pub(crate) time: Duration,
     pub(crate) binary: PathBuf,
@@ -182,6 +185,7 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
             None => Ok(()),
         }
     };
+    let probes = nemeses.contains(&Nemesis::Permanent).then(|| probes::start(&cluster, &shared, config.time));
     tokio::join!(nemesis::run(&cluster, &plans, config.time), flooding).1?;
     cluster.heal().await?;
     let healed_ns = monotonic_ns();
@@ -194,6 +198,7 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     println!("  all nodes accept writes after {serves:.1?}");
     sleep(WARM_UP).await;
     let _ = stop_sender.send(true);
+    probes.unwrap_or_default().join_all().await;
     for client_host in client_threads {
         join(client_host).await?;
     }
@@ -318,7 +323,19 @@ fn options(config: &RunConfig, nemeses: &[Nemesis], failpoints: Vec<String>) -> 
     let releases = upgraded.map(|old| Releases { old, new: config.binary.clone() });
     let binary = releases.as_ref().map_or(&config.binary, |releases| &releases.old).clone();
     let (groups, has_guests) = (config.workload.groups(), nemeses.contains(&Nemesis::Members));
-    Ok(Options { binary, settings, env, tracker_env, failpoints, releases, filesystem, groups, has_guests })
+    Ok(Options {
+        binary,
+        settings,
+        env,
+        tracker_env,
+        failpoints,
+        releases,
+        filesystem,
+        groups,
+        has_guests,
+        nodes: config.nodes,
+        delays_syncs: nemeses.iter().any(|nemesis| nemesis.delays_syncs()),
+    })
 }
 
 /// The clients of one namespace. They share one thread.
@@ -646,9 +663,10 @@ impl RunConfig {
         let control =
             self.control.map_or_else(String::new, |control| format!(" --control {}", control.name()));
         format!(
-            "jst run --workload {}{} --seed {} --time {}{env}{explicit_faults}{control}{}",
+            "jst run --workload {}{} --nodes {} --seed {} --time {}{env}{explicit_faults}{control}{}",
             self.workload.name(),
             if nemeses.is_empty() { String::new() } else { format!(" --nemesis {}", nemeses.join(",")) },
+            self.nodes,
             self.seed,
             self.time.as_secs(),
             if self.write_back { " --write-back" } else { "" }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::checker::Verdict;
 use crate::cluster::jobtracker::Options;
-use crate::cluster::topology::{Cluster, TRACKERS};
+use crate::cluster::topology::{Cluster, NODES_DEFAULT, TRACKERS};
 use crate::commands::check::{table_row, verdict_name};
 use crate::commands::doctor::is_root;
 use crate::commands::run::{allowed, empty, lines, node_environment, node_settings};
@@ -50,7 +50,8 @@ const DEFAULT_NEMESES: [Nemesis; 8] = [
     Nemesis::TrackerCut,
 ];
 /// These need another binary, or the clients of `jst run`.
-const UNSUPPORTED_NEMESES: [Nemesis; 3] = [Nemesis::Upgrade, Nemesis::Failpoint, Nemesis::ClientKill];
+const UNSUPPORTED_NEMESES: [Nemesis; 4] =
+    [Nemesis::Upgrade, Nemesis::Failpoint, Nemesis::ClientKill, Nemesis::Permanent];
 
 /// The arguments of `jst workflows`.
 #[derive(clap::Args, Debug)]
@@ -242,6 +243,8 @@ fn options(binary: &Path, seed: u64, nemeses: &[Nemesis]) -> anyhow::Result<Opti
         filesystem: Filesystem::of_run(seed),
         groups: [GROUP; TRACKERS.len()],
         has_guests: nemeses.contains(&Nemesis::Members),
+        nodes: NODES_DEFAULT,
+        delays_syncs: nemeses.iter().any(|nemesis| nemesis.delays_syncs()),
     })
 }
 

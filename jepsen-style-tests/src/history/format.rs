@@ -146,6 +146,11 @@ pub(crate) enum SaveEvent {
     Failed,
 }
 
+/// The kind of the fault during which rule V2 requires progress.
+pub(crate) const PERMANENT: &str = "permanent";
+/// The start of that fault's detail if the disks of the majority are slow too.
+pub(crate) const SLOW_DISKS: &str = "equally slow disks";
+
 /// One line of `nemesis.jsonl`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Fault {

@@ -1,5 +1,5 @@
-//! Changes the membership under load. Two new JobTrackers join as voters, and then two of the original three
-//! are removed. The change is then reversed: the removed nodes rejoin as new members with empty disks.
+//! Changes the membership under load. Two new JobTrackers join as voters, and then all original nodes but
+//! one are removed. The change is then reversed: the removed nodes rejoin as new members with empty disks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub(super) async fn run(injection: &Injection) {
         join(injection, &cluster.guests).await?;
         injection.hold().await;
         leave(injection, &leaving).await?;
-        println!("  grew to five JobTrackers and shrank to three: {} and the new ones", stays.name);
+        println!("  grew by two JobTrackers and shrank to three: {} and the new ones", stays.name);
         Ok(())
     };
     let back = async {

@@ -12,6 +12,7 @@ mod membership;
 mod network;
 mod partition;
 mod pause;
+pub(crate) mod permanent;
 mod power_loss;
 mod rolling_restart;
 mod tasktracker;
@@ -83,6 +84,10 @@ pub(crate) enum Nemesis {
     Snapshot,
     /// Make a process panic at a failpoint. Requires a binary built with the `failpoints` feature.
     Failpoint,
+    /// Make the syncs of a JobTracker's log, state or both take up to a second, or hang.
+    SyncDelay,
+    /// Inject disk and network faults that leave a healthy majority, and require jobs to run; see --liveness.
+    Permanent,
 }
 
 impl Nemesis {
@@ -112,12 +117,14 @@ impl Nemesis {
         Nemesis::TrackerPower,
         Nemesis::Snapshot,
         Nemesis::Failpoint,
+        Nemesis::SyncDelay,
+        Nemesis::Permanent,
     ];
 
-    /// Returns the nemeses that need only the shipped binary.
+    /// Returns the nemeses that need only the shipped binary and can be combined at random.
     pub(crate) fn for_shipped_binary() -> Vec<Nemesis> {
-        let needs_another = [Nemesis::Failpoint, Nemesis::Upgrade];
-        Nemesis::ALL.iter().copied().filter(|nemesis| !needs_another.contains(nemesis)).collect()
+        let excluded = [Nemesis::Failpoint, Nemesis::Upgrade, Nemesis::Permanent];
+        Nemesis::ALL.iter().copied().filter(|nemesis| !excluded.contains(nemesis)).collect()
     }
 
     /// Returns the name that the command line and `nemesis.jsonl` use.
@@ -138,7 +145,7 @@ impl Nemesis {
             Nemesis::Rolling | Nemesis::Upgrade | Nemesis::Failpoint | Nemesis::CpuStarve | Nemesis::Flap => {
                 Some(FaultTrack::JobTrackers)
             }
-            Nemesis::Members => Some(FaultTrack::JobTrackers),
+            Nemesis::Members | Nemesis::SyncDelay | Nemesis::Permanent => Some(FaultTrack::JobTrackers),
             Nemesis::ClientKill => Some(FaultTrack::Clients),
             Nemesis::TrackerPower => Some(FaultTrack::TaskTrackers),
             Nemesis::TrackerKill | Nemesis::TrackerPause | Nemesis::TrackerCut | Nemesis::TrackerTwin => {
@@ -168,6 +175,8 @@ impl Nemesis {
             Nemesis::Members => (1_000, 4_000),
             Nemesis::Clock => (2_000, 8_000),
             Nemesis::CpuStarve => (3_000, 10_000),
+            Nemesis::SyncDelay => (2_000, 10_000),
+            Nemesis::Permanent => (60_000, 60_000),
             Nemesis::Flap => (3_000, 8_000),
             Nemesis::ClientKill => (100, 2_000),
             Nemesis::TrackerPower => (0, 6_000),
@@ -177,13 +186,20 @@ impl Nemesis {
 
     /// Returns whether a fault may affect all JobTrackers at once.
     pub(crate) fn may_hit_all(self) -> bool {
-        matches!(self, Nemesis::Kill | Nemesis::Pause | Nemesis::Power)
+        matches!(self, Nemesis::Kill | Nemesis::Pause | Nemesis::Power | Nemesis::SyncDelay)
+    }
+
+    /// Returns whether the JobTrackers must be started with the library that delays syncs.
+    pub(crate) fn delays_syncs(self) -> bool {
+        matches!(self, Nemesis::SyncDelay | Nemesis::Permanent)
     }
 
     /// Returns the settings that the JobTrackers need for the whole test run.
     pub(crate) fn settings(self) -> &'static [&'static str] {
         match self {
             Nemesis::Snapshot | Nemesis::Failpoint => &["raft.snapshot_entries=300", "raft.keep_entries=50"],
+            // A hanging disk blocks the leader only when its write buffers are full.
+            Nemesis::Permanent => &["storage.write_buffer_bytes=1MiB"],
             _ => &[],
         }
     }
@@ -251,6 +267,8 @@ impl Injection {
             Nemesis::Flap => partition::flap(self).await,
             Nemesis::ClientKill => client_kill::kill(self).await,
             Nemesis::TrackerPower => tasktracker::power(self).await,
+            Nemesis::SyncDelay => disk::delay_syncs(self).await,
+            Nemesis::Permanent => permanent::run(self).await,
             Nemesis::Snapshot => {}
         }
     }

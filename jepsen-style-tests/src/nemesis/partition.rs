@@ -34,8 +34,8 @@ pub(super) async fn run(injection: &Injection) {
             both_directions(&[alone.clone(), tracker].concat(), &others)
         }),
         _ => (
-            "bridge: isolated from one peer, while both reach the third node",
-            both_directions(&alone, &others[..1]),
+            "bridge: reaches only one peer, which reaches all others",
+            both_directions(&alone, &others[..others.len() - 1]),
         ),
     };
     let detail = format!("{label}: {variant}");

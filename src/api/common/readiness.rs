@@ -21,6 +21,10 @@ pub(crate) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
     if let Some(damage) = raft.awaits_repair() {
         return Some(format!("waiting for a repair: {damage}"));
     }
+    let disk = raft.disk_health();
+    if disk.is_stalled() {
+        return Some(format!("the disk has not responded for {} s", disk.stalled_for.as_secs()));
+    }
     let Some(leader) = tracker.leadership().borrow().leader.clone() else {
         return Some(match () {
             () if tracker.stopping().is_cancelled() => "stopping".into(),

@@ -1,6 +1,7 @@
 //! `LeadershipService`: streams leader changes as LTS's "available" and "unavailable" events.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use futures_util::Stream;
 use raftsman_jobtracker::JobTracker;
@@ -30,11 +31,11 @@ impl LeadershipService for LeadershipHandler {
     }
 }
 
-/// Sends an event whenever the leadership changes. A leader that is cut off from the majority does not learn
-/// of its successor, so a leader also polls its own state.
+/// Sends an event whenever the leadership changes. A node that is cut off from the majority sees no change,
+/// so it also polls its own state.
 async fn send_events(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResponse, Status>>) {
     let (mut leadership, mut leader) = (tracker.leadership(), tracker.watch_leader());
-    let poll_interval = tracker.options().raft.election_timeout_min.into();
+    let poll_interval: Duration = tracker.options().raft.election_timeout_min.into();
     let mut last_sent = None;
     loop {
         let seen = leadership.borrow_and_update().clone();
@@ -51,9 +52,11 @@ async fn send_events(tracker: JobTracker, sender: mpsc::Sender<Result<pb::Subscr
                 return;
             }
         }
-        let is_leader = seen.leader.is_some_and(|leader| leader.id == tracker.raft().id());
+        // A follower may have thousands of idle subscribers, and polls less often.
+        let is_following = !seen.am_leader && matches!(last_sent, Some(Event::Available(_)));
+        let pause = poll_interval * if is_following { 4 } else { 1 };
         let changed = tokio::select! {
-            () = tokio::time::sleep(poll_interval), if is_leader => true,
+            () = tokio::time::sleep(pause), if seen.leader.is_some() => true,
             changed = leadership.changed() => changed.is_ok(),
             changed = leader.changed() => changed.is_ok(),
             () = tracker.stopping().cancelled() => false,
@@ -67,14 +70,14 @@ async fn send_events(tracker: JobTracker, sender: mpsc::Sender<Result<pb::Subscr
 }
 
 /// This node is available as leader once it has recovered, and until a majority has been unresponsive for the
-/// election timeout. A remote leader counts as available, because this node neither knows nor needs its
-/// recovery state.
+/// election timeout. A remote leader counts as available unless it is silent, because this node neither knows
+/// nor needs its recovery state.
 fn event(tracker: &JobTracker, seen: &Leadership) -> Event {
-    let election_timeout = tracker.options().raft.election_timeout_max.into();
-    let is_serving_here =
-        || tracker.leader().is_some() && !tracker.raft().metrics().has_lost_quorum(election_timeout);
-    let available =
-        seen.leader.as_ref().filter(|leader| leader.id != tracker.raft().id() || is_serving_here());
+    let is_serving_here = || tracker.leader().is_some() && tracker.raft().has_quorum();
+    let available = seen.leader.as_ref().filter(|leader| match leader.id == tracker.raft().id() {
+        true => is_serving_here(),
+        false => !tracker.raft().is_leader_silent(),
+    });
     match available {
         Some(leader) => {
             let member = Member { id: leader.id, node: leader.node.clone() };

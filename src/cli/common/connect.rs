@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use raftsman_client::{CallChannel, ClientError, FailStoreOptions, JobClient, JobClientBuilder};
-use raftsman_connection::{Access, ConnectConfig, GrpcChannel};
+use raftsman_connection::{Access, Address, ConnectConfig, GrpcChannel};
 use raftsman_domain::{FieldError, Millis};
 use raftsman_net::tls::{Connector, Dialer, Mode};
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
@@ -21,6 +21,8 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
 use super::failure::Failure;
+use super::node_choice::{self, Fitness};
+use super::output::warn;
 
 /// The maximum response size, which is enough for a page of 1,000 jobs.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -120,8 +122,8 @@ impl ConnectOptions {
 }
 
 impl ConnectOptions {
-    /// Connects to the first reachable address without following the leader, for requests about that
-    /// JobTracker itself.
+    /// Connects to the first address at which a member responds, without following the leader, for requests
+    /// about that JobTracker itself.
     ///
     /// # Errors
     /// Fails if no address responds in time.
@@ -134,16 +136,55 @@ impl ConnectOptions {
     /// # Errors
     /// Fails if no address responds in time.
     pub(crate) async fn direct_channel_with(&self, access: Access) -> Result<GrpcChannel, Failure> {
+        self.channel(access, Some(Fitness::Member)).await
+    }
+
+    /// Like `direct_channel`, but prefers a member that is caught up with a leader.
+    ///
+    /// # Errors
+    /// Fails if no address responds in time.
+    #[cfg(feature = "server")]
+    pub(crate) async fn ready_channel(&self) -> Result<GrpcChannel, Failure> {
+        self.channel(self.access(), Some(Fitness::Ready)).await
+    }
+
+    /// Connects to the first address that accepts a connection, whatever the state of its JobTracker.
+    ///
+    /// # Errors
+    /// Fails if no address accepts a connection in time.
+    pub(crate) async fn first_channel(&self) -> Result<GrpcChannel, Failure> {
+        self.channel(self.access(), None).await
+    }
+
+    async fn channel(&self, access: Access, wanted: Option<Fitness>) -> Result<GrpcChannel, Failure> {
         let mut problem = String::from("no JobTracker address was given");
         let ConnectConfig { addresses, dialer, token } =
             raftsman_connection::connect_config(Some(&self.addr), access).map_err(ClientError::Wrong)?;
         let bearer = token
             .bearer()
             .map_err(|problem| ClientError::Wrong(FieldError::new("token", problem.to_string())))?;
-        for address in addresses {
-            match connect(&dialer, address.as_str(), self.request_timeout.into()).await {
-                Ok(channel) => return Ok(InterceptedService::new(channel, bearer)),
-                Err(error) => problem = format!("cannot connect to a JobTracker at {address}: {error}"),
+        let addresses: Vec<&str> = addresses.iter().map(Address::as_str).collect();
+        let open = async |address: &str| match connect(&dialer, address, self.request_timeout.into()).await {
+            Ok(channel) => Ok(InterceptedService::new(channel, bearer.clone())),
+            Err(error) => Err(format!("cannot connect to a JobTracker at {address}: {error}")),
+        };
+        if let Some(wanted) = wanted.filter(|_| addresses.len() > 1)
+            && let Some(channel) = node_choice::choose(&addresses, wanted, &open).await
+        {
+            return Ok(channel);
+        }
+        for (position, address) in addresses.iter().enumerate() {
+            match open(address).await {
+                Ok(channel) => {
+                    if position > 0 {
+                        warn(format_args!(
+                            "using {address} instead of {} (cannot connect)",
+                            addresses[..position].join(", ")
+                        ));
+                    }
+                    return Ok(channel);
+                }
+                Err(error) => problem = error,
             }
         }
         Err(ClientError::NotDone(RpcError::not_applied(Reason::NoJobTracker, problem)).into())
@@ -160,16 +201,7 @@ impl ConnectOptions {
         node: &pb::ClusterNode,
     ) -> Result<(GrpcChannel, pb::StatusResponse), Failure> {
         let address = &node.client_address;
-        // The scheme of the configured addresses applies to advertised ones as well.
-        let scheme = if self.addr.contains("https://") { "https://" } else { "" };
-        let channel =
-            ConnectOptions { addr: format!("{scheme}{address}"), ..self.clone() }.direct_channel().await?;
-        let mut client = ClusterServiceClient::new(channel.clone());
-        let status =
-            tokio::time::timeout(self.request_timeout.into(), client.status(pb::StatusRequest {})).await;
-        let status = status
-            .map_err(|_| anyhow::anyhow!("{address} did not respond within {}", self.request_timeout))?;
-        let status = status.map_err(|status| ClientError::Refused(status.into()))?.into_inner();
+        let (channel, status) = self.status_at(address).await?;
         if status.node_id != node.node_id {
             let (name, cluster) = (&node.name, &status.cluster_id);
             let problem = format!(
@@ -178,6 +210,27 @@ impl ConnectOptions {
             return Err(anyhow::anyhow!(problem).into());
         }
         Ok((channel, status))
+    }
+
+    /// Connects to one address, and returns that JobTracker's view of the cluster.
+    ///
+    /// # Errors
+    /// If it does not respond in time.
+    pub(crate) async fn status_at(
+        &self,
+        address: &str,
+    ) -> Result<(GrpcChannel, pb::StatusResponse), Failure> {
+        let address = Address::parse(address).map_err(anyhow::Error::msg)?;
+        // The scheme of the configured addresses applies to advertised ones as well.
+        let scheme = if self.addr.contains("https://") { "https://" } else { "" };
+        let channel =
+            ConnectOptions { addr: format!("{scheme}{address}"), ..self.clone() }.first_channel().await?;
+        let mut client = ClusterServiceClient::new(channel.clone());
+        let status =
+            tokio::time::timeout(self.request_timeout.into(), client.status(pb::StatusRequest {})).await;
+        let status = status
+            .map_err(|_| anyhow::anyhow!("{address} did not respond within {}", self.request_timeout))?;
+        Ok((channel, status.map_err(|status| ClientError::Refused(status.into()))?.into_inner()))
     }
 }
 

@@ -7,8 +7,12 @@ use std::io::{self, Write};
 
 use clap::ValueEnum;
 use raftsman_domain::redact_tokens;
+use raftsman_log::tracing::{Event, Level, Subscriber};
 use raftsman_platform::{LogFilter, translate_log_filter};
-use tracing_subscriber::{EnvFilter, reload};
+use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::layer::{Context, SubscriberExt};
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Layer, reload};
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -37,17 +41,32 @@ pub(crate) fn start(style: LogStyle, filter: &str) -> anyhow::Result<()> {
         LogStyle::Text => {
             let log = log.with_target(false).with_ansi(use_color()).with_filter_reloading();
             let filter = reloadable_filter(configured, log.reload_handle());
-            (log.try_init(), filter)
+            (log.finish().with(WithoutRetryWarnings).try_init(), filter)
         }
         LogStyle::Json => {
             let log = log.json().with_filter_reloading();
             let filter = reloadable_filter(configured, log.reload_handle());
-            (log.try_init(), filter)
+            (log.finish().with(WithoutRetryWarnings).try_init(), filter)
         }
     };
     started.map_err(|error| anyhow::anyhow!("logging is already initialized: {error}"))?;
     filter.install();
     Ok(())
+}
+
+/// Hides the warning that openraft logs for each failed call to a peer, unless debug logging is on. The peer transport logs each
+/// outage once instead.
+struct WithoutRetryWarnings;
+
+impl<S: Subscriber> Layer<S> for WithoutRetryWarnings {
+    fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
+        const TARGETS: [&str; 3] =
+            ["openraft::core", "openraft::replication", "openraft::engine::handler::replication_handler"];
+        let metadata = event.metadata();
+        *metadata.level() != Level::WARN
+            || LevelFilter::current() >= LevelFilter::DEBUG
+            || !TARGETS.iter().any(|target| metadata.target().starts_with(target))
+    }
 }
 
 /// Writes to stderr without the secrets of tokens. The subscriber passes each event in one call, so no token is split.

@@ -7,13 +7,13 @@ pub(crate) mod error_tips;
 pub(crate) mod failure;
 #[cfg(feature = "server")]
 pub(crate) mod fencing_floor;
-#[cfg(feature = "server")]
 pub(crate) mod http_get;
 #[cfg(target_os = "linux")]
 pub(crate) mod init_process;
 pub(crate) mod job_log_level;
 pub(crate) mod json;
 pub(crate) mod logging;
+mod node_choice;
 pub(crate) mod output;
 pub(crate) mod pagination;
 pub(crate) mod shutdown;

@@ -94,6 +94,7 @@ impl Bulk {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let (action, filter) = (self.act, self.filter()?);
+        self.filter.require_support(&client).await?;
         let Targets { ids, skipped } = Targets::of(&client, action.into(), filter).await?;
         if !skipped.is_empty() {
             let (count, name) = (counted(skipped.len(), "run", "runs"), action.name());

@@ -1,10 +1,11 @@
 //! `raftsman job get`, `list` and `runs`.
 
 use clap::ValueEnum;
-use raftsman_client::JobRef;
-use raftsman_protocol::pb;
+use raftsman_client::{JobClient, JobRef};
+use raftsman_protocol::{Reason, pb};
 
 use super::super::GlobalOptions;
+use super::super::common::connect::cluster;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Format, Output, Row, Shape, column, wide, write_raw};
@@ -14,6 +15,9 @@ use super::super::group::warn_if_unknown;
 use super::metadata_flags::MetadataFilter;
 use super::target::{Target, job_id};
 use super::{JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row, task_cell};
+
+/// The feature level from which every JobTracker knows the filter `held`.
+const HELD_FILTER_LEVEL: u32 = 12;
 
 /// Show a job with its schedule, next run and last error
 ///
@@ -87,6 +91,9 @@ pub(super) struct Filter {
     /// Only jobs in this state; repeatable
     #[arg(long = "state", value_enum, ignore_case = true)]
     states: Vec<State>,
+    /// Only jobs that `snapshot restore --missed hold` suspended for review
+    #[arg(long)]
+    held: bool,
     /// Only jobs of this type
     #[arg(long = "type", value_enum, ignore_case = true)]
     job_type: Option<JobType>,
@@ -284,6 +291,7 @@ impl Get {
 impl List {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
+        self.filter.require_support(&client).await?;
         let (shown, limit) = (self.limit.clone(), self.limit.rows_to_request());
         let rows_are_runs = self.filter.queue.is_some_and(Queue::contains_runs);
         // Only these formats show run counts, which can cost one request to the leader per job.
@@ -336,7 +344,25 @@ impl List {
     }
 }
 
+/// Whether every member is known to support `level`, which need not be active yet.
+async fn all_members_support(client: &JobClient, level: u32) -> Result<bool, Failure> {
+    let call = async |via, request| cluster(via).status(request).await;
+    match client.read(pb::StatusRequest {}, call).await {
+        Ok(status) => Ok(status.nodes.iter().map(|node| node.feature_level_max).min() >= Some(level)),
+        Err(error) if error.reason() == Some(Reason::PermissionDenied) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
 impl Filter {
+    /// Fails if a JobTracker might ignore a filter, and select too many jobs.
+    pub(super) async fn require_support(&self, client: &JobClient) -> CommandResult {
+        if self.held && !all_members_support(client, HELD_FILTER_LEVEL).await? {
+            client.require_feature_level(HELD_FILTER_LEVEL, "--held").await?;
+        }
+        Ok(())
+    }
+
     /// Returns the queue to request. Suspension applies to whole jobs, so the suspended queue is really a
     /// state filter and has no order of its own.
     fn queue(&mut self) -> Result<pb::Queue, Failure> {
@@ -360,6 +386,7 @@ impl Filter {
         Ok(pb::ListJobsRequest {
             queue: self.queue()?.into(),
             job_ids: self.ids,
+            held: self.held,
             node_group: self.node_group.unwrap_or_default(),
             states: self.states.into_iter().map(|state| pb::JobState::from(state).into()).collect(),
             job_type: self.job_type.map_or(pb::JobType::Unspecified, Into::into).into(),

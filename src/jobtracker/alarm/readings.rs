@@ -11,6 +11,7 @@ use raftsman_state_machine::schema::row::{ActiveState, Row, TrackerRow, TrackerS
 use raftsman_state_machine::{BaseError, Indexes, Key, ReadyGroup, Rows, StateMachine};
 
 use super::calendar_expiry::{self, FiniteCalendar};
+use super::member_ages::MemberAges;
 use super::token_expiry::{self, ExpiringToken};
 use crate::JobTracker;
 
@@ -58,7 +59,7 @@ pub(super) struct FinishedCounts {
 }
 
 impl ClusterReadings {
-    pub(super) async fn read(tracker: &JobTracker) -> Result<ClusterReadings, BaseError> {
+    pub(super) async fn read(tracker: &JobTracker, ages: &MemberAges) -> Result<ClusterReadings, BaseError> {
         let heads = |machine: &StateMachine| ready(machine.tables().indexes());
         let read = |rows: &Rows<'_>, ready| -> Result<ClusterReadings, BaseError> {
             let mut readings = ClusterReadings {
@@ -78,7 +79,7 @@ impl ClusterReadings {
         readings.time_paused_for = tracker.time_paused_for();
         readings.tokens = tracker.with_state(token_expiry::expiring);
         readings.calendars = tracker.with_state(calendar_expiry::in_use);
-        readings.add_jobtrackers(tracker);
+        readings.add_jobtrackers(tracker, ages);
         Ok(readings)
     }
 
@@ -91,15 +92,14 @@ impl ClusterReadings {
         }
     }
 
-    fn add_jobtrackers(&mut self, tracker: &JobTracker) {
+    fn add_jobtrackers(&mut self, tracker: &JobTracker, ages: &MemberAges) {
         let metrics = tracker.raft().metrics();
         let members = metrics.voters.iter().chain(&metrics.learners);
         let names: BTreeMap<_, _> = members.map(|member| (member.id, member.node.name.clone())).collect();
         let name = |id| names.get(&id).filter(|name| !name.is_empty()).cloned();
-        // A member that has never responded to this leader counts as silent since the start of the term.
         let leads_since = tracker.leadership().borrow().since;
-        let leads_for = tracker.clock().monotonic().saturating_duration_since(leads_since);
-        let silence = |id| metrics.time_since_ack.get(&id).copied().unwrap_or(leads_for);
+        let awaited_for = |id| ages.awaited_for(id, leads_since, tracker.clock().monotonic());
+        let silence = |id| metrics.time_since_ack.get(&id).copied().unwrap_or_else(|| awaited_for(id));
         let others = names.keys().copied().filter(|id| *id != metrics.id);
         self.silences = others.filter_map(|id| Some((name(id)?, silence(id)))).collect();
         let skews = tracker.raft().clock_skews();

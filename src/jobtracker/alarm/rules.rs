@@ -12,6 +12,7 @@ use raftsman_state_machine::schema::alarm::AlarmReading;
 use super::AlarmOptions;
 use super::evaluate::{Finding, FindingLevel};
 use super::readings::{Backlog, ClusterReadings, FinishedCounts};
+use crate::node_state::backups::BackupAge;
 
 /// The subject of a `clock_skew` alarm when cluster time is ahead of the clocks, as opposed to one clock
 /// differing from the others.
@@ -46,6 +47,11 @@ pub(super) struct LocalReadings {
     /// Descriptions of the unprotected ports; see
     /// [`NodeOptions::open_ports`](crate::NodeOptions::open_ports).
     pub(super) open_ports: Vec<&'static str>,
+    /// The typical duration of recent syncs, or the time that the node has been waiting for its disk if that is longer.
+    pub(super) disk_delay: Duration,
+    pub(super) is_disk_stalled: bool,
+    pub(super) time_since_leader_contact: Option<Duration>,
+    pub(super) backup: Option<BackupAge>,
 }
 
 /// Collects the findings of the enabled rules.
@@ -219,7 +225,7 @@ fn jobtrackers(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
         if silence >= down {
             let text = format!(
                 "JobTracker {name} has not responded to the leader for {} (threshold: {}); \
-                 check its process and network",
+                 check its process, disk and network",
                 format_duration(silence),
                 format_duration(down)
             );
@@ -320,8 +326,12 @@ fn tokens(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
 pub(super) fn evaluate_node(local: &LocalReadings, options: &AlarmOptions) -> Vec<Finding> {
     let mut findings = Findings { options, found: Vec::new() };
     let (limits, node) = (&options.thresholds, local.node.as_str());
+    // A node whose disk is stalled cannot record a new leader, although the cluster has one. It raises `slow_disk`.
+    let hears_leader =
+        local.time_since_leader_contact.is_some_and(|age| Millis::from(age) < limits.no_leader_after);
     if let Some(leaderless) = local.leaderless.map(Millis::from)
         && leaderless >= limits.no_leader_after
+        && !(local.is_disk_stalled && hears_leader)
     {
         let text = format!(
             "JobTracker {node} has had no leader with a majority for {} (threshold: {}); \
@@ -372,7 +382,44 @@ pub(super) fn evaluate_node(local: &LocalReadings, options: &AlarmOptions) -> Ve
         let numbers = (integer(local.open_ports.len() as u64), 1);
         findings.add(AlarmRule::OpenPorts, node, FindingLevel::Breached, numbers, text);
     }
+    slow_disk(&mut findings, node, local.disk_delay.into());
+    if let Some(backup) = &local.backup {
+        stale_backup(&mut findings, node, backup);
+    }
     findings.found
+}
+
+fn slow_disk(findings: &mut Findings<'_>, node: &str, delay: Millis) {
+    let threshold = findings.options.thresholds.slow_disk_latency;
+    let text = format!(
+        "the disk of JobTracker {node} takes {} or longer to sync (threshold: {}); check the disk \
+         and its I/O limits, or replace the node",
+        format_duration(delay),
+        format_duration(threshold)
+    );
+    findings.check_threshold(AlarmRule::SlowDisk, node, (ms(delay), ms(threshold)), text);
+}
+
+fn stale_backup(findings: &mut Findings<'_>, node: &str, backup: &BackupAge) {
+    if backup.age < backup.age_max {
+        return;
+    }
+    let cause = match &backup.error {
+        Some(error) => format!("the last attempt failed: {error}"),
+        None => "the current attempt has not finished, so check that backup.dir responds".to_owned(),
+    };
+    let text = format!(
+        "JobTracker {node} has written no backup for {} (threshold: {}); {cause}",
+        format_duration(backup.age),
+        format_duration(backup.age_max)
+    );
+    findings.add(
+        AlarmRule::BackupStale,
+        node,
+        FindingLevel::Breached,
+        (ms(backup.age), ms(backup.age_max)),
+        text,
+    );
 }
 
 fn integer(number: u64) -> i64 {

@@ -49,6 +49,8 @@ impl AlarmView {
             | AlarmRule::Memory
             | AlarmRule::OpenPorts
             | AlarmRule::CalendarExpiry
+            | AlarmRule::SlowDisk
+            | AlarmRule::BackupStale
             | AlarmRule::TokenExpiry => return None,
         };
         NodeGroup::new(name).ok()
@@ -126,7 +128,7 @@ fn rows(tables: &raftsman_state_machine::Rows<'_>, (from, to): (Key, Key)) -> Re
     Ok(rows)
 }
 
-fn silences(
+pub(super) fn silences(
     tables: &raftsman_state_machine::Rows<'_>,
     now: Timestamp,
 ) -> Result<Vec<SilenceView>, BaseError> {
@@ -190,11 +192,20 @@ impl JobTracker {
                 self.with_state(|machine| configured_rows(machine.tables(), options)).unwrap_or_default(),
             );
         }
-        let raised = |rule: AlarmRule| {
-            let is_raised =
-                |(key, row): &(&(AlarmRule, AlarmSubject), &AlarmRow)| key.0 == rule && row.is_raised();
-            (rule, all.iter().filter(is_raised).count())
-        };
-        AlarmRule::ALL.iter().copied().map(raised).collect()
+        count_raised(&all)
     }
+
+    /// Like [`JobTracker::raised_alarms`], without reading the tables.
+    pub fn raised_local_alarms(&self) -> Vec<(AlarmRule, usize)> {
+        count_raised(&self.alarms().local.lock())
+    }
+}
+
+fn count_raised(all: &AlarmRows) -> Vec<(AlarmRule, usize)> {
+    let raised = |rule: AlarmRule| {
+        let is_raised =
+            |(key, row): &(&(AlarmRule, AlarmSubject), &AlarmRow)| key.0 == rule && row.is_raised();
+        (rule, all.iter().filter(is_raised).count())
+    };
+    AlarmRule::ALL.iter().copied().map(raised).collect()
 }

@@ -3,4 +3,5 @@
 pub(super) mod disk_guard;
 pub(super) mod log_compaction;
 pub(super) mod quota_refresh;
+pub(super) mod state_compaction;
 pub(super) mod stats_reporter;

@@ -1,10 +1,10 @@
 //! Lists the work in a snapshot file that is overdue by now, so that an operator can review it before a
 //! restore.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 
-use raftsman_domain::Timestamp;
+use raftsman_domain::{JobId, TaskId, Timestamp};
 use raftsman_state_machine::{Overdue, SnapshotState};
 
 use super::file::{FileReader, PartRows, SnapshotFileError, SnapshotSummary};
@@ -14,8 +14,9 @@ use super::file::{FileReader, PartRows, SnapshotFileError, SnapshotSummary};
 pub struct OverdueItem {
     /// The run id, or the job id for a schedule.
     pub id: String,
+    pub job: JobId,
     pub node_group: String,
-    pub scan_overdue: Timestamp,
+    pub due: Timestamp,
     pub was: SnapshotState,
 }
 
@@ -37,11 +38,32 @@ pub fn scan_overdue(
         for row in PartRows(&part) {
             let (key, row) = row.map_err(|problem| reader.damaged(problem))?;
             let found = Overdue::of(key, row, now).map_err(|error| reader.damaged(error.to_string()))?;
-            let Some(Overdue { run, node_group, due: scan_overdue, state }) = found else { continue };
+            let Some(Overdue { run, node_group, due, state }) = found else { continue };
             *counts.entry(state).or_default() += 1;
             let id = if run.is_whole() { run.job.to_string() } else { run.to_string() };
-            report(OverdueItem { id, node_group: node_group.to_string(), scan_overdue, was: state });
+            report(OverdueItem { id, job: run.job, node_group: node_group.to_string(), due, was: state });
         }
     }
     Ok((reader.summary(), counts))
+}
+
+/// Reads the task ids of the items' jobs. This takes a second pass, because jobs precede their runs in the file.
+///
+/// # Errors
+/// Fails if the file is incomplete or corrupt.
+pub fn task_ids(
+    file: impl Read,
+    items: &[OverdueItem],
+) -> Result<BTreeMap<JobId, TaskId>, SnapshotFileError> {
+    let wanted: BTreeSet<JobId> = items.iter().map(|item| item.job).collect();
+    let (mut reader, mut found) = (FileReader::open(file)?, BTreeMap::new());
+    while found.len() < wanted.len()
+        && let Some(part) = reader.part()?
+    {
+        for row in PartRows(&part) {
+            let (key, row) = row.map_err(|problem| reader.damaged(problem))?;
+            found.extend(Overdue::task_id_in(key, row, |job| wanted.contains(&job)));
+        }
+    }
+    Ok(found)
 }

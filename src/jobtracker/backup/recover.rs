@@ -60,8 +60,9 @@ impl Recovery {
         let probes =
             others.map(async |(_, other)| is_reachable(&other.peer_addr).await.then(|| other.name.clone()));
         let names: Vec<String> = join_all(probes).await.into_iter().flatten().collect();
-        // A damaged node does not count towards a majority.
-        let alive = names.len() + usize::from(node.damage().is_none());
+        // Neither a learner nor a damaged node counts towards a majority.
+        let can_vote = known.voters.contains_key(&known.node_id) && node.damage().is_none();
+        let alive = names.len() + usize::from(can_vote);
         if names.is_empty() || alive * 2 <= known.voters.len() {
             return Ok(Recovery { node, known });
         }
@@ -79,7 +80,10 @@ impl Recovery {
         let others = self.known.voters.keys().filter(|id| **id != self.known.node_id);
         RecoveryImpact {
             cluster_id: self.known.cluster_id.clone(),
-            node: name(self.known.node_id),
+            node: match self.known.node.name.as_str() {
+                "" => self.known.node_id.to_string(),
+                name => name.to_owned(),
+            },
             others: others.map(|id| name(*id)).collect(),
             last_index: self.known.last_index,
             time: self.known.time,

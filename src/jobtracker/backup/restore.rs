@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::path::Path;
 
+use raftsman_state_machine::schema::audit::{Note, NoteKind};
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::{IdFloor, MissedPolicy, Restore};
 use raftsman_storage::Node;
@@ -56,10 +57,26 @@ pub async fn restore(
     let mut work = Restore::new(floor.now, missed);
     let begun =
         new_cluster::restore(&options.data_dir, node(options), rows, (summary.head.term, floor), |machine| {
-            work.step(machine)
+            let has_more = work.step(machine)?;
+            if !has_more {
+                machine.record_origin(floor.now, audit_note(summary, options, missed))?;
+            }
+            Ok(has_more)
         });
     let begun = begun.await?;
     Ok(Restored { cluster_id: begun.cluster_id, node_id: begun.node_id.to_string() })
+}
+
+fn audit_note(summary: &SnapshotSummary, options: &NodeOptions, missed: MissedPolicy) -> Note {
+    let policy = match missed {
+        MissedPolicy::Skip => "skip",
+        MissedPolicy::RunLate => "run-once",
+        MissedPolicy::Hold => "hold",
+    };
+    let (cluster, time) = (&summary.head.cluster_id, summary.head.time);
+    let detail =
+        format!("restored from a snapshot of cluster {cluster} as of {time}, with --missed {policy}");
+    Note { kind: NoteKind::SnapshotRestored, node: options.name.clone(), detail }
 }
 
 /// Builds the member record from the options. The node fills in any address that they leave open once it

@@ -50,6 +50,8 @@ fn thresholds(settings: &AlarmSettings) -> Thresholds {
         jobtracker_down_after: settings.jobtracker_down_after,
         clock_skew_max: settings.clock_skew_max,
         no_leader_after: settings.no_leader_after,
+        slow_disk_latency: settings.slow_disk_latency,
+        slow_disk_after: settings.slow_disk_after.into(),
         feedback_percent: settings.feedback_percent,
         token_expiry_within: settings.token_expiry_within,
         open_files_percent: settings.open_files_percent,

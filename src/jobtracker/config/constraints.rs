@@ -47,6 +47,7 @@ pub(super) fn check(config: &Config) -> Result<(), Vec<FieldError>> {
         listen(config),
         raft(config),
         storage(config),
+        super::backup::check(config),
         scheduler(config),
         limits(config),
         alarms(config),
@@ -289,6 +290,7 @@ fn alarms(config: &Config) -> Vec<Constraint> {
         ("alarms.dead_run_window", settings.dead_run_window),
         ("alarms.backlog_age_max", settings.backlog_age_max),
         ("alarms.cron_lateness_max", settings.cron_lateness_max),
+        ("alarms.slow_disk_latency", settings.slow_disk_latency),
     ];
     rules.extend(durations.map(|(key, duration)| {
         (duration >= ALARM_DURATION_MIN, key, format!("is {duration}; must be at least {ALARM_DURATION_MIN}"))

@@ -7,6 +7,7 @@
 //! (`state_machine::schema::limits`).
 
 mod alarms;
+mod backup;
 mod constraints;
 #[cfg(feature = "test-support")]
 #[doc(hidden)]
@@ -197,6 +198,20 @@ settings! {
         flush_bytes: Size = Size::mib(64),
     }
 
+    /// Scheduled backups. Each JobTracker that has a `backup.dir` writes and deletes its own files, so several can
+    /// share a directory.
+    [backup] BackupSettings {
+        /// The directory for backups, preferably on another host or disk. If empty, this JobTracker writes none.
+        dir: PathBuf = PathBuf::new(),
+        /// The interval between backups.
+        every: Millis = Millis::from_secs(24 * 3600),
+        /// The number of this JobTracker's backups to retain. The directory needs space for one more.
+        keep: u64 = 7,
+        /// Raises `backup_stale` when this JobTracker's newest backup is this old. `0ms` means 1.5 times
+        /// `backup.every`.
+        age_max: Millis = Millis::ZERO,
+    }
+
     /// Timeouts for TaskTracker sessions and for shutdown. Use the same values on all JobTrackers.
     [scheduler] SchedulerSettings {
         /// The interval between the heartbeats of a TaskTracker.
@@ -297,6 +312,11 @@ settings! {
         clock_skew_max: Millis = Millis::new(500),
         /// Raises `no_leader` when a JobTracker has had no leader with a majority for this long.
         no_leader_after: Millis = Millis::from_secs(10),
+        /// Raises `slow_disk` when a JobTracker's syncs typically take this long, or one has not returned after
+        /// this long.
+        slow_disk_latency: Millis = Millis::new(500),
+        /// How long the latency must stay at or above `alarms.slow_disk_latency` before `slow_disk` is raised.
+        slow_disk_after: Millis = Millis::from_secs(10),
         /// Raises `feedback_backlog` when the pending or dead-letter feedback of a JobClient group reaches
         /// this percentage of the cluster limit `feedback_max`.
         feedback_percent: u64 = 80,
@@ -442,17 +462,21 @@ settings! {
 
 impl Config {
     /// Returns a hash of the settings that should be the same on all JobTrackers, which is all except
-    /// `[node]` and `[listen]`.
+    /// `[node]`, `[listen]` and `[backup]`.
     pub fn hash(&self) -> String {
         format!("{:016x}", xxh3_64(self.hashed_text().as_bytes()))
     }
 
     /// Renamed settings appear under their old keys, so that the hash can be compared across releases. For the
-    /// same reason, `[sso]` is omitted while it is unused.
+    /// same reason, `[sso]` and the settings of `slow_disk` are omitted while they have their defaults.
     fn hashed_text(&self) -> String {
         let has_sso = self.sso != SsoSettings::default();
+        let slow_disk = |alarms: &AlarmSettings| (alarms.slow_disk_latency, alarms.slow_disk_after);
+        let has_slow_disk = slow_disk(&self.alarms) != slow_disk(&AlarmSettings::default());
         let is_shared = |key: &str| {
-            !key.starts_with("node.") && !key.starts_with("listen.") && (has_sso || !key.starts_with("sso."))
+            !["node.", "listen.", "backup."].iter().any(|section| key.starts_with(section))
+                && (has_slow_disk || !key.starts_with("alarms.slow_disk_"))
+                && (has_sso || !key.starts_with("sso."))
         };
         let shared = self.values().into_iter().filter(|(key, _)| is_shared(key));
         shared.map(|(key, value)| format!("{} = {value}\n", old_keys::stable_key(key))).collect()

@@ -8,7 +8,7 @@ use raftsman_raft::RaftConfig;
 use raftsman_state_machine::schema::stats::MINUTE;
 use raftsman_storage::FlushPolicy;
 
-use super::{AuthMode, Config, alarms, sso};
+use super::{AuthMode, Config, alarms, backup, sso};
 use crate::leader::QueueCapacities;
 use crate::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
 
@@ -75,6 +75,7 @@ impl Config {
             },
             disk_free_min_percent: self.limits.disk_free_min_percent,
             alarms: alarms::options(self),
+            backup: backup::options(&self.backup),
             connections: ConnectionLimits {
                 max: usize::try_from(self.listen.connections_max).unwrap_or(usize::MAX),
                 head_timeout: self.listen.head_timeout.into(),

@@ -7,8 +7,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use ::config::ValueKind;
-use raftsman_domain::{Millis, parse_size};
+use raftsman_domain::Millis;
 use raftsman_net::tls::Mode as TlsMode;
+use raftsman_protocol::size::parse_size;
 
 /// A type that a setting can have.
 pub(super) trait Setting: Sized {

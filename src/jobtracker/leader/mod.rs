@@ -24,6 +24,7 @@ use raftsman_raft::{Leadership, ProposeError, RaftNode};
 use raftsman_state_machine::{Applied, BaseError, find_purge};
 use raftsman_storage::{StateStore, blocking};
 use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
 
 use slow_entries::EntryTimeline;
 use term::{InFlightEntry, LeaderState};
@@ -118,6 +119,7 @@ async fn lead(
         inbox,
         sender: messages.clone(),
         in_flight: FuturesOrdered::new(),
+        abandoned: CancellationToken::new(),
     };
     let took = context.clock.monotonic().saturating_duration_since(began);
     raftsman_log::info!(term, ?took, "this JobTracker became the leader");
@@ -146,6 +148,8 @@ struct LeaderTerm<'a> {
     inbox: mpsc::UnboundedReceiver<ToLeader>,
     sender: mpsc::UnboundedSender<ToLeader>,
     in_flight: FuturesOrdered<InFlight>,
+    /// Ends the wait for the entries in flight, whose outcome is then unknown.
+    abandoned: CancellationToken,
 }
 
 impl LeaderTerm<'_> {
@@ -214,7 +218,10 @@ impl LeaderTerm<'_> {
             let Some((entry, proposed)) = self.state.build_entry(now, at) else { return };
             failpoint("leader::before_propose");
             let (at, applied) = (tokio::time::Instant::now(), self.context.raft.propose(entry));
-            self.in_flight.push_back(Box::pin(async move { (proposed, at, applied.await) }));
+            let applied = self.abandoned.clone().run_until_cancelled_owned(applied);
+            self.in_flight.push_back(Box::pin(async move {
+                (proposed, at, applied.await.unwrap_or(Err(ProposeError::Unknown)))
+            }));
         }
     }
 
@@ -262,7 +269,8 @@ impl LeaderTerm<'_> {
     }
 
     /// Ends the term and fails the queued commands. In-flight entries may still commit, so a background task
-    /// awaits their results.
+    /// awaits their results. It gives up after the duration of an election, because a node with a hanging disk or
+    /// without contact to its successor never learns them, and the callers can retry elsewhere.
     async fn close(mut self) {
         self.inbox.close();
         while let Ok(message) = self.inbox.try_recv() {
@@ -271,8 +279,16 @@ impl LeaderTerm<'_> {
             let _ = self.state.handle(now, message);
         }
         let now = self.now();
-        let LeaderTerm { state, mut in_flight, .. } = self;
+        let LeaderTerm { context, state, mut in_flight, abandoned, .. } = self;
         state.end(now);
+        let timeout = match context.raft.disk_health().is_stalled() {
+            true => Duration::ZERO,
+            false => context.raft.election_time_max(),
+        };
+        tokio::spawn(async move {
+            tokio::time::sleep(timeout).await;
+            abandoned.cancel();
+        });
         tokio::spawn(async move {
             while let Some((proposed, _, result)) = in_flight.next().await {
                 proposed.reply_to_callers(result.map_err(outcome_of));

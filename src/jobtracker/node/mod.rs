@@ -13,6 +13,8 @@ mod guarded;
 mod leader_changes;
 mod options;
 mod response_cache;
+#[cfg(feature = "server")]
+mod stalled_reads;
 #[cfg(test)]
 mod tests;
 
@@ -36,6 +38,7 @@ use raftsman_raft::{Leadership, PeerIdentity, PendingRepair, RaftNode, RaftSetup
 use raftsman_state_machine::{BaseError, Rows, StateMachine};
 #[cfg(feature = "server")]
 use raftsman_storage::StateCheckpoint;
+use raftsman_storage::data_dir::DiskMonitor;
 use raftsman_storage::{
     DataDir, DiskSpace, DiskUsage, LogStore, Node, OnFatal, StateOptions, StateStore, Store, StoreError,
     blocking_in_place,
@@ -52,6 +55,7 @@ use super::log_tail::{LogTail, LogTailError};
 use super::node_state::alarms::Alarms;
 #[cfg(feature = "server")]
 use super::node_state::auth::AuthState;
+use super::node_state::backups::{BackupAge, BackupStatus};
 #[cfg(feature = "server")]
 use super::node_state::group_labels::GroupLabels;
 use super::progress::Progress;
@@ -112,10 +116,11 @@ struct Shared {
     disk_low: Arc<AtomicBool>,
     /// On the leader: every majority that can commit includes a JobTracker whose disk is low.
     quorum_disk_low: AtomicBool,
-    found_damage: bool,
+    disk_monitor: DiskMonitor,
     slow_entries: Arc<SlowEntries>,
     quotas: Quotas,
     alarms: Alarms,
+    backups: Mutex<BackupStatus>,
     /// The connections on the client port.
     clients: ConnectionLimiter,
     /// The connections on the peer port.
@@ -144,7 +149,8 @@ struct Shared {
     tasktracker_info: Arc<TaskTrackerRegistry>,
     /// The tickets of requests that other JobTrackers forward to this node.
     forward_tickets: ForwardTickets,
-    data_dir: Arc<Mutex<DataDir>>,
+    /// Holds the lock of the directory until the databases are closed.
+    _data_dir: Arc<Mutex<DataDir>>,
     client_addr: SocketAddr,
     peer_addr: SocketAddr,
     stopping: CancellationToken,
@@ -203,7 +209,7 @@ impl JobTracker {
             on_fatal: Arc::clone(&on_fatal),
         };
         let Store { log, state, data_dir } = open(&options.data_dir, state_options)?;
-        let found_damage = !data_dir.damage_found().is_empty();
+        let disk_monitor = DiskMonitor::new(&data_dir, &log, &state);
         #[cfg(feature = "server")]
         let creation = ClusterCreation::new(data_dir.cluster_id().is_some());
         let data_dir = Arc::new(Mutex::new(data_dir));
@@ -222,6 +228,7 @@ impl JobTracker {
         };
         let machine = Arc::clone(state.machine());
         let raft = RaftNode::start(setup, log.clone(), state.state_machine(), state.clone()).await?;
+        raft.announce_address_to(options.join.clone());
         let (published, leader) = watch::channel(None);
         let disk_low = Arc::new(AtomicBool::new(false));
         let context = LeaderContext {
@@ -263,10 +270,11 @@ impl JobTracker {
             started,
             disk_low,
             quorum_disk_low: AtomicBool::new(false),
-            found_damage,
+            disk_monitor,
             slow_entries: Arc::clone(&context.slow_entries),
             quotas: Quotas::default(),
             alarms,
+            backups: Mutex::default(),
             clients,
             peers,
             rejections: Arc::default(),
@@ -288,7 +296,7 @@ impl JobTracker {
             progress: Arc::default(),
             tasktracker_info: Arc::default(),
             forward_tickets: ForwardTickets::default(),
-            data_dir,
+            _data_dir: data_dir,
             client_addr,
             peer_addr,
             stopping: CancellationToken::new(),
@@ -385,9 +393,13 @@ impl JobTracker {
         &self.shared.quotas
     }
 
-    /// Whether this process found damaged files when it started, repaired or not.
+    /// Whether this process has found damaged or deleted files, repaired or not.
     pub fn found_damage(&self) -> bool {
-        self.shared.found_damage
+        self.shared.disk_monitor.found_damage()
+    }
+
+    pub(super) fn disk_monitor(&self) -> &DiskMonitor {
+        &self.shared.disk_monitor
     }
 
     pub fn is_disk_low(&self) -> bool {
@@ -444,12 +456,21 @@ impl JobTracker {
         &self.shared.alarms
     }
 
-    /// Returns the total and free space of the data directory's file system.
+    pub(super) fn backups(&self) -> &Mutex<BackupStatus> {
+        &self.shared.backups
+    }
+
+    /// Returns `None` if this node makes no scheduled backups.
+    pub(super) fn backup_age(&self) -> Option<BackupAge> {
+        self.backups().lock().age(self.options().backup.as_ref()?, self.clock().wall())
+    }
+
+    /// Returns the space of the data directory's fullest file system, which is sampled every second.
     ///
     /// # Errors
     /// Fails if the file system cannot be queried.
     pub fn disk_space(&self) -> std::io::Result<DiskSpace> {
-        self.shared.data_dir.lock().disk_space()
+        self.shared.disk_monitor.space()
     }
 
     /// Returns the free disk space in percent, and updates the low-disk flag.
@@ -555,7 +576,7 @@ impl JobTracker {
 
     /// Returns the combined resource usage of the log and state databases.
     pub fn disk_usage(&self) -> DiskUsage {
-        self.shared.log.usage() + self.shared.state.usage()
+        self.shared.disk_monitor.usage()
     }
 
     /// Returns the write counters since this process opened the log and the state.

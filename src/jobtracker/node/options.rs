@@ -13,6 +13,7 @@ use raftsman_storage::FlushPolicy;
 
 use crate::leader::QueueCapacities;
 use crate::node_state::alarm_options::AlarmOptions;
+use crate::node_state::backups::BackupOptions;
 #[cfg(feature = "server")]
 use crate::node_state::sso_options::SsoOptions;
 
@@ -39,6 +40,8 @@ pub struct NodeOptions {
     /// Below this percentage of free disk space, submissions and log lines are rejected.
     pub disk_free_min_percent: u64,
     pub alarms: AlarmOptions,
+    /// Scheduled backups, if they are enabled.
+    pub backup: Option<BackupOptions>,
     pub connections: ConnectionLimits,
     /// How long a request body may stall.
     pub body_timeout: Duration,
@@ -149,6 +152,7 @@ impl NodeOptions {
             sessions: SessionTimes::default(),
             disk_free_min_percent: 10,
             alarms: AlarmOptions::default(),
+            backup: None,
             connections: ConnectionLimits::default(),
             body_timeout: Duration::from_secs(10),
             trusted_proxies: Vec::new(),

@@ -51,6 +51,9 @@ pub struct Thresholds {
     pub jobtracker_down_after: Millis,
     pub clock_skew_max: Millis,
     pub no_leader_after: Millis,
+    pub slow_disk_latency: Millis,
+    /// How long the latency must stay at or above `slow_disk_latency`.
+    pub slow_disk_after: Duration,
     pub feedback_percent: u64,
     pub token_expiry_within: Millis,
     pub open_files_percent: u64,
@@ -160,6 +163,8 @@ impl Default for Thresholds {
             jobtracker_down_after: Millis::from_secs(10),
             clock_skew_max: Millis::new(500),
             no_leader_after: Millis::from_secs(10),
+            slow_disk_latency: Millis::new(500),
+            slow_disk_after: Duration::from_secs(10),
             feedback_percent: 80,
             token_expiry_within: Millis::from_secs(7 * 24 * 3600),
             open_files_percent: 80,
@@ -188,6 +193,8 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
         | AlarmRule::FeedbackBacklog
         | AlarmRule::OpenPorts
         | AlarmRule::CalendarExpiry
+        | AlarmRule::SlowDisk
+        | AlarmRule::BackupStale
         | AlarmRule::TokenExpiry
         | AlarmRule::JobFailed
         | AlarmRule::RunFailures
@@ -229,6 +236,7 @@ impl AlarmOptions {
         match rule {
             AlarmRule::NoTaskTracker => self.thresholds.no_tasktracker_after,
             AlarmRule::BacklogCount => self.thresholds.backlog_count_after,
+            AlarmRule::SlowDisk => self.thresholds.slow_disk_after,
             AlarmRule::BacklogAge
             | AlarmRule::FailureRatio
             | AlarmRule::DeadRun
@@ -243,6 +251,7 @@ impl AlarmOptions {
             | AlarmRule::FeedbackBacklog
             | AlarmRule::OpenPorts
             | AlarmRule::CalendarExpiry
+            | AlarmRule::BackupStale
             | AlarmRule::TokenExpiry
             | AlarmRule::JobFailed
             | AlarmRule::RunFailures
@@ -271,6 +280,8 @@ impl AlarmOptions {
             | AlarmRule::FeedbackBacklog
             | AlarmRule::OpenPorts
             | AlarmRule::CalendarExpiry
+            | AlarmRule::SlowDisk
+            | AlarmRule::BackupStale
             | AlarmRule::TokenExpiry
             | AlarmRule::JobFailed
             | AlarmRule::RunFailures

@@ -1,4 +1,4 @@
-//! The options and in-memory state that a node holds for alarms, authentication and metrics.
+//! The options and in-memory state that a node holds for alarms, authentication, backups and metrics.
 //!
 //! The `JobTracker` handle owns these types, so they do not depend on it. The code that needs the handle is in
 //! `jobtracker::alarm`, `jobtracker::auth` and `jobtracker::metrics`.
@@ -9,6 +9,7 @@ pub(super) mod alarm_targets;
 pub(super) mod alarms;
 #[cfg(feature = "server")]
 pub(super) mod auth;
+pub(super) mod backups;
 #[cfg(feature = "server")]
 pub(super) mod gate_labels;
 #[cfg(feature = "server")]

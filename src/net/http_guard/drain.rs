@@ -1,7 +1,8 @@
 //! Request bodies that are drained when a handler responds without reading them to the end.
 //!
 //! Closing an HTTP/1 connection with unread data resets it, and a client that is still sending would lose the
-//! response. HTTP/2 ends only the stream, so it needs no draining.
+//! response. HTTP/2 resets only the stream, but clients such as curl then discard the response too. gRPC
+//! clients expect that reset, so their HTTP/2 requests are not drained.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -9,10 +10,10 @@ use std::time::Duration;
 
 #[cfg(feature = "server")]
 use axum::body::Body;
-use axum::body::{BodyDataStream, Bytes};
+use axum::body::{BodyDataStream, Bytes, HttpBody as _};
 use axum::extract::Request;
 use axum::http::Version;
-use axum::http::header::EXPECT;
+use axum::http::header::{CONTENT_TYPE, EXPECT};
 use futures_util::{Stream, StreamExt as _};
 
 /// How much of an unread body is discarded before the connection is closed. It is twice the largest legal
@@ -22,7 +23,7 @@ const DRAIN_BYTES_MAX: usize = 128 << 20;
 /// Makes a request drain its unread body for at most `timeout`. Reading the body does not time out.
 #[cfg(feature = "server")]
 pub fn drain_when_dropped(request: Request, timeout: Duration) -> Request {
-    if request.version() >= Version::HTTP_2 {
+    if !needs_draining(&request) {
         return request;
     }
     DrainingBody::wrap(request, timeout).map(Body::from_stream)
@@ -33,19 +34,19 @@ pub(super) struct DrainingBody {
     /// `None` once the body has ended, failed or been abandoned.
     chunks: Option<BodyDataStream>,
     timeout: Duration,
-    is_http1: bool,
+    needs_draining: bool,
     /// The client sends no body before the first read, which triggers `100 Continue`.
     awaits_continue: bool,
 }
 
 impl DrainingBody {
     pub(super) fn wrap(request: Request, timeout: Duration) -> Request<DrainingBody> {
-        let is_http1 = request.version() < Version::HTTP_2;
+        let needs_draining = needs_draining(&request);
         let awaits_continue = request.headers().contains_key(EXPECT);
         request.map(|body| DrainingBody {
             chunks: Some(body.into_data_stream()),
             timeout,
-            is_http1,
+            needs_draining,
             awaits_continue,
         })
     }
@@ -73,13 +74,19 @@ impl Stream for DrainingBody {
 
 impl Drop for DrainingBody {
     fn drop(&mut self) {
-        let is_sending = self.is_http1 && !self.awaits_continue;
+        let is_sending = self.needs_draining && !self.awaits_continue;
         if let Some(chunks) = self.chunks.take().filter(|_| is_sending)
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
             runtime.spawn(tokio::time::timeout(self.timeout, drain(chunks)));
         }
     }
+}
+
+fn needs_draining(request: &Request) -> bool {
+    let media_type = request.headers().get(CONTENT_TYPE);
+    let is_grpc = media_type.is_some_and(|media_type| media_type.as_bytes().starts_with(b"application/grpc"));
+    request.version() < Version::HTTP_2 || !is_grpc && !request.body().is_end_stream()
 }
 
 async fn drain(mut chunks: BodyDataStream) {

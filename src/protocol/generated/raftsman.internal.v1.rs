@@ -174,6 +174,10 @@ pub struct AppendRequest {
     /// The last entry that the leader knows to be committed.
     #[prost(message, optional, tag = "4")]
     pub leader_commit: ::core::option::Option<LogId>,
+    /// In a heartbeat, how long the leader has been waiting for its disk or for a majority, in milliseconds. It is 0 for a short wait
+    /// and in older releases.
+    #[prost(uint64, tag = "5")]
+    pub stalled_ms: u64,
 }
 /// The position up to which the follower's log matches the leader's.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -577,6 +581,9 @@ pub struct PeerStatusResponse {
     /// True if the node's free disk space is below its limit.
     #[prost(bool, tag = "30")]
     pub disk_low: bool,
+    /// The latencies of the node's disk. Older releases do not send them.
+    #[prost(message, optional, tag = "36")]
+    pub disk: ::core::option::Option<DiskReport>,
     /// A description of the damage for which the node awaits repair. Empty if there is none.
     #[prost(string, tag = "20")]
     pub damage: ::prost::alloc::string::String,
@@ -621,13 +628,38 @@ pub struct StandingResponse {
     /// True if the responding node is the leader and the caller is not in its membership.
     #[prost(bool, tag = "4")]
     pub leads_without_you: bool,
-    /// True if the responding node is shutting down or awaits repair, and so cannot become the leader.
+    /// True if the responding node is shutting down, awaits repair or has a stalled disk, and so cannot become the leader.
     #[prost(bool, tag = "8")]
     pub declines_leadership: bool,
     /// How long ago the responding node last received a message from a leader, in milliseconds. It is 0 if the node never did, if it
     /// is the leader, and in older releases.
     #[prost(uint64, tag = "9")]
     pub leader_silence_ms: u64,
+    /// The latencies of the responding node's disk. Older releases do not send them.
+    #[prost(message, optional, tag = "10")]
+    pub disk: ::core::option::Option<DiskReport>,
+    /// True if the election in which the responding node last voted may still be waiting for a disk.
+    #[prost(bool, tag = "11")]
+    pub is_electing: bool,
+    /// True if the responding node is shutting down or awaits repair, and so does not count for a majority.
+    #[prost(bool, tag = "12")]
+    pub cannot_vote: bool,
+}
+/// The latencies of a node's disk, in milliseconds.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskReport {
+    /// The median duration of the log's last few syncs.
+    #[prost(uint64, tag = "1")]
+    pub sync_latency_ms: u64,
+    /// The age of the log's write or sync in progress. 0 if there is none.
+    #[prost(uint64, tag = "2")]
+    pub log_pending_ms: u64,
+    /// The duration of the log's longest recent write or sync.
+    #[prost(uint64, tag = "3")]
+    pub log_peak_ms: u64,
+    /// How long the node has been applying its current entry. 0 if there is none.
+    #[prost(uint64, tag = "4")]
+    pub apply_pending_ms: u64,
 }
 /// Request message for PeerService.Watch.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1876,6 +1876,10 @@ pub struct ListJobsRequest {
     /// the jobs that a page scans, so a large fan-out can produce empty pages.
     #[prost(bool, tag = "23")]
     pub top_level_only: bool,
+    /// If true, restricts the results to jobs that `snapshot restore --missed hold` suspended for review. A JobTracker that
+    /// does not support feature level 12 ignores this field.
+    #[prost(bool, tag = "24")]
+    pub held: bool,
 }
 /// A half-open time range.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8781,7 +8785,7 @@ pub struct StatusResponse {
     /// The node id of the responding JobTracker.
     #[prost(string, tag = "2")]
     pub node_id: ::prost::alloc::string::String,
-    /// The node id of the leader. Empty if no leader is known.
+    /// The node id of the leader. Empty if no leader is known, or the last one is silent or has lost its majority.
     #[prost(string, tag = "3")]
     pub leader_id: ::prost::alloc::string::String,
     /// The current Raft term of the responding JobTracker.
@@ -8800,6 +8804,10 @@ pub struct StatusResponse {
     /// The longest round-trip time between members that the responding JobTracker's timeouts tolerate.
     #[prost(message, optional, tag = "8")]
     pub round_trip_max: ::core::option::Option<::prost_types::Duration>,
+    /// The version of the IANA time zone database in the responding JobTracker's binary, such as `2026a`. Empty in older
+    /// releases.
+    #[prost(string, tag = "9")]
+    pub time_zone_data: ::prost::alloc::string::String,
 }
 /// The status of one JobTracker.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8863,6 +8871,12 @@ pub struct ClusterNode {
     /// The highest feature level that the JobTracker's binary supports. 0 if the JobTracker does not respond.
     #[prost(uint32, tag = "16")]
     pub feature_level_max: u32,
+    /// The median duration of the JobTracker's recent log syncs. Unset if the JobTracker does not report it.
+    #[prost(message, optional, tag = "26")]
+    pub sync_latency: ::core::option::Option<::prost_types::Duration>,
+    /// How long the JobTracker has been waiting for its disk. Set only while the disk counts as stalled.
+    #[prost(message, optional, tag = "27")]
+    pub disk_stalled_for: ::core::option::Option<::prost_types::Duration>,
 }
 /// Request message for ClusterService.Init.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8946,7 +8960,7 @@ pub struct TransferLeaderRequest {
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
     /// The expected current term. In a later term the call has no effect, so a retry does not transfer leadership twice. 0
-    /// skips the check.
+    /// skips the check. If `node` is set, the call succeeds only if that node leads.
     #[prost(uint64, tag = "2")]
     pub term: u64,
 }

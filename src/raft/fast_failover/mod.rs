@@ -3,7 +3,8 @@
 //!
 //! Each follower keeps a watch stream open to its leader. If the stream breaks *and* the leader's host
 //! refuses a new connection, the process has exited. A changed incarnation id proves the same. The `silence`
-//! module detects a leader that is frozen or cut off, which takes longer.
+//! module detects a leader that is frozen or cut off, which takes longer. The `takeover` module detects one that
+//! responds but is stalled. Only that module runs if fast failover is turned off, because no timer can replace such a leader.
 //!
 //! A surviving voter then starts the leadership transfer that the leader would have requested in a graceful
 //! shutdown. Votes and logs decide the election as usual, so a wrong diagnosis cannot violate safety.
@@ -11,7 +12,10 @@
 
 mod decide;
 mod silence;
+mod takeover;
 
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::decide::{Decision, ElectionState, Liveness, WatchOutcome, decide, election_wait, voted_for_other};
 use super::core::RaftCore;
-use super::leader_contact::LeaderContact;
+use super::health::{Health, MUCH_LONGER};
 use super::leadership::{Leader, Leadership};
 use super::pb;
 use super::transport::convert;
@@ -50,14 +54,13 @@ pub(super) struct FastFailover {
     pub(super) core: Arc<dyn RaftCore>,
     pub(super) peers: Arc<Peers>,
     pub(super) leadership: watch::Receiver<Leadership>,
-    pub(super) contact: Arc<LeaderContact>,
-    pub(super) step: Duration,
+    pub(super) health: Arc<Health>,
     /// The minimum election timeout.
     pub(super) timeout: Duration,
 }
 
 impl FastFailover {
-    pub(super) async fn run(mut self, stop: CancellationToken) {
+    pub(super) async fn run(self, stop: CancellationToken) {
         let stopped = stop.clone();
         tokio::select! {
             () = stopped.cancelled() => {}
@@ -66,7 +69,7 @@ impl FastFailover {
     }
 
     /// Watches each successive leader until Raft stops.
-    async fn watch_leaders(&mut self) {
+    async fn watch_leaders(&self) {
         let mut leadership = self.leadership.clone();
         loop {
             let leader = leadership.borrow_and_update().leader.clone();
@@ -74,7 +77,7 @@ impl FastFailover {
                 None => leadership.changed().await.is_ok(),
                 Some(leader) => tokio::select! {
                     is_running = wait_for_new_leader(&mut leadership, &leader) => is_running,
-                    () = self.watch_leader(&leader) => wait_for_new_leader(&mut self.leadership, &leader).await,
+                    never = self.watch_leader(&leader) => match never {},
                 },
             };
             if !is_running {
@@ -89,22 +92,30 @@ impl FastFailover {
 
     /// Distant survivors need longer than the configured step to reach each other, and would otherwise split the vote.
     fn step(&self) -> Duration {
-        self.step.max(2 * self.peers.round_trips.lock().longest())
+        Duration::from(self.health.config.fast_failover_step).max(2 * self.peers.round_trips.lock().longest())
     }
 
     /// Watches one leader until it fails, and then starts an election. The future is dropped as soon as another
     /// node leads.
-    async fn watch_leader(&self, leader: &Leader) {
-        let failure = tokio::select! {
-            biased;
-            () = self.wait_for_exit(leader) => "the leader's process has exited",
-            () = self.wait_for_silence(leader) => "the leader has stopped responding",
-        };
-        self.fail_over(leader, failure).await;
+    async fn watch_leader(&self, leader: &Leader) -> Infallible {
+        let mut detects_death = self.health.config.fast_failover;
+        loop {
+            let (failure, is_dead) = tokio::select! {
+                biased;
+                () = self.wait_for_exit(leader), if detects_death => ("the leader's process has exited", true),
+                () = self.wait_for_silence(leader), if detects_death => ("the leader has stopped responding", true),
+                () = self.wait_for_stall(leader) => ("the leader is waiting for its disk or for a majority", false),
+            };
+            detects_death &= !is_dead;
+            if !(is_dead && self.health.is_impaired()) {
+                self.fail_over(leader, failure).await;
+            }
+        }
     }
 
     async fn wait_for_exit(&self, leader: &Leader) {
         let (mut incarnation, mut reconnects) = (None, 0);
+        let silence = 3 * Duration::from(self.health.config.heartbeat);
         loop {
             match self.read_watch_stream(leader, incarnation).await {
                 WatchOutcome::Restarted => return,
@@ -112,8 +123,11 @@ impl FastFailover {
                 WatchOutcome::NotOpened => {}
             }
             match self.check_liveness(leader).await {
-                Liveness::Exited => return,
-                Liveness::Unknown => tokio::time::sleep(REWATCH_DELAY).await,
+                // A firewall refuses connections too. Two nodes with one between them must not keep replacing each other.
+                Liveness::Exited if incarnation.is_some() || self.majority_agrees(leader, silence).await => {
+                    return;
+                }
+                Liveness::Exited | Liveness::Unknown => tokio::time::sleep(REWATCH_DELAY).await,
                 Liveness::Listening => {
                     reconnects += 1;
                     if reconnects > IMMEDIATE_RECONNECTS {
@@ -183,12 +197,17 @@ impl FastFailover {
     /// The leader's last entries may arrive while the survivors poll each other, so that each of them sees
     /// the other as further ahead. The survivors therefore poll repeatedly.
     async fn wait_for_rank(&self, gone: &Leader) -> bool {
-        let began = self.peers.local_clock.monotonic();
+        let mut began = self.peers.local_clock.monotonic();
         loop {
             let Some(mine) = self.local_election_state().await else { return false };
-            let others = self.poll_survivors(gone.id).await;
+            let responses = self.poll_voters(Some(gone.id), self.step()).await;
+            let others: Vec<ElectionState> = responses.iter().filter_map(election_state_in).collect();
             match decide(gone.term, &mine, &others, self.step()) {
                 Decision::DoNothing => return false,
+                Decision::TryAfter(_) if self.is_election_running(gone, &responses) => {
+                    tokio::time::sleep(self.step()).await;
+                    began = self.peers.local_clock.monotonic();
+                }
                 Decision::TryAfter(delay) if self.peers.local_clock.monotonic() - began >= delay => {
                     return true;
                 }
@@ -205,14 +224,35 @@ impl FastFailover {
         votes.then(|| ElectionState { node: self.me(), vote, last_log })
     }
 
-    async fn poll_survivors(&self, gone: NodeId) -> Vec<ElectionState> {
-        let membership = self.core.metrics().membership_config.membership().clone();
-        let others = membership.voter_ids().filter(|id| *id != self.me() && *id != gone);
-        let targets = others.filter_map(|id| Some((id, membership.get_node(&id)?.peer_addr.clone())));
-        let responses =
-            join_all(targets.map(|(id, address)| election_state_of(&self.peers, id, address, self.step())))
-                .await;
-        responses.into_iter().flatten().collect()
+    /// Returns whether an election of a successor is waiting for a disk. Another candidacy would abort it or split the vote.
+    fn is_election_running(&self, gone: &Leader, others: &BTreeMap<NodeId, pb::StandingResponse>) -> bool {
+        let has_voted = self.health.latest_vote().leader_id.term > gone.term;
+        // A disk that hangs must not delay the first attempt for long. After that, the election timers run as well.
+        let wait_max = self.health.config.stall_timeout().max(MUCH_LONGER * self.health.disk_peak());
+        let is_electing = |other: &pb::StandingResponse| {
+            let is_hung = Duration::from_millis(other.disk.unwrap_or_default().log_pending_ms) > wait_max;
+            other.is_electing
+                && other.vote.is_some_and(|vote| vote.term > gone.term)
+                && (has_voted || !is_hung)
+        };
+        (has_voted && self.health.is_electing()) || others.values().any(is_electing)
+    }
+
+    /// Requests the election state of the other voters, and returns the responses that arrive in time.
+    async fn poll_voters(
+        &self,
+        except: Option<NodeId>,
+        timeout: Duration,
+    ) -> BTreeMap<NodeId, pb::StandingResponse> {
+        let stored = self.core.metrics().membership_config;
+        let membership = stored.membership();
+        let poll = |id: NodeId| async move {
+            let address = &membership.get_node(&id)?.peer_addr;
+            Some((id, request_election_state(&self.peers, id, address, timeout).await.ok()?))
+        };
+        let others: Vec<NodeId> =
+            membership.voter_ids().filter(|id| *id != self.me() && Some(*id) != except).collect();
+        join_all(others.into_iter().map(poll)).await.into_iter().flatten().collect()
     }
 
     /// Starts an election through openraft's leadership transfer, using this node's current vote. Returns
@@ -239,14 +279,7 @@ async fn wait_for_new_leader(leadership: &mut watch::Receiver<Leadership>, old: 
     leadership.wait_for(another).await.is_ok()
 }
 
-async fn election_state_of(
-    peers: &Peers,
-    id: NodeId,
-    address: String,
-    timeout: Duration,
-) -> Option<ElectionState> {
-    let result = request_election_state(peers, id, &address, timeout).await;
-    let response = result.ok()?;
+fn election_state_in((&id, response): (&NodeId, &pb::StandingResponse)) -> Option<ElectionState> {
     let vote = convert::required_vote(response.vote).ok()?;
     Some(ElectionState { node: id, vote, last_log: convert::optional_log_id_in(response.last_log) })
 }

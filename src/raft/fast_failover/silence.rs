@@ -11,10 +11,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use raftsman_storage::NodeId;
 
-use super::{FastFailover, request_election_state};
+use super::FastFailover;
 use crate::leadership::Leader;
 use crate::pb;
 use crate::transport::peers::ConnectionKind;
@@ -28,7 +27,9 @@ impl FastFailover {
                 tokio::time::sleep(self.timeout / 2 - silence).await;
             } else if self.answers_probe(leader).await {
                 tokio::time::sleep(self.timeout / 2).await;
-            } else if self.silence_of(leader) >= self.timeout && self.majority_agrees(leader).await {
+            } else if self.silence_of(leader) >= self.timeout
+                && self.majority_agrees(leader, self.timeout).await
+            {
                 return;
             }
         }
@@ -36,7 +37,7 @@ impl FastFailover {
 
     /// A leader that this node has never heard from, as after a restart, is left to the election timers.
     fn silence_of(&self, leader: &Leader) -> Duration {
-        self.contact.silence_of(leader.term, self.peers.local_clock.monotonic()).unwrap_or_default()
+        self.health.contact.silence_of(leader.term, self.peers.local_clock.monotonic()).unwrap_or_default()
     }
 
     /// Opens a watch stream. A failure counts only at the end of the timeout, because the connection may just have broken.
@@ -50,18 +51,12 @@ impl FastFailover {
         tokio::time::timeout(self.timeout, probing).await.is_ok()
     }
 
-    async fn majority_agrees(&self, leader: &Leader) -> bool {
+    /// Returns whether this node and the voters that have not heard from the leader for `silence` are a majority.
+    pub(super) async fn majority_agrees(&self, leader: &Leader, silence: Duration) -> bool {
         let membership = self.core.metrics().membership_config.membership().clone();
-        let membership = &membership;
-        let agrees = |id: NodeId| async move {
-            let address = &membership.get_node(&id)?.peer_addr;
-            let response = request_election_state(&self.peers, id, address, 2 * self.step()).await.ok()?;
-            (Duration::from_millis(response.leader_silence_ms) >= self.timeout).then_some(id)
-        };
-        let others: Vec<NodeId> =
-            membership.voter_ids().filter(|id| ![self.me(), leader.id].contains(id)).collect();
-        let agreeing = join_all(others.into_iter().map(agrees)).await;
-        let agreeing: BTreeSet<NodeId> = agreeing.into_iter().flatten().chain([self.me()]).collect();
+        let mut responses = self.poll_voters(Some(leader.id), 2 * self.step()).await;
+        responses.retain(|_, response| Duration::from_millis(response.leader_silence_ms) >= silence);
+        let agreeing: BTreeSet<NodeId> = responses.into_keys().chain([self.me()]).collect();
         // During a membership change there are two sets of voters.
         let mut configurations = membership.get_joint_config().iter();
         configurations.all(|voters| 2 * voters.intersection(&agreeing).count() > voters.len())

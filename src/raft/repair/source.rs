@@ -168,8 +168,11 @@ where
             return Err("the leader has changed".into());
         }
         // This client sends no appends, so it need not watch the log.
-        let network =
-            Network::<S::SnapshotData>::new(Arc::clone(&shared.peers), tokio::sync::watch::channel(None).1);
+        let network = Network::<S::SnapshotData>::new(
+            Arc::clone(&shared.peers),
+            Arc::clone(&shared.health),
+            tokio::sync::watch::channel(None).1,
+        );
         let timeout = shared.config.snapshot_timeout.into();
         let accepted = network.send_repair(member, (vote, needed.ticket), snapshot, timeout).await?;
         if accepted == vote { Ok(()) } else { Err("the member follows a later leader".into()) }

@@ -23,9 +23,6 @@ const DELAY_ROUNDS: u32 = 3;
 
 /// Passes `appends` through and counts them in `unacknowledged`. While that is not 0, it asks openraft for another append only if the
 /// log has new entries, so openraft creates no notification. Under load, the next entries then carry the commit.
-///
-/// Reads depend on this. openraft treats a response as the acknowledgement of all appends that end at the same entry. An old
-/// response would thus count for a later notification, and could confirm a leader that has been replaced meanwhile.
 pub(crate) fn hold_while_unacknowledged(
     appends: impl Stream<Item = Append> + Unpin,
     unacknowledged: watch::Sender<usize>,

@@ -6,8 +6,8 @@
 //! decodes it once, here.
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use raftsman_state_machine::schema::codec::CodecError;
 use raftsman_storage::encoding;
@@ -126,6 +126,7 @@ pub(crate) fn append_out(request: &AppendEntriesRequest<Types>) -> pb::AppendReq
         previous: optional_log_id_out(request.prev_log_id.as_ref()),
         entries: request.entries.iter().map(entry_out).collect(),
         leader_commit: optional_log_id_out(request.leader_commit.as_ref()),
+        stalled_ms: 0,
     }
 }
 
@@ -138,58 +139,49 @@ pub(crate) fn append_in(request: pb::AppendRequest) -> Result<AppendEntriesReque
     })
 }
 
-pub(crate) fn stream_result_out(result: &StreamAppendResult<Types>) -> pb::append_response::Result {
+pub(crate) fn append_result_out(result: &AppendResult<Types>) -> pb::append_response::Result {
     use pb::append_response::Result as Out;
     match result {
         Ok(matched) => Out::Matched(pb::Matched { log_id: optional_log_id_out(matched.as_ref()) }),
-        Err(StreamAppendError::Conflict(at)) => Out::Conflict(log_id_out(at)),
-        Err(StreamAppendError::HigherVote(higher)) => Out::HigherVote(vote_out(higher)),
+        Err(AppendError::Conflict { log_id: at, .. }) => Out::Conflict(log_id_out(at)),
+        Err(AppendError::HigherVote(higher)) => Out::HigherVote(vote_out(higher)),
     }
-}
-
-pub(crate) fn stream_result_in(
-    response: pb::AppendResponse,
-) -> Result<StreamAppendResult<Types>, MalformedMessage> {
-    use pb::append_response::Result as In;
-    Ok(match required(response.result, "the result of an append")? {
-        In::Matched(matched) => Ok(optional_log_id_in(matched.log_id)),
-        In::Conflict(at) => Err(StreamAppendError::Conflict(log_id_in(at))),
-        In::HigherVote(higher) => Err(StreamAppendError::HigherVote(vote_in(&higher))),
-    })
-}
-
-/// Converts the result of a unary append. openraft reports no log ids for it, so a success matches `last` and
-/// a conflict is at `previous`.
-pub(crate) fn append_result_out(
-    result: AppendEntriesResponse<Types>,
-    previous: Option<LogId>,
-    last: Option<LogId>,
-) -> pb::append_response::Result {
-    stream_result_out(&result.into_stream_result(previous, last))
 }
 
 pub(crate) fn append_result_in(
     response: pb::AppendResponse,
-) -> Result<AppendEntriesResponse<Types>, MalformedMessage> {
-    stream_result_in(response).map(AppendEntriesResponse::from)
+) -> Result<AppendResult<Types>, MalformedMessage> {
+    use pb::append_response::Result as In;
+    Ok(match required(response.result, "the result of an append")? {
+        In::Matched(matched) => Ok(optional_log_id_in(matched.log_id)),
+        In::Conflict(at) => Err(AppendError::Conflict { log_id: log_id_in(at), hint: None }),
+        In::HigherVote(higher) => Err(AppendError::HigherVote(vote_in(&higher))),
+    })
 }
 
 pub(crate) fn vote_request_out(request: &VoteRequest<Types>) -> pb::Candidacy {
     pb::Candidacy {
         vote: Some(vote_out(&request.vote)),
         last_log: optional_log_id_out(request.last_log_id.as_ref()),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
+/// The peer protocol does not name the leader whose lease a transfer ends, so it ends the one of `own_vote`.
 pub(crate) fn vote_request_in(
     candidacy: Option<pb::Candidacy>,
+    own_vote: Vote,
 ) -> Result<VoteRequest<Types>, MalformedMessage> {
     let candidacy = required(candidacy, "a vote request's candidacy")?;
     let mut request =
         VoteRequest::new(required_vote(candidacy.vote)?, optional_log_id_in(candidacy.last_log));
-    request.leadership_transfer = candidacy.leadership_transfer;
+    request.leadership_transfer_from = candidacy.leadership_transfer.then_some(own_vote);
     Ok(request)
+}
+
+/// Returns a rejection of a pre-vote that changes neither the candidate's term nor its timers.
+pub(crate) fn pre_vote_rejection() -> VoteResponse<Types> {
+    VoteResponse::new(Vote::new(0, 0), None, false)
 }
 
 pub(crate) fn vote_response_out(response: &VoteResponse<Types>) -> pb::Verdict {
@@ -339,23 +331,24 @@ mod tests {
 
     #[test]
     fn append_results_round_trip() {
-        let results: [StreamAppendResult<Types>; 4] = [
+        let results: [AppendResult<Types>; 4] = [
             Ok(None),
             Ok(Some(log_id(3, 9))),
-            Err(StreamAppendError::Conflict(log_id(2, 6))),
-            Err(StreamAppendError::HigherVote(Vote::new(4, 2))),
+            Err(AppendError::Conflict { log_id: log_id(2, 6), hint: None }),
+            Err(AppendError::HigherVote(Vote::new(4, 2))),
         ];
         for result in results {
-            let response = pb::AppendResponse { wall_ms: 1, result: Some(stream_result_out(&result)) };
-            assert_eq!(stream_result_in(response), Ok(result));
+            let response = pb::AppendResponse { wall_ms: 1, result: Some(append_result_out(&result)) };
+            assert_eq!(append_result_in(response), Ok(result));
         }
     }
 
     #[test]
     fn vote_request_preserves_leadership_transfer_flag() {
         let mut request = VoteRequest::<Types>::new(Vote::new(4, 2), Some(log_id(3, 9)));
-        request.leadership_transfer = true;
-        assert_eq!(vote_request_in(Some(vote_request_out(&request))), Ok(request));
+        let leader = Vote::new_committed(3, 1);
+        request.leadership_transfer_from = Some(leader);
+        assert_eq!(vote_request_in(Some(vote_request_out(&request)), leader), Ok(request));
         let response = VoteResponse::<Types>::new(Vote::new(4, 2), None, true);
         assert_eq!(vote_response_in(Some(vote_response_out(&response))), Ok(response));
     }

@@ -1,8 +1,8 @@
 //! Implements openraft's network traits over the peer protocol.
 //!
 //! Failures are classified as openraft expects: unreachable (it backs off), timeout, or any other error (it
-//! retries immediately). This module enforces every deadline itself; openraft's own timeout is only a
-//! fallback. Appends are pipelined on one stream, and heartbeats are unary calls on a separate connection.
+//! retries immediately). This module enforces every deadline itself, because openraft only logs late
+//! responses. Appends are pipelined on one stream, and heartbeats are unary calls on a separate connection.
 //! Pre-vote and leadership transfer are implemented as real calls, because openraft's defaults always grant a
 //! pre-vote and reject a transfer.
 
@@ -22,8 +22,8 @@ use openraft::network::{
     Backoff, RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential,
 };
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use raftsman_storage::{Node, NodeId, Types, Vote, blocking};
 use tokio::sync::{mpsc, watch};
@@ -34,27 +34,35 @@ use super::convert::{self, MalformedMessage};
 use super::peers::{CallError, ConnectionKind, PeerClient, Peers};
 use super::snapshot_traits::{SendableSnapshot, part_out};
 use crate::error::Member;
+use crate::health::{Health, LOG_HUNG, millis};
 use crate::pb;
 
 /// The minimum and maximum backoff for an unreachable peer.
 const RETRY_AFTER_MIN: Duration = Duration::from_millis(10);
 const RETRY_AFTER_MAX: Duration = Duration::from_millis(160);
+/// A voter responds only after it has synced its vote. A late response still counts, and waiting for it delays nothing.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The number of snapshot chunks that are read ahead of the network.
 const CHUNKS_AHEAD: usize = 4;
 
-type AppendResult = Result<StreamAppendResult<Types>, RPCError<Types>>;
+type AppendOutcome = Result<AppendResult<Types>, RPCError<Types>>;
 
 /// Creates the peer clients of one node. `P` is the storage's snapshot type.
 pub(crate) struct Network<P> {
     peers: Arc<Peers>,
+    health: Arc<Health>,
     /// The last index that was appended to this node's log.
     appended: watch::Receiver<Option<u64>>,
     snapshot_type: PhantomData<fn() -> P>,
 }
 
 impl<P> Network<P> {
-    pub(crate) fn new(peers: Arc<Peers>, appended: watch::Receiver<Option<u64>>) -> Network<P> {
-        Network { peers, appended, snapshot_type: PhantomData }
+    pub(crate) fn new(
+        peers: Arc<Peers>,
+        health: Arc<Health>,
+        appended: watch::Receiver<Option<u64>>,
+    ) -> Network<P> {
+        Network { peers, health, appended, snapshot_type: PhantomData }
     }
 
     /// Sends the snapshot that repairs `member`, and returns the member's vote after it.
@@ -76,7 +84,16 @@ impl<P> Network<P> {
         let address = node.peer_addr.clone();
         let rejected = AtomicBool::new(false);
         let (peers, appended) = (self.peers.clone(), self.appended.clone());
-        RaftClient { peers, appended, target, address, kind, rejected, snapshot_type: PhantomData }
+        RaftClient {
+            peers,
+            health: self.health.clone(),
+            appended,
+            target,
+            address,
+            kind,
+            rejected,
+            snapshot_type: PhantomData,
+        }
     }
 }
 
@@ -99,6 +116,7 @@ impl<P: SendableSnapshot> RaftNetworkFactory<Types> for Network<P> {
 /// openraft's client for one peer and one connection kind.
 pub(crate) struct RaftClient<P> {
     peers: Arc<Peers>,
+    health: Arc<Health>,
     appended: watch::Receiver<Option<u64>>,
     target: NodeId,
     address: String,
@@ -114,7 +132,13 @@ impl<P> RaftClient<P> {
         self.peers.client(self.target, &self.address, ConnectionKind::Control)
     }
 
+    /// The deadline of calls that do not wait for the peer's disk.
+    fn timeout(&self) -> Duration {
+        self.health.config.election_timeout_min.into()
+    }
+
     fn rpc_error(&self, error: CallError, action: RPCTypes) -> RPCError<Types> {
+        self.peers.log_failure(self.target, &error);
         match error {
             CallError::Unreachable { .. } => RPCError::Unreachable(Unreachable::from_string(error)),
             CallError::Failed { .. } => RPCError::Network(NetworkError::from_string(error)),
@@ -125,6 +149,14 @@ impl<P> RaftClient<P> {
                 timeout: after,
             }),
         }
+    }
+
+    /// Saves sending data that the peer would reject.
+    fn check_log(&self, action: RPCTypes) -> Result<(), RPCError<Types>> {
+        if !self.health.voters.lock().is_log_hung(self.target) {
+            return Ok(());
+        }
+        Err(self.rpc_error(CallError::Unreachable { to: self.target, reason: LOG_HUNG.into() }, action))
     }
 
     fn malformed(&self, malformed: &MalformedMessage) -> RPCError<Types> {
@@ -138,12 +170,17 @@ impl<P: SendableSnapshot> RaftNetworkV2<Types> for RaftClient<P> {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        _option: RPCOption,
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let mut client = self.peers.client(self.target, &self.address, self.kind);
-        let call = client.append(self.peers.request(self.target, convert::append_out(&request)));
-        let result = self.peers.call(self.target, option.hard_ttl(), call).await;
+        let heartbeat = pb::AppendRequest {
+            stalled_ms: millis(self.health.own_stall()),
+            ..convert::append_out(&request)
+        };
+        let call = client.append(self.peers.request(self.target, heartbeat));
+        let result = self.peers.call(self.target, self.timeout(), call).await;
         let response = result.map_err(|error| self.rpc_error(error, RPCTypes::AppendEntries))?;
+        self.peers.log_success(self.target);
         convert::append_result_in(response).map_err(|malformed| self.malformed(&malformed))
     }
 
@@ -151,12 +188,12 @@ impl<P: SendableSnapshot> RaftNetworkV2<Types> for RaftClient<P> {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendResult>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendOutcome>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         match self.kind {
-            ConnectionKind::Append => self.pipelined(input, option.hard_ttl()).boxed(),
+            ConnectionKind::Append => self.pipelined(input).boxed(),
             ConnectionKind::Control
             | ConnectionKind::Snapshot
             | ConnectionKind::Forward
@@ -167,12 +204,12 @@ impl<P: SendableSnapshot> RaftNetworkV2<Types> for RaftClient<P> {
     async fn vote(
         &mut self,
         request: VoteRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let message = pb::VoteRequest { candidacy: Some(convert::vote_request_out(&request)) };
         let mut client = self.control_client();
         let call = client.vote(self.peers.request(self.target, message));
-        let result = self.peers.call(self.target, option.soft_ttl(), call).await;
+        let result = self.peers.call(self.target, VOTE_TIMEOUT, call).await;
         let response = result.map_err(|error| self.rpc_error(error, RPCTypes::Vote))?;
         convert::vote_response_in(response.verdict).map_err(|malformed| self.malformed(&malformed))
     }
@@ -180,12 +217,16 @@ impl<P: SendableSnapshot> RaftNetworkV2<Types> for RaftClient<P> {
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        if !self.health.may_campaign(self.peers.local_clock.monotonic()) {
+            // openraft asks again after another election timeout.
+            return Ok(convert::pre_vote_rejection());
+        }
         let message = pb::PreVoteRequest { candidacy: Some(convert::vote_request_out(&request)) };
         let mut client = self.control_client();
         let call = client.pre_vote(self.peers.request(self.target, message));
-        let result = self.peers.call(self.target, option.soft_ttl(), call).await;
+        let result = self.peers.call(self.target, self.timeout(), call).await;
         let response = result.map_err(|error| self.rpc_error(error, RPCTypes::Vote))?;
         convert::vote_response_in(response.verdict).map_err(|malformed| self.malformed(&malformed))
     }
@@ -195,6 +236,7 @@ impl<P: SendableSnapshot> RaftNetworkV2<Types> for RaftClient<P> {
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        self.health.record_transfer();
         let mut client = self.control_client();
         let call = client.transfer_leader(self.peers.request(self.target, convert::transfer_out(&request)));
         let result = self.peers.call(self.target, option.soft_ttl(), call).await;
@@ -227,22 +269,15 @@ fn backoff_delays() -> impl Iterator<Item = Duration> + Send + 'static {
 
 impl<P: SendableSnapshot> RaftClient<P> {
     /// Sends all appends of a replication session on one stream, which ends at the first error or rejection.
-    ///
-    /// The first request is awaited before connecting. openraft's backoff delays requests, so connecting
-    /// first would retry a failed connection thousands of times per second.
-    async fn pipelined<'s, S>(
-        &'s mut self,
-        mut input: S,
-        open_timeout: Duration,
-    ) -> Result<BoxStream<'s, AppendResult>, RPCError<Types>>
+    async fn pipelined<'s, S>(&'s mut self, input: S) -> Result<BoxStream<'s, AppendOutcome>, RPCError<Types>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let Some(first) = input.next().await else { return Ok(futures_util::stream::empty().boxed()) };
+        self.check_log(RPCTypes::AppendEntries)?;
+        let open_timeout = self.timeout();
         let unacknowledged = watch::Sender::new(0);
         let rejected = self.rejected.load(Ordering::Relaxed);
-        let requests = futures_util::stream::once(std::future::ready(first))
-            .chain(commit_notification::delay_empty_appends(input));
+        let requests = commit_notification::delay_empty_appends(input);
         let requests = commit_notification::hold_while_unacknowledged(
             requests,
             unacknowledged.clone(),
@@ -263,7 +298,7 @@ impl<P: SendableSnapshot> RaftClient<P> {
             to: self.target,
             reason: "the peer closed the stream with unacknowledged appends".into(),
         };
-        let closed_error = self.rpc_error(closed_error, RPCTypes::AppendEntries);
+        let closed_error = RPCError::Network(NetworkError::from_string(closed_error));
         let responses = responses.map(move |response| self.convert_append_response(response));
         Ok(until_first_error(fail_if_unacknowledged(responses, unacknowledged, closed_error)).boxed())
     }
@@ -271,14 +306,14 @@ impl<P: SendableSnapshot> RaftClient<P> {
     fn convert_append_response(
         &self,
         response: Result<pb::StreamAppendResponse, tonic::Status>,
-    ) -> AppendResult {
+    ) -> AppendOutcome {
         let response = response.map_err(|status| {
             self.rpc_error(CallError::from_status(self.target, &status), RPCTypes::AppendEntries)
         })?;
         let append = response.append.ok_or(MalformedMessage::Missing("an append response"));
         let append = append.map_err(|malformed| self.malformed(&malformed))?;
         self.peers.record_clock(self.target, &append);
-        let result = convert::stream_result_in(append).map_err(|malformed| self.malformed(&malformed))?;
+        let result = convert::append_result_in(append).map_err(|malformed| self.malformed(&malformed))?;
         self.rejected.fetch_or(result.is_err(), Ordering::Relaxed);
         Ok(result)
     }
@@ -292,6 +327,7 @@ impl<P: SendableSnapshot> RaftClient<P> {
         snapshot: SnapshotOf<Types, P>,
         deadline: Duration,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        self.check_log(RPCTypes::InstallSnapshot)?;
         let header =
             pb::SnapshotHeader { repair_ticket, ..convert::snapshot_header_out(&vote, &snapshot.meta) };
         let header = part(pb::install_snapshot_request::Part::Header(header));
@@ -342,10 +378,10 @@ fn strip_older_terms(mut request: AppendEntriesRequest<Types>) -> AppendEntriesR
 /// would then resume a request that it had abandoned, and stop the leader if that part of the log has been
 /// purged.
 fn fail_if_unacknowledged<'s>(
-    responses: impl Stream<Item = AppendResult> + Send + 's,
+    responses: impl Stream<Item = AppendOutcome> + Send + 's,
     unacknowledged: watch::Sender<usize>,
     closed_error: RPCError<Types>,
-) -> impl Stream<Item = AppendResult> + Send + 's {
+) -> impl Stream<Item = AppendOutcome> + Send + 's {
     let left = unacknowledged.subscribe();
     let responses = responses.inspect(move |_| {
         unacknowledged.send_if_modified(|count| {
@@ -360,8 +396,8 @@ fn fail_if_unacknowledged<'s>(
 /// Ends the stream after the first error or rejected append, because later responses refer to entries that
 /// the peer does not have.
 fn until_first_error<'s>(
-    responses: impl Stream<Item = AppendResult> + Send + 's,
-) -> impl Stream<Item = AppendResult> + Send + 's {
+    responses: impl Stream<Item = AppendOutcome> + Send + 's,
+) -> impl Stream<Item = AppendOutcome> + Send + 's {
     responses.scan(false, |ended, response| {
         let item = (!*ended).then_some(response);
         *ended = !matches!(item, Some(Ok(Ok(_))));
@@ -395,13 +431,13 @@ async fn read_snapshot(
 
 #[cfg(test)]
 mod tests {
-    use openraft::raft::StreamAppendError;
+    use openraft::raft::AppendError;
     use raftsman_storage::types::log_id;
     use raftsman_storage::{Entry, Payload};
 
     use super::*;
 
-    async fn session(sent: usize, responses: Vec<AppendResult>) -> Vec<AppendResult> {
+    async fn session(sent: usize, responses: Vec<AppendOutcome>) -> Vec<AppendOutcome> {
         let closed_error = RPCError::Network(NetworkError::from_string("hung up"));
         let responses = futures_util::stream::iter(responses);
         until_first_error(fail_if_unacknowledged(responses, watch::Sender::new(sent), closed_error))
@@ -409,7 +445,7 @@ mod tests {
             .await
     }
 
-    fn acknowledged(index: u64) -> AppendResult {
+    fn acknowledged(index: u64) -> AppendOutcome {
         Ok(Ok(Some(log_id(1, index))))
     }
 
@@ -444,7 +480,7 @@ mod tests {
 
     #[tokio::test]
     async fn stream_ends_after_rejected_append() {
-        let rejected = || Ok(Err(StreamAppendError::Conflict(log_id(1, 1))));
+        let rejected = || Ok(Err(AppendError::Conflict { log_id: log_id(1, 1), hint: None }));
         let responses = session(3, vec![acknowledged(1), rejected(), acknowledged(2)]).await;
         assert!(matches!(responses[..], [Ok(Ok(_)), Ok(Err(_))]), "{responses:?}");
     }

@@ -21,6 +21,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::convert::MalformedMessage;
 use super::dial::{Connector, Dial, DialError};
+use super::outages::Outages;
 use super::round_trips::RoundTrips;
 use crate::clock::{LocalTime, MajorityClock, Skew};
 use crate::identity::PeerIdentity;
@@ -120,6 +121,7 @@ pub(crate) struct Peers {
     /// The local wall clock and monotonic clock.
     pub(crate) local_clock: Arc<dyn Clock>,
     pub(crate) round_trips: Mutex<RoundTrips>,
+    outages: Mutex<Outages>,
     dial: Arc<dyn Dial>,
     table: Mutex<PeerTable>,
 }
@@ -129,6 +131,8 @@ struct PeerTable {
     /// The current address of each member. It overrides the address that a caller passes, which may be
     /// outdated.
     addresses: BTreeMap<NodeId, String>,
+    /// The addresses in the membership, which lag behind announced ones.
+    recorded: BTreeMap<NodeId, String>,
     channels: BTreeMap<(NodeId, ConnectionKind), (String, Channel)>,
     /// The addresses of nodes that are about to join, each with its expiry time.
     expected: BTreeMap<String, Instant>,
@@ -146,6 +150,7 @@ impl Peers {
             clock,
             local_clock,
             round_trips: Mutex::default(),
+            outages: Mutex::default(),
             dial,
             table: Mutex::default(),
         })
@@ -229,9 +234,16 @@ impl Peers {
     /// Replaces the member addresses, and drops the connections to non-members.
     pub(crate) fn set_members(&self, addresses: BTreeMap<NodeId, String>) {
         self.round_trips.lock().retain(|id| addresses.contains_key(id));
+        self.outages.lock().retain(|id| addresses.contains_key(id));
         let mut table = self.table.lock();
         table.channels.retain(|(id, _), _| addresses.contains_key(id));
-        table.addresses = addresses;
+        // An announced address stays in use until the membership changes that member's address.
+        let current = |(id, recorded): (&NodeId, &String)| {
+            let announced = table.addresses.get(id).filter(|_| table.recorded.get(id) == Some(recorded));
+            (*id, announced.unwrap_or(recorded).clone())
+        };
+        table.addresses = addresses.iter().map(current).collect();
+        table.recorded = addresses;
     }
 
     /// Registers the addresses of nodes that are about to join.
@@ -301,6 +313,22 @@ impl Peers {
         let response = result.map_err(|status| CallError::from_status(to, &status))?.into_inner();
         self.record_clock(to, &response);
         Ok(response)
+    }
+
+    /// Logs a failed call to a member, unless its outage was logged recently.
+    pub(crate) fn log_failure(&self, to: NodeId, error: &CallError) {
+        let outage = self.outages.lock().record_failure(to, self.local_clock.monotonic());
+        if let Some(outage) = outage {
+            let (address, seconds) = (self.address(to, ""), outage.as_secs());
+            raftsman_log::warn!(%address, "calls to a member have been failing for {seconds} s: {error}");
+        }
+    }
+
+    /// Logs the end of a member's outage.
+    pub(crate) fn log_success(&self, to: NodeId) {
+        if self.outages.lock().record_success(to, self.local_clock.monotonic()) {
+            raftsman_log::info!(address = %self.address(to, ""), "node {to} responds again");
+        }
     }
 
     pub(crate) fn record_clock(&self, from: NodeId, response: &impl Timestamped) {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use futures_util::stream::{BoxStream, StreamExt};
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::{AppendError, TransferLeaderRequest};
 use parking_lot::Mutex;
 use raftsman_net::listener::{self, ConnectionLimiter, TrackedService};
 use raftsman_net::tls::Port;
@@ -34,6 +34,7 @@ use crate::address_change;
 use crate::core::{Append, RaftStopped};
 use crate::error::{Member, ReadError};
 use crate::forward::{self, ForwardTarget};
+use crate::health::{LOG_HUNG, millis};
 use crate::identity::Envelope;
 use crate::node::{RaftNode, Shared};
 use crate::pb;
@@ -145,6 +146,13 @@ impl PeerPort {
         Ok(request.into_inner())
     }
 
+    fn check_log(&self) -> Result<(), Status> {
+        match self.shared().health.is_log_hung() {
+            true => Err(Status::failed_precondition(LOG_HUNG)),
+            false => Ok(()),
+        }
+    }
+
     fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let envelope = self.node.identity().check_request(request.metadata())?;
         if self.shared().stop.is_cancelled() {
@@ -172,7 +180,9 @@ impl PeerService for PeerPort {
         let request = request.into_inner();
         let identity = self.node.identity();
         identity.check_handshake(&request.cluster_id, request.expected_id, &request.expected_address)?;
-        if !request.cluster_id.is_empty() && request.cluster_id == identity.cluster().unwrap_or_default() {
+        // A handshake that verifies an announcement is not one itself. Two members would otherwise verify each other endlessly.
+        let is_verification = request.expected_id != 0 && !request.expected_address.is_empty();
+        if !is_verification && identity.cluster().is_some_and(|cluster| cluster == request.cluster_id) {
             let member =
                 Member { id: request.node_id, node: convert::node_in(request.node.unwrap_or_default()) };
             let (node, is_direct) = (self.node.clone(), from == Some(member.id));
@@ -207,23 +217,22 @@ impl PeerService for PeerPort {
     }
 
     async fn append(&self, request: Request<pb::AppendRequest>) -> RpcResult<pb::AppendResponse> {
-        let append = convert::append_in(self.admit(request)?).map_err(malformed)?;
-        let previous = append.prev_log_id;
-        let last = append.entries.last().map(|entry| entry.log_id).or(previous);
+        let request = self.admit(request)?;
+        let stall = Duration::from_millis(request.stalled_ms);
+        let append = convert::append_in(request).map_err(malformed)?;
         if let Some(vote) = self.shared().repair.higher_vote(&append.vote, self.node.id()) {
-            let result = convert::append_result_out(AppendEntriesResponse::HigherVote(vote), previous, last);
+            let result = convert::append_result_out(&Err(AppendError::HigherVote(vote)));
             return Ok(Response::new(pb::AppendResponse { wall_ms: self.wall_ms(), result: Some(result) }));
         }
         self.shared().repair.admit()?;
         self.shared().record_append(&append);
+        self.shared().health.record_leader_stall(append.vote.leader_id.term, stall);
         let is_heartbeat = append.entries.is_empty();
         let result = self.shared().core.append(append).await.map_err(stopped)?;
-        if let (true, AppendEntriesResponse::Conflict, Some(acknowledged)) =
-            (is_heartbeat, &result, &previous)
-        {
+        if let (true, Err(AppendError::Conflict { log_id: acknowledged, .. })) = (is_heartbeat, &result) {
             self.shared().lost_entries_warning(acknowledged.index);
         }
-        let result = Some(convert::append_result_out(result, previous, last));
+        let result = Some(convert::append_result_out(&result));
         Ok(Response::new(pb::AppendResponse { wall_ms: self.wall_ms(), result }))
     }
 
@@ -237,16 +246,20 @@ impl PeerService for PeerPort {
         let shared = Arc::clone(&self.node.shared);
         let requests = decode_until_invalid(self.admit_to_quorum(request)?, bad.clone())
             .inspect(move |append| shared.record_append(append));
+        self.check_log()?;
         // openraft keeps reading requests as long as they arrive, even after the response stream has been
         // dropped.
         let requests = requests.take_until(stop.clone().cancelled_owned()).boxed();
         let peers = self.shared().peers.clone();
         let responses = self.shared().core.stream_append(requests).map(move |append_result| {
-            let result = Some(convert::stream_result_out(&append_result.map_err(stopped)?));
+            let result = Some(convert::append_result_out(&append_result.map_err(stopped)?));
             let append = pb::AppendResponse { wall_ms: peers.wall_ms(), result };
             Ok(pb::StreamAppendResponse { append: Some(append) })
         });
-        let responses = responses.take_until(stop.clone().cancelled_owned());
+        let health = Arc::clone(&self.shared().health);
+        let responses = responses
+            .take_until(stop.clone().cancelled_owned())
+            .take_until(async move { health.log_hung().await });
         let reason = futures_util::stream::once(async move {
             if stop.is_cancelled() { Some(stopping()) } else { bad.lock().take() }
         });
@@ -255,17 +268,26 @@ impl PeerService for PeerPort {
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> RpcResult<pb::VoteResponse> {
-        let candidacy =
-            convert::vote_request_in(self.admit_to_quorum(request)?.candidacy).map_err(malformed)?;
+        let candidacy = convert::vote_request_in(
+            self.admit_to_quorum(request)?.candidacy,
+            self.shared().health.latest_vote(),
+        )
+        .map_err(malformed)?;
         let verdict = self.shared().core.vote(candidacy).await.map_err(stopped)?;
         let verdict = Some(convert::vote_response_out(&verdict));
         Ok(Response::new(pb::VoteResponse { wall_ms: self.wall_ms(), verdict }))
     }
 
     async fn pre_vote(&self, request: Request<pb::PreVoteRequest>) -> RpcResult<pb::PreVoteResponse> {
-        let candidacy =
-            convert::vote_request_in(self.admit_to_quorum(request)?.candidacy).map_err(malformed)?;
-        let verdict = self.shared().core.pre_vote(candidacy).await.map_err(stopped)?;
+        let candidacy = convert::vote_request_in(
+            self.admit_to_quorum(request)?.candidacy,
+            self.shared().health.latest_vote(),
+        )
+        .map_err(malformed)?;
+        let verdict = match self.shared().health.is_electing() {
+            true => convert::pre_vote_rejection(),
+            false => self.shared().core.pre_vote(candidacy).await.map_err(stopped)?,
+        };
         let verdict = Some(convert::vote_response_out(&verdict));
         Ok(Response::new(pb::PreVoteResponse { wall_ms: self.wall_ms(), verdict }))
     }
@@ -275,6 +297,7 @@ impl PeerService for PeerPort {
         request: Request<Streaming<pb::InstallSnapshotRequest>>,
     ) -> RpcResult<pb::InstallSnapshotResponse> {
         let mut parts = self.admit(request)?;
+        self.check_log()?;
         let (ticket, (vote, meta)) = match next_part(&mut parts).await? {
             Part::Header(header) => {
                 (header.repair_ticket, convert::snapshot_header_in(header).map_err(malformed)?)
@@ -313,8 +336,22 @@ impl PeerService for PeerPort {
         &self,
         request: Request<pb::TransferLeaderRequest>,
     ) -> RpcResult<pb::TransferLeaderResponse> {
-        let transfer = convert::transfer_in(self.admit_to_quorum(request)?).map_err(malformed)?;
-        let result = self.shared().core.handle_transfer(transfer).await.map_err(stopped)?;
+        let mut transfer = convert::transfer_in(self.admit_to_quorum(request)?).map_err(malformed)?;
+        let Shared { core, health, config, .. } = self.shared();
+        health.record_transfer();
+        // openraft gives up if the leader's entries are not synced within an election timeout. It is enough that they have
+        // arrived, because the vote is saved after them.
+        if let Some(last) =
+            transfer.last_log_id().copied().filter(|_| *transfer.to_node_id() == self.node.id())
+        {
+            let _late =
+                tokio::time::timeout(config.election_timeout_min.into(), core.wait_for_entry(last.index))
+                    .await;
+            if core.data_metrics().last_log >= Some(last) {
+                transfer = TransferLeaderRequest::new(*transfer.from_leader(), self.node.id(), None);
+            }
+        }
+        let result = core.handle_transfer(transfer).await.map_err(stopped)?;
         let refused = convert::transfer_result_out(result);
         Ok(Response::new(pb::TransferLeaderResponse { wall_ms: self.wall_ms(), refused }))
     }
@@ -348,27 +385,37 @@ impl PeerService for PeerPort {
         let metrics = self.node.metrics();
         let mut status = metrics.to_wire(self.target.digest(), uptime, self.wall_ms());
         status.admin_secret_hash = self.target.admin_secret_hash().map(Vec::from).unwrap_or_default().into();
+        if !self.node.has_quorum() {
+            status.leader_id = 0;
+        }
+        status.disk = Some(shared.health.disk_report());
         status.damage = self.node.awaits_repair().unwrap_or_default().to_owned();
         Ok(Response::new(pb::PeerStatusResponse { disk_low: self.target.is_disk_low(), ..status }))
     }
 
     async fn standing(&self, request: Request<pb::StandingRequest>) -> RpcResult<pb::StandingResponse> {
         let from = self.caller(&request)?;
-        let (vote, last_log) = self.shared().core.vote_and_last_log().await.map_err(stopped)?;
+        let (health, core) = (&self.shared().health, &self.shared().core);
+        core.metrics().running_state.map_err(stopped)?;
+        health.voters.lock().record_call_from(from);
+        let (vote, last_log) = (health.latest_vote(), core.data_metrics().last_log);
         let (vote, last_log) =
             (Some(convert::vote_out(&vote)), convert::optional_log_id_out(last_log.as_ref()));
         let leads_without_you = self.shared().is_leader_excluding(from);
-        let declines_leadership =
-            self.shared().is_stopping.load(Ordering::Relaxed) || self.node.awaits_repair().is_some();
+        let cannot_vote =
+            self.shared().health.is_stopping.load(Ordering::Relaxed) || self.node.awaits_repair().is_some();
         let silence =
             self.node.time_since_leader_contact().filter(|_| !self.node.is_leader()).unwrap_or_default();
         Ok(Response::new(pb::StandingResponse {
-            leader_silence_ms: u64::try_from(silence.as_millis()).unwrap_or(u64::MAX),
+            leader_silence_ms: millis(silence),
             wall_ms: self.wall_ms(),
             vote,
             last_log,
             leads_without_you,
-            declines_leadership,
+            declines_leadership: cannot_vote || health.disk().is_stalled(),
+            disk: Some(health.disk_report()),
+            is_electing: health.is_electing(),
+            cannot_vote,
         }))
     }
 

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use raftsman_domain::{Clock, SystemClock};
 
 use super::minimise::minimise;
+use super::options::{Mode, Options};
 use super::required_coverage;
 
 /// Without `--twice`, one seed in this many is still run twice to check determinism.
@@ -30,6 +31,7 @@ pub(super) enum Seeds {
 #[derive(Clone, Debug)]
 pub(super) struct Batch {
     pub(super) seeds: Seeds,
+    pub(super) mode: Mode,
     pub(super) twice: bool,
     pub(super) minimise: bool,
     pub(super) skip: BTreeSet<usize>,
@@ -50,9 +52,12 @@ pub(super) struct SeedOutput {
 }
 
 /// Runs a seed in a child process.
-pub(super) fn run_in_child(seed: u64, skip: &BTreeSet<usize>) -> SeedOutput {
+pub(super) fn run_in_child(seed: u64, mode: Mode, skip: &BTreeSet<usize>) -> SeedOutput {
     let mut command = Command::new(std::env::current_exe().expect("the path of the executable is known"));
     command.args(["--seed", &seed.to_string(), "--here"]).stderr(Stdio::null());
+    if mode == Mode::Liveness {
+        command.arg("--liveness");
+    }
     if !skip.is_empty() {
         let skip: Vec<String> = skip.iter().map(ToString::to_string).collect();
         command.args(["--skip", &skip.join(",")]);
@@ -70,6 +75,8 @@ pub(super) fn run_in_child(seed: u64, skip: &BTreeSet<usize>) -> SeedOutput {
             said.coverage = coverage.split("; ").filter_map(count).collect();
         } else if let Some(failure) = line.strip_prefix("  broken ") {
             failure.clone_into(&mut said.failure);
+        } else if line.starts_with("    ") {
+            said.failure.extend(["\n", line]);
         } else {
             line.clone_into(&mut said.line);
             let value_before = |before: &str| {
@@ -136,14 +143,14 @@ pub(super) fn run(batch: &Batch) -> ExitCode {
         }
     };
     std::thread::scope(|scope| (0..batch.jobs).for_each(|_| drop(scope.spawn(work))));
-    report(&totals.into_inner(), SystemClock.monotonic().saturating_duration_since(began))
+    report(&totals.into_inner(), batch.mode, SystemClock.monotonic().saturating_duration_since(began))
 }
 
 fn run_seed(seed: u64, batch: &Batch, totals: &Mutex<Totals>) {
-    let output = run_in_child(seed, &batch.skip);
+    let output = run_in_child(seed, batch.mode, &batch.skip);
     // A failure must be reproducible.
     let twice = batch.twice || seed.is_multiple_of(TWICE_EVERY) || !output.passed;
-    let again = twice.then(|| run_in_child(seed, &batch.skip));
+    let again = twice.then(|| run_in_child(seed, batch.mode, &batch.skip));
     let mut lines = format!("{} | {}", output.line, output.options);
     if !output.passed {
         lines += &format!("\n  broken {}", output.failure);
@@ -171,19 +178,22 @@ fn run_seed(seed: u64, batch: &Batch, totals: &Mutex<Totals>) {
         println!("{lines}");
     }
     if batch.minimise && !output.passed {
-        minimise(seed, &batch.skip, &output.failure);
+        minimise(seed, batch.mode, &batch.skip, &output.failure);
     }
 }
 
-fn report(totals: &Totals, took: Duration) -> ExitCode {
+fn report(totals: &Totals, mode: Mode, took: Duration) -> ExitCode {
     for (event, count) in &totals.coverage {
         println!("{count:>9} {event}");
     }
-    let missing = required_coverage::missing(&totals.coverage, totals.seeds);
+    let missing = required_coverage::missing(&totals.coverage, totals.seeds, mode);
     for missing in &missing {
         println!("UNKNOWN: {missing}");
     }
     let failed: BTreeSet<u64> = totals.failed_seeds.union(&totals.differs).copied().collect();
+    for seed in &failed {
+        println!("FAILED seed {seed}: {}", Options::draw(*seed, mode));
+    }
     if !failed.is_empty() {
         println!("failed seeds: {:?}, nondeterministic seeds: {:?}", totals.failed_seeds, totals.differs);
     }

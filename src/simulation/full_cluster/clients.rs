@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use raftsman_domain::{JobId, NodeGroup, Position, RequestId, RunId, TaskId};
+use raftsman_domain::{JobId, JobSpec, NodeGroup, Position, RequestId, RunId, TaskId};
 use raftsman_jobtracker::{CommandError, Committed, queue_of};
 use raftsman_state_machine::schema::command::{
     Cancel, Fingerprint, JobRef, RequestKey, Retry, RetryTarget, Submit, Terminate,
@@ -29,6 +29,8 @@ pub(super) struct Call {
     at: Option<(usize, u64)>,
     /// Whether some attempt may have reached the log.
     maybe_applied: bool,
+    /// Whether a failed attempt may be followed by another.
+    retries: bool,
 }
 
 /// The result of one attempt: the call number, the highest acknowledged index when it was sent, and the
@@ -52,12 +54,37 @@ pub(super) struct Clients {
     reads: Arc<Mutex<Vec<ReadResult>>>,
 }
 
+impl Call {
+    fn new(command: Command, has_key: bool) -> Call {
+        Call { command, has_key, reply: None, at: None, maybe_applied: false, retries: true }
+    }
+}
+
+impl Clients {
+    /// Registers an open call and returns its number.
+    fn add(&mut self, call: Call) -> u64 {
+        let number = self.next;
+        self.next += 1;
+        self.all.insert(number, call);
+        self.open.insert(number);
+        number
+    }
+}
+
 impl World {
+    /// Submits a job to one JobTracker, unless it is down, and does not retry a failure.
+    pub(super) fn submit_once(&mut self, host: usize, spec: JobSpec, within: Duration) {
+        if self.hosts[host].up.is_some() {
+            let (request, has_key) = self.key();
+            let submit = Submit { request, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+            let call =
+                self.clients.add(Call { retries: false, ..Call::new(Command::Submit(submit), has_key) });
+            self.attempt(call, host, within);
+        }
+    }
+
     pub(super) fn schedule_call(&mut self, command: Command, has_key: bool) {
-        let call = self.clients.next;
-        self.clients.next += 1;
-        self.clients.all.insert(call, Call { command, has_key, reply: None, at: None, maybe_applied: false });
-        self.clients.open.insert(call);
+        let call = self.clients.add(Call::new(command, has_key));
         let delay = self.rng.between(1, 5);
         self.after(delay, SimEvent::Call { call });
     }
@@ -68,11 +95,16 @@ impl World {
             Some(leader) => leader,
             None => self.rng.below(self.hosts.len()),
         };
-        let Some(up) = self.hosts[host].up.as_ref() else {
+        if self.hosts[host].up.is_none() {
             let pause = self.rng.between(20, 400);
             return self.after(pause, SimEvent::Call { call: number });
-        };
+        }
         let within = Duration::from_millis(self.rng.between(300, 4_000));
+        self.attempt(number, host, within);
+    }
+
+    fn attempt(&mut self, number: u64, host: usize, within: Duration) {
+        let up = self.hosts[host].up.as_ref().expect("the caller chose a running host");
         let call = self.clients.all.get_mut(&number).expect("the call exists");
         call.at = Some((host, self.hosts[host].start));
         let (tracker, command, acked_before) =
@@ -117,7 +149,7 @@ impl World {
     }
 
     /// Sends a linearizable read to a random JobTracker. It must observe all writes acknowledged before it.
-    fn read(&mut self) {
+    pub(super) fn read(&mut self) {
         let host = self.rng.below(self.hosts.len());
         let within = Duration::from_millis(self.rng.between(300, 4_000));
         let Some(up) = self.hosts[host].up.as_ref() else { return };
@@ -205,7 +237,7 @@ impl World {
         let call = self.clients.all.get_mut(&number).expect("the call exists");
         call.maybe_applied = true;
         self.history.count_event(RareEvent::UnknownOutcomes);
-        if call.has_key && (self.healing || self.rng.percent(90)) {
+        if call.retries && call.has_key && (self.healing || self.rng.percent(90)) {
             let pause = self.rng.between(5, 1_500);
             self.after(pause, SimEvent::Call { call: number });
         } else {
@@ -225,7 +257,7 @@ impl World {
                 call.command
             ));
         }
-        if self.healing || self.rng.percent(80) {
+        if call.retries && (self.healing || self.rng.percent(80)) {
             let pause = self.rng.between(20, 600);
             self.after(pause, SimEvent::Call { call: number });
         } else {
@@ -315,7 +347,7 @@ impl World {
     }
 
     /// Schedules a cancel that arrives at about the job's due time.
-    fn race_cancel(&mut self, spec: &Arc<raftsman_domain::JobSpec>) {
+    fn race_cancel(&mut self, spec: &Arc<JobSpec>) {
         let key = JobRef::Key(spec.node_group.clone(), spec.task_id.clone());
         let due: Ms =
             spec.one_shot_due(self.true_time()).map_or(500, |due| due.since(self.true_time()).get());

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use super::batch::{self, Batch, Seeds};
-use super::options::Options;
+use super::options::{Mode, Options};
 use super::single_seed;
 
 const HELP: &str = "\
@@ -20,6 +20,7 @@ Usage: raftsman-simulation --seed S | --seeds A..B | --seconds N | --regressions
   --from S            The first seed for --seconds (default: 0)
   --at-least N        Run at least N seeds, even if --seconds has elapsed
   --regressions FILE  First run the seeds in FILE, one per line; `#` starts a comment
+  --liveness          Keep a majority healthy, make all other faults permanent, and require jobs to run
   --twice             Run every seed twice and fail if the traces differ (default: every twentieth)
   --minimise          Rerun a failing seed with fewer and fewer faults
   --skip N,M          Omit the faults with these numbers
@@ -37,6 +38,7 @@ Exit codes:
 #[derive(Clone, Debug, Default)]
 struct Args {
     help: bool,
+    mode: Mode,
     seeds: Vec<u64>,
     regressions: Vec<u64>,
     seconds: Option<u64>,
@@ -71,9 +73,9 @@ pub fn main() -> ExitCode {
         eprintln!("built without `--cfg tokio_unstable`, so seeds may not be reproducible");
     }
     match args.seeds.as_slice() {
-        [seed] if args.faults => list_faults(*seed),
+        [seed] if args.faults => list_faults(&Options::draw(*seed, args.mode)),
         [seed] if args.here || args.trace || args.batch_from_args.is_some() => {
-            single_seed::run(*seed, &args.skip, args.trace, args.batch_from_args.as_deref())
+            single_seed::run(*seed, args.mode, &args.skip, args.trace, args.batch_from_args.as_deref())
         }
         _ => batch::run(&batch_from_args(args)),
     }
@@ -91,6 +93,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Args, String> {
             "--from" => args.from = number(&value()?)?,
             "--at-least" => args.at_least = number(&value()?)?,
             "--regressions" => args.regressions.extend(read_seed_file(&value()?)?),
+            "--liveness" => args.mode = Mode::Liveness,
             "--twice" => args.twice = true,
             "--minimise" => args.minimise = true,
             "--skip" => args.skip = value()?.split(',').map(number).collect::<Result<_, _>>()?,
@@ -111,13 +114,13 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Args, String> {
 }
 
 fn batch_from_args(args: Args) -> Batch {
-    let Args { regressions, seeds, seconds, from, at_least, twice, minimise, skip, jobs, .. } = args;
+    let Args { mode, regressions, seeds, seconds, from, at_least, twice, minimise, skip, jobs, .. } = args;
     let listed: Vec<u64> = regressions.into_iter().chain(seeds).collect();
     let seeds = match seconds {
         Some(seconds) => Seeds::While { listed, from, within: Duration::from_secs(seconds), at_least },
         None => Seeds::Listed(listed),
     };
-    Batch { seeds, twice, minimise, skip, jobs: jobs.unwrap_or_else(cores) }
+    Batch { seeds, mode, twice, minimise, skip, jobs: jobs.unwrap_or_else(cores) }
 }
 
 fn cores() -> usize {
@@ -139,9 +142,12 @@ fn read_seed_file(path: &str) -> Result<Vec<u64>, String> {
     seeds.filter(|line| !line.is_empty()).map(number).collect()
 }
 
-fn list_faults(seed: u64) -> ExitCode {
-    for (number, fault) in Options::draw(seed).faults.iter().enumerate() {
+fn list_faults(options: &Options) -> ExitCode {
+    for (number, fault) in options.faults.iter().enumerate() {
         println!("{number:>3} at {:>6} ms for {:>5} ms: {:?}", fault.at, fault.duration, fault.kind);
+    }
+    if let Some(scenario) = &options.scenario {
+        println!("permanent: {}", scenario.describe(|position| format!("#{position}")));
     }
     ExitCode::SUCCESS
 }

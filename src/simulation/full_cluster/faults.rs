@@ -1,6 +1,6 @@
 //! Injects and heals the faults of the full-cluster simulation.
 
-use raftsman_storage::simulated_disk::{Crash, DiskBehavior, IO_ERROR, NO_SPACE};
+use raftsman_storage::simulated_disk::{Crash, DiskBehavior, HANGS, IO_ERROR, NO_SPACE};
 
 use super::super::coverage::RareEvent;
 use super::super::history::CheckFailure;
@@ -79,6 +79,17 @@ impl World {
                 self.cut(from, to);
                 self.schedule_heal(number, from, duration);
             }
+            FaultKind::PartialPartition(target, bridge) => {
+                let (host, hosts) = (self.resolve_target(target), self.hosts.len());
+                self.covered("partial partitions");
+                for other in
+                    (1..hosts).filter(|offset| *offset != bridge).map(|offset| (host + offset) % hosts)
+                {
+                    self.cut(host, other);
+                    self.cut(other, host);
+                }
+                self.schedule_heal(number, host, duration);
+            }
             FaultKind::Lossy(path) => {
                 self.covered("lossy networks");
                 for from in 0..self.hosts.len() {
@@ -91,7 +102,8 @@ impl World {
             }
             FaultKind::SlowDisk(target, behaviour) => {
                 let host = self.resolve_target(target);
-                self.covered("slow disks");
+                let hangs = behaviour.log_delay_ms.max(behaviour.state_delay_ms) == HANGS;
+                self.covered(if hangs { "hanging disks" } else { "slow disks" });
                 self.hosts[host].disk.set_behavior(behaviour);
                 self.schedule_heal(number, host, duration);
             }
@@ -164,7 +176,7 @@ impl World {
         self.after(duration, SimEvent::Heals { number, host });
     }
 
-    fn cut(&self, from: usize, to: usize) {
+    pub(super) fn cut(&self, from: usize, to: usize) {
         let path = self.net.path(from, to);
         self.net.set_path(from, to, NetworkPath { cut: true, ..path });
     }
@@ -174,7 +186,10 @@ impl World {
         self.active_faults = self.active_faults.saturating_sub(1);
         self.trace.record("heals", &[self.now, number as u64]);
         match self.options.faults[number].kind {
-            FaultKind::Isolate(_) | FaultKind::Split { .. } | FaultKind::OneWay(..) => {
+            FaultKind::Isolate(_)
+            | FaultKind::Split { .. }
+            | FaultKind::OneWay(..)
+            | FaultKind::PartialPartition(..) => {
                 for from in 0..self.hosts.len() {
                     for to in 0..self.hosts.len() {
                         let path = self.net.path(from, to);

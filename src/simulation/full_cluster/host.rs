@@ -18,7 +18,7 @@ use raftsman_raft::Leadership;
 use raftsman_raft::transport::server;
 use raftsman_storage::simulated_disk::{Crash, MemDisk};
 use raftsman_storage::{AppliedEntry, LogStore, NodeId, StateStore, Store, Vote};
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, EnterGuard, Runtime};
 use tokio::sync::{broadcast, watch};
 
 use super::super::tracker::Ms;
@@ -239,6 +239,11 @@ impl Host {
             .fatal
             .take()
             .or_else(|| status.failed.take().map(|why| format!("the process failed to start: {why}")))
+    }
+
+    /// Makes the caller use the process's virtual clock until the guard is dropped.
+    pub(super) fn enter(&self) -> Option<EnterGuard<'_>> {
+        self.process.as_ref().map(|process| process.runtime.enter())
     }
 
     /// Spawns a task in the process.

@@ -6,21 +6,21 @@ use std::time::Duration;
 use raftsman_domain::{Clock, SystemClock};
 
 use super::batch::run_in_child;
-use super::options::Options;
+use super::options::{Mode, Options};
 
 /// The time limit for minimising one seed, so that a slow seed does not use up the time of the others.
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 
 /// Removes faults, largest chunks first, while the seed still fails in the same way. Prints the remaining
 /// faults.
-pub(super) fn minimise(seed: u64, skip: &BTreeSet<usize>, failure: &str) {
-    let (count, signature) = (Options::draw(seed).faults.len(), failure_signature(failure));
+pub(super) fn minimise(seed: u64, mode: Mode, skip: &BTreeSet<usize>, failure: &str) {
+    let (count, signature) = (Options::draw(seed, mode).faults.len(), failure_signature(failure));
     let began = SystemClock.monotonic();
     let fails = |skip: &BTreeSet<usize>| {
         if SystemClock.monotonic().duration_since(began) > TIME_LIMIT {
             return false;
         }
-        let output = run_in_child(seed, skip);
+        let output = run_in_child(seed, mode, skip);
         !output.passed && failure_signature(&output.failure) == signature
     };
     if !fails(skip) {
@@ -31,11 +31,12 @@ pub(super) fn minimise(seed: u64, skip: &BTreeSet<usize>, failure: &str) {
     let remaining =
         smallest(faults, |remaining| fails(&(0..count).filter(|fault| !remaining.contains(fault)).collect()));
     let left_out: BTreeSet<usize> = (0..count).filter(|fault| !remaining.contains(fault)).collect();
-    let output = run_in_child(seed, &left_out);
+    let output = run_in_child(seed, mode, &left_out);
     println!(
-        "seed {seed} minimised: {} of {count} faults are enough ({}): --seed {seed}{}\n  broken {}",
+        "seed {seed} minimised: {} of {count} faults are enough ({}): --seed {seed}{}{}\n  broken {}",
         remaining.len(),
         listed(&remaining),
+        if mode == Mode::Liveness { " --liveness" } else { "" },
         if left_out.is_empty() { String::new() } else { format!(" --skip {}", listed(&left_out)) },
         output.failure
     );

@@ -5,7 +5,7 @@
 //! `docs/decisions/simulation.md` lists which parts are real. A run has a fault phase and a healing phase,
 //! after which the cluster must drain. During the run, `applied_log` checks that all nodes apply the same entries
 //! and that acknowledged commands are in the log, and `simulation::history` checks the replies. `simulation::guarantees`
-//! checks the final state.
+//! checks the final state. With `--liveness`, `liveness` also requires progress before the faults heal.
 
 mod applied_log;
 mod batch;
@@ -14,11 +14,13 @@ mod command_line;
 mod drain;
 mod faults;
 mod host;
+mod liveness;
 mod minimise;
 mod net;
 mod options;
 mod readmit;
 mod required_coverage;
+mod scenario;
 mod single_seed;
 mod trace;
 mod trackers;

@@ -34,12 +34,15 @@ const RETRANSMIT_DELAY: Ms = 200;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct NetworkPath {
     pub(super) cut: bool,
+    /// Whether the connections that the first host opens are cut, in both directions.
+    pub(super) firewalled: bool,
     pub(super) delay: (Ms, Ms),
     pub(super) loss_percent: u64,
 }
 
 impl NetworkPath {
-    pub(super) const GOOD: NetworkPath = NetworkPath { cut: false, delay: (1, 2), loss_percent: 0 };
+    pub(super) const GOOD: NetworkPath =
+        NetworkPath { cut: false, firewalled: false, delay: (1, 2), loss_percent: 0 };
 }
 
 #[derive(Debug)]
@@ -93,6 +96,8 @@ struct State {
     sequence: u64,
     connections: BTreeMap<u64, [ConnectionEnd; 2]>,
     next: u64,
+    /// The number of handshakes completed since the last call of [`Net::take_established`].
+    established: usize,
     listeners: BTreeMap<String, Listener>,
     trace: Trace,
 }
@@ -112,6 +117,7 @@ impl Net {
             sequence: 0,
             connections: BTreeMap::new(),
             next: 1,
+            established: 0,
             listeners: BTreeMap::new(),
             trace,
         })))
@@ -123,6 +129,11 @@ impl Net {
 
     pub(super) fn path(&self, from: usize, to: usize) -> NetworkPath {
         self.0.lock().paths[from][to]
+    }
+
+    /// Returns the number of connections established since the last call.
+    pub(super) fn take_established(&self) -> usize {
+        std::mem::take(&mut self.0.lock().established)
     }
 
     /// Delivers all packets that are due by `now`.
@@ -183,7 +194,7 @@ impl State {
     fn arrive(&mut self, connection: u64, to: usize) {
         let Some(ends) = self.connections.get_mut(&connection) else { return };
         let (from_host, host) = (ends[1 - to].host, ends[to].host);
-        if self.paths[from_host][host].cut {
+        if self.paths[from_host][host].cut || self.paths[ends[0].host][ends[1].host].firewalled {
             let at = self.now + RETRANSMIT_DELAY;
             return self.schedule(at, connection, to);
         }
@@ -194,7 +205,10 @@ impl State {
         self.trace.record("net", &[self.now, connection, to as u64, packet_number(&packet)]);
         match packet {
             Packet::Open => self.accept(connection, host),
-            Packet::Opened => ends[to].opened = true,
+            Packet::Opened => {
+                ends[to].opened = true;
+                self.established += usize::from(!ends[to].dropped);
+            }
             Packet::Refused => ends[to].refused = true,
             Packet::Close => ends[to].ended = true,
             Packet::Data(bytes) => {

@@ -10,11 +10,22 @@ use raftsman_jobtracker::leader::QueueCapacities;
 use raftsman_jobtracker::{NodeOptions, SessionTimes};
 use raftsman_raft::RaftConfig;
 use raftsman_storage::FlushPolicy;
-use raftsman_storage::simulated_disk::{Crash, DiskBehavior};
+use raftsman_storage::simulated_disk::{Crash, DiskBehavior, HANGS};
 
 use super::super::rng::Rng;
-use super::super::tracker::{Ms, RECLAIM_AFTER};
+use super::super::tracker::{Ms, RECLAIM_AFTER, Timers};
 use super::net::NetworkPath;
+use super::scenario::{Scenario, ScenarioKind, delayed_disk};
+
+/// What a seed checks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// Any node can fail, and progress is required only after all faults have healed.
+    #[default]
+    Safety,
+    /// A majority stays healthy, and must make progress while the other faults last.
+    Liveness,
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Options {
@@ -23,6 +34,10 @@ pub(super) struct Options {
     /// The duration of the fault phase.
     pub(super) fault_phase: Ms,
     pub(super) trackers: usize,
+    /// The minimum and maximum capacity of a TaskTracker.
+    pub(super) capacity: (u64, u64),
+    pub(super) timers: Timers,
+    reclaim_after: Duration,
     /// The average interval between client requests.
     pub(super) request_interval: Ms,
     /// The maximum duration of an execution.
@@ -31,6 +46,8 @@ pub(super) struct Options {
     pub(super) raft: RaftConfig,
     pub(super) flush: FlushPolicy,
     pub(super) faults: Vec<Fault>,
+    /// The permanent faults that follow the fault phase in liveness mode.
+    pub(super) scenario: Option<Scenario>,
 }
 
 #[derive(Clone, Debug)]
@@ -56,6 +73,8 @@ pub(super) enum FaultKind {
     },
     /// One direction between two hosts is cut.
     OneWay(usize, usize),
+    /// A host reaches only the host this many numbers after it, while all others reach each other.
+    PartialPartition(FaultTarget, usize),
     Lossy(NetworkPath),
     SlowDisk(FaultTarget, DiskBehavior),
     /// Syncs fail, so the node stops itself.
@@ -84,9 +103,22 @@ pub(super) enum FaultTarget {
 }
 
 const FAULT_KINDS: usize = 19;
+/// One safety seed in this many also has partial failures. They are drawn last and affect no regression seed,
+/// so those seeds keep their schedules.
+const PARTIAL_FAILURES_EVERY: u64 = 8;
+/// The SDK's default timers. The short ones would expire before a slow disk commits a session.
+const SDK_TIMERS: Timers =
+    Timers { heartbeat: 1_000, stop_working_after: 7_000, welcome_timeout: 5_000, silence_max: 3_000 };
 
 impl Options {
-    pub(super) fn draw(seed: u64) -> Options {
+    pub(super) fn draw(seed: u64, mode: Mode) -> Options {
+        match mode {
+            Mode::Safety => Options::draw_safety(seed),
+            Mode::Liveness => Options::draw_liveness(seed),
+        }
+    }
+
+    fn draw_safety(seed: u64) -> Options {
         let mut rng = Rng::new(seed ^ 0x6F70_7469_6F6E_7300);
         let rng = &mut rng;
         let fault_phase = rng.between(15_000, 40_000);
@@ -108,9 +140,55 @@ impl Options {
         let delay = *rng.pick(&[(1, 2), (1, 2), (1, 8), (3, 30)]);
         let (trackers, request_interval) = (2 + rng.below(4), *rng.pick(&[20, 60, 200]));
         let (hosts, longest_work) = (if rng.percent(15) { 5 } else { 3 }, *rng.pick(&[3_000, 6_000, 15_000]));
-        let faults = draw_faults(rng, fault_phase, hosts, trackers);
+        let mut faults = draw_faults(rng, fault_phase, hosts, trackers);
+        if seed.is_multiple_of(PARTIAL_FAILURES_EVERY) {
+            faults.extend(draw_partial_failures(rng, fault_phase, hosts));
+        }
         let path = NetworkPath { delay, ..NetworkPath::GOOD };
-        Options { hosts, fault_phase, trackers, request_interval, longest_work, path, raft, flush, faults }
+        Options {
+            hosts,
+            fault_phase,
+            trackers,
+            capacity: (1, 6),
+            timers: Timers::SHORT,
+            reclaim_after: Duration::from_millis(RECLAIM_AFTER),
+            request_interval,
+            longest_work,
+            path,
+            raft,
+            flush,
+            faults,
+            scenario: None,
+        }
+    }
+
+    /// Draws a short run with a light load, so that only a fault can delay a job.
+    fn draw_liveness(seed: u64) -> Options {
+        let rng = &mut Rng::new(seed ^ 0x6C69_7665_6E65_7373);
+        let kind = ScenarioKind::of_seed(seed);
+        let five_percent = if kind == ScenarioKind::LeaderWithoutMajority { 75 } else { 40 };
+        let hosts = if rng.percent(five_percent) { 5 } else { 3 };
+        let scenario = Some(Scenario::draw(rng, kind, hosts));
+        let faults = Vec::from_iter(rng.percent(30).then(|| draw_preceding_fault(rng, hosts)));
+        // Tiny write buffers make a stalled disk block the leader at once, but would overload a slow disk.
+        let seal_bytes = match kind {
+            ScenarioKind::StalledLeader | ScenarioKind::LeaderWithoutMajority => 2 << 10,
+            ScenarioKind::FaultyMinority => 32 << 10,
+            ScenarioKind::SlowDisks => FlushPolicy::default().seal_bytes,
+        };
+        Options {
+            hosts,
+            fault_phase: faults.first().map_or(500, |fault| fault.at + fault.duration),
+            trackers: 1,
+            capacity: (64, 64),
+            timers: SDK_TIMERS,
+            reclaim_after: SessionTimes::default().reclaim_after,
+            longest_work: 100,
+            flush: FlushPolicy { seal_bytes, ..FlushPolicy::default() },
+            faults,
+            scenario,
+            ..Options::draw_safety(seed)
+        }
     }
 
     pub(super) fn node(&self, number: usize) -> NodeOptions {
@@ -119,7 +197,7 @@ impl Options {
             flush: self.flush,
             queue_capacities: QueueCapacities::default(),
             sessions: SessionTimes {
-                reclaim_after: Duration::from_millis(RECLAIM_AFTER),
+                reclaim_after: self.reclaim_after,
                 terminate_grace: Duration::from_secs(1),
                 ..SessionTimes::default()
             },
@@ -154,6 +232,38 @@ fn draw_faults(rng: &mut Rng, fault_phase: Ms, hosts: usize, trackers: usize) ->
     faults
 }
 
+/// Draws hanging disks, very slow disks and partial partitions, for the leader and for a random host.
+fn draw_partial_failures(rng: &mut Rng, fault_phase: Ms, hosts: usize) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for target in [FaultTarget::Leader, FaultTarget::Host(rng.below(hosts))] {
+        for kind in [
+            FaultKind::SlowDisk(target, delayed_disk(rng, HANGS)),
+            FaultKind::SlowDisk(target, delayed_disk(rng, 1_000)),
+            FaultKind::PartialPartition(target, 1 + rng.below(hosts - 1)),
+        ] {
+            faults.push(Fault {
+                at: rng.between(3_000, fault_phase),
+                duration: rng.between(1_000, 8_000),
+                kind,
+            });
+        }
+    }
+    faults
+}
+
+/// Draws a temporary fault, so that the permanent faults begin during an election or with a lagging node.
+fn draw_preceding_fault(rng: &mut Rng, hosts: usize) -> Fault {
+    let target = FaultTarget::Host(rng.below(hosts));
+    let kinds = [
+        FaultKind::Crash(target, Crash::Killed),
+        FaultKind::Blackout,
+        FaultKind::Freeze(target),
+        FaultKind::Isolate(target),
+        FaultKind::TransferLeadership(rng.below(hosts)),
+    ];
+    Fault { at: 1_500, duration: rng.between(250, 1_500), kind: rng.pick(&kinds).clone() }
+}
+
 fn draw(rng: &mut Rng, family: usize, hosts: usize, trackers: usize, wrong_clock: usize) -> FaultKind {
     let target = if rng.percent(50) { FaultTarget::Leader } else { FaultTarget::Host(rng.below(hosts)) };
     let (host, tracker) = (rng.below(hosts), rng.below(trackers));
@@ -166,7 +276,11 @@ fn draw(rng: &mut Rng, family: usize, hosts: usize, trackers: usize, wrong_clock
         5 => FaultKind::OneWay(host, (host + 1 + rng.below(hosts - 1)) % hosts),
         6 => {
             let to = rng.between(5, 80);
-            FaultKind::Lossy(NetworkPath { cut: false, delay: (1, to), loss_percent: *rng.pick(&[0, 2, 20]) })
+            FaultKind::Lossy(NetworkPath {
+                delay: (1, to),
+                loss_percent: *rng.pick(&[0, 2, 20]),
+                ..NetworkPath::GOOD
+            })
         }
         7 => {
             let to = *rng.pick(&[20, 150, 800]);
@@ -199,16 +313,19 @@ impl fmt::Display for Options {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let RaftConfig { election_timeout_min, snapshot_entries, keep_entries, fast_failover, .. } =
             &self.raft;
+        match &self.scenario {
+            Some(scenario) => write!(f, "{}, ", scenario.kind.name())?,
+            None => write!(f, "request/{}ms, ", self.request_interval)?,
+        }
         write!(
             f,
-            "faults {} in {}s, JobTrackers {}, TaskTrackers {}, work {}ms, request/{}ms, delay {:?}ms, election {election_timeout_min}, snapshot/{snapshot_entries} keep \
+            "faults {} in {}s, JobTrackers {}, TaskTrackers {}, work {}ms, delay {:?}ms, election {election_timeout_min}, snapshot/{snapshot_entries} keep \
              {keep_entries}, fast failover {fast_failover}, seal {}B/{:?} flush {}B",
             self.faults.len(),
             self.fault_phase / 1000,
             self.hosts,
             self.trackers,
             self.longest_work,
-            self.request_interval,
             self.path.delay,
             self.flush.seal_bytes,
             self.flush.seal_age,

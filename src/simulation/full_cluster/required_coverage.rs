@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use super::options::Mode;
+use super::scenario::ScenarioKind;
+
 /// Coverage is required only for batches with at least this many seeds.
 const SEEDS_MIN: u64 = 40;
 
@@ -22,12 +25,14 @@ const REQUIRED_EVENTS: &[(&str, u64)] = &[
     ("freezes", 10),
     ("frozen TaskTrackers", 5),
     ("leadership transfers", 10),
+    ("hanging disks", 10),
     ("isolations", 10),
     ("kills", 20),
     ("leader changes", 200),
     ("linearizable reads", 1_000),
     ("lossy networks", 10),
     ("one-way cuts", 10),
+    ("partial partitions", 10),
     ("power cuts", 20),
     ("graceful shutdowns", 10),
     ("reclaims from a silent TaskTracker", 100),
@@ -41,8 +46,21 @@ const REQUIRED_EVENTS: &[(&str, u64)] = &[
     ("wrong clocks", 10),
 ];
 
+/// The same for the liveness mode.
+const REQUIRED_LIVENESS_EVENTS: &[(&str, u64)] = &[
+    (ScenarioKind::StalledLeader.name(), 10),
+    (ScenarioKind::SlowDisks.name(), 10),
+    (ScenarioKind::LeaderWithoutMajority.name(), 10),
+    (ScenarioKind::FaultyMinority.name(), 30),
+    ("clusters of three", 15),
+    ("clusters of five", 15),
+    ("executions started", 500),
+    ("leader changes", 130),
+    ("linearizable reads", 100),
+];
+
 /// Describes the events that were too rare for this number of seeds.
-pub(super) fn missing(covered: &BTreeMap<String, u64>, seeds: u64) -> Vec<String> {
+pub(super) fn missing(covered: &BTreeMap<String, u64>, seeds: u64, mode: Mode) -> Vec<String> {
     if seeds < SEEDS_MIN {
         return Vec::new();
     }
@@ -50,5 +68,9 @@ pub(super) fn missing(covered: &BTreeMap<String, u64>, seeds: u64) -> Vec<String
         let (count, minimum) = (covered.get(*event).copied().unwrap_or(0), minimum * seeds / 100);
         (count < minimum).then(|| format!("{count} {event}, expected at least {minimum} in {seeds} seeds"))
     };
-    REQUIRED_EVENTS.iter().filter_map(missing).collect()
+    let required = match mode {
+        Mode::Safety => REQUIRED_EVENTS,
+        Mode::Liveness => REQUIRED_LIVENESS_EVENTS,
+    };
+    required.iter().filter_map(missing).collect()
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::options::Options;
+use super::options::{Mode, Options};
 use super::world::World;
 
 /// The real-time limit for a seed, far above its normal duration.
@@ -15,7 +15,13 @@ const HANGS_AFTER: Duration = Duration::from_secs(600);
 /// The first panic of any task. Tokio would otherwise swallow it.
 static PANIC: Mutex<Option<String>> = Mutex::new(None);
 
-pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, verbose: bool, of: Option<&str>) -> ExitCode {
+pub(super) fn run(
+    seed: u64,
+    mode: Mode,
+    skip: &BTreeSet<usize>,
+    verbose: bool,
+    of: Option<&str>,
+) -> ExitCode {
     std::panic::set_hook(Box::new(|panic| {
         PANIC.lock().get_or_insert_with(|| panic.to_string().replace('\n', " "));
     }));
@@ -25,7 +31,7 @@ pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, verbose: bool, of: Option<&
         println!("  broken because it hangs");
         std::process::exit(3);
     });
-    let options = Options::draw(seed);
+    let options = Options::draw(seed, mode);
     let description = options.to_string();
     let mut world = World::new(seed, options, skip, verbose);
     world.history.trace = of.map(str::to_owned);
@@ -40,7 +46,7 @@ pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, verbose: bool, of: Option<&
     let cpu = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     let cpu = cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9;
     println!(
-        "seed {seed}: {}.{:03} s simulated, {cpu:.1} s of CPU, {events} events, {} entries, {} \
+        "seed {seed}: {}.{:03} s simulated, {cpu:.2} s of CPU, {events} events, {} entries, {} \
          acknowledged, trace {hash:016x}, {}",
         world.now / 1000,
         world.now % 1000,
@@ -65,6 +71,10 @@ pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, verbose: bool, of: Option<&
 
 fn simulate(world: &mut World) -> Result<(), String> {
     world.begin()?;
+    if let Some(scenario) = world.options.scenario.clone() {
+        world.check_liveness(&scenario)?;
+        return world.end();
+    }
     let fault_phase_end = world.options.fault_phase;
     while world.now < fault_phase_end {
         world.run_until((world.now + 100).min(fault_phase_end))?;

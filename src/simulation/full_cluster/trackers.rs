@@ -102,16 +102,18 @@ impl World {
     }
 
     fn open(&mut self, number: usize, more: &mut Vec<TrackerAction>) {
-        let leads = |host: &usize| {
-            let up = self.hosts[*host].up.as_ref();
-            up.and_then(|up| up.tracker.leader()).map(|leader| (*host, leader))
-        };
         if self.cut_until[number] > self.now {
             return;
         }
         // Two nodes may both believe that they lead, and either may be found first.
         let first = self.rng.below(self.hosts.len());
         let order = (0..self.hosts.len()).map(|host| (host + first) % self.hosts.len());
+        let leads = |host: &usize| {
+            let up = self.hosts[*host].up.as_ref();
+            up.and_then(|up| up.tracker.leader())
+                .filter(|_| self.is_discoverable(*host))
+                .map(|leader| (*host, leader))
+        };
         let Some((host, leader)) = order.into_iter().find_map(|host| leads(&host)) else { return };
         let (outbox, inbox) = mpsc::channel(OUTBOX_MESSAGES_MAX);
         self.streams += 1;
@@ -255,6 +257,7 @@ impl World {
         // one slot.
         let long = match self.rng.between(0, 9) {
             0..=5 => self.rng.between(2, 100),
+            _ if self.options.scenario.is_some() => self.options.longest_work,
             9 if !self.healing => self.rng.between(1_500, self.options.longest_work),
             _ => self.rng.between(100, 1_500),
         };

@@ -32,6 +32,9 @@ const TRACKER_WAKE_INTERVAL: Ms = 100;
 pub(super) const SKEW: Ms = 15;
 /// The interval between checks of all tables of a JobTracker.
 const CHECK_EVERY: Ms = 1_000;
+/// The average number of connections that a node may establish to each peer between two checks. Elections and
+/// retries need about three.
+const CONNECTIONS_PER_PEER_MAX: usize = 30;
 /// After this long with a stable leader and no faults, the cluster has processed everything that was due
 /// before.
 const SETTLES_WITHIN: Ms = 6_000;
@@ -75,7 +78,9 @@ pub(super) struct World {
     pub(super) history: History,
     pub(super) clients: Clients,
     /// The host that led each term.
-    terms: BTreeMap<u64, usize>,
+    pub(super) terms: BTreeMap<u64, usize>,
+    /// The healthy majority while faults are permanent. Otherwise it is empty.
+    pub(super) core: Vec<usize>,
     pub(super) trackers: Vec<Tracker>,
     pub(super) backlogs: Vec<Vec<SimEvent>>,
     pub(super) thawed: Vec<Ms>,
@@ -132,6 +137,7 @@ impl World {
             history: History::default(),
             clients: Clients::default(),
             terms: BTreeMap::new(),
+            core: Vec::new(),
             trackers: Vec::new(),
             backlogs: Vec::new(),
             thawed: Vec::new(),
@@ -164,8 +170,10 @@ impl World {
             let group = NodeGroup::new(jobs::GROUPS[number % 2]).expect("a short name");
             let identity = Identity::new(format!("w{number}")).expect("a short name");
             let kinds = if number < 2 { BTreeSet::new() } else { [jobs::kind(jobs::KINDS[0])].into() };
-            let capacity = self.rng.between(1, 6) as u32;
-            self.trackers.push(Tracker::new(group, identity, kinds, capacity));
+            let capacity = self.rng.between(self.options.capacity.0, self.options.capacity.1) as u32;
+            let mut tracker = Tracker::new(group, identity, kinds, capacity);
+            tracker.timers = self.options.timers;
+            self.trackers.push(tracker);
             self.backlogs.push(Vec::new());
             self.thawed.push(0);
             self.cut_until.push(0);
@@ -224,7 +232,9 @@ impl World {
                 panic!("cannot initialise the cluster: {error}");
             }
         });
-        self.after(500, SimEvent::SendRequest);
+        if self.options.scenario.is_none() {
+            self.after(500, SimEvent::SendRequest);
+        }
         Ok(())
     }
 
@@ -414,7 +424,20 @@ impl World {
                 self.after(CHECK_EVERY, SimEvent::Check);
                 let host = self.rng.below(self.hosts.len());
                 self.check(host)?;
+                self.check_connection_rate()?;
             }
+        }
+        Ok(())
+    }
+
+    /// Detects nodes that call each other in a loop, which costs no virtual time and so delays no job.
+    fn check_connection_rate(&self) -> Result<(), CheckFailure> {
+        let (established, hosts) = (self.net.take_established(), self.hosts.len());
+        let limit = CONNECTIONS_PER_PEER_MAX * hosts * (hosts - 1);
+        if established > limit {
+            return Err(format!(
+                "the nodes established {established} connections in {CHECK_EVERY} ms; the limit is {limit}"
+            ));
         }
         Ok(())
     }

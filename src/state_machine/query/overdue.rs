@@ -2,11 +2,11 @@
 //! operator can review them before restoring.
 
 use bytes::Bytes;
-use raftsman_domain::{NodeGroup, RunId, Timestamp};
+use raftsman_domain::{JobId, NodeGroup, RunId, TaskId, Timestamp};
 
 use crate::schema::codec;
 use crate::schema::key::{Key, tag};
-use crate::schema::row::{ActiveState, Row};
+use crate::schema::row::{ActiveRun, ActiveState, Row};
 use crate::tables::base_store::BaseError;
 
 /// A run or schedule that was in flight when the snapshot was taken, or has become due since.
@@ -30,7 +30,36 @@ pub enum SnapshotState {
     Scheduled,
 }
 
+impl SnapshotState {
+    /// Returns the state of a run if it is overdue at `now`. A workflow that only waits for its children is not overdue
+    /// itself, although they may be.
+    pub(crate) fn of_overdue(run: &ActiveRun, now: Timestamp) -> Option<SnapshotState> {
+        match &run.state {
+            ActiveState::Executing { .. } => Some(SnapshotState::Executing),
+            ActiveState::Parent(state) => {
+                let has_work =
+                    state.queued.is_some() || state.deadline.is_some_and(|deadline| deadline <= now);
+                has_work.then_some(SnapshotState::Executing)
+            }
+            ActiveState::Ready { .. } => Some(SnapshotState::Ready),
+            ActiveState::Waiting { until } => (*until <= now).then_some(SnapshotState::Waiting),
+            ActiveState::Suspended { .. } => None,
+        }
+    }
+}
+
 impl Overdue {
+    /// Returns the job and its task id if this encoded row is that of a wanted job.
+    pub fn task_id_in(key: &[u8], row: &[u8], is_wanted: impl Fn(JobId) -> bool) -> Option<(JobId, TaskId)> {
+        if let Some(Key::Job(id)) = Key::from_bytes(key)
+            && is_wanted(id)
+            && let Ok(Row::Job(job)) = codec::decode_row(Bytes::copy_from_slice(row))
+        {
+            return Some((id, job.spec.task_id.clone()));
+        }
+        None
+    }
+
     /// Returns the overdue run or schedule in this encoded row as of `now`, if any.
     ///
     /// # Errors
@@ -44,12 +73,7 @@ impl Overdue {
             codec::decode_row(Bytes::copy_from_slice(row)).map_err(|error| corrupt(error.to_string()))?;
         Ok(match (Key::from_bytes(key), row) {
             (Some(Key::Active(run)), Row::Active(active)) => {
-                let state = match active.state {
-                    ActiveState::Executing { .. } | ActiveState::Parent(_) => Some(SnapshotState::Executing),
-                    ActiveState::Ready { .. } => Some(SnapshotState::Ready),
-                    ActiveState::Waiting { until } => Some(SnapshotState::Waiting).filter(|_| until <= now),
-                    ActiveState::Suspended { .. } => None,
-                };
+                let state = SnapshotState::of_overdue(&active, now);
                 state.map(|state| Overdue {
                     run,
                     node_group: active.node_group.clone(),

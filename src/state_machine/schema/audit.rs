@@ -151,6 +151,9 @@ pub enum NoteKind {
     UpgradeFinished,
     LogLevelSet,
     SnapshotSaved,
+    /// This variant and the next exist from feature level 12 on. They are written offline, and never appear in the Raft log.
+    SnapshotRestored,
+    ClusterRecovered,
 }
 
 impl NoteKind {
@@ -164,6 +167,8 @@ impl NoteKind {
             NoteKind::UpgradeFinished => "cluster finish-upgrade",
             NoteKind::LogLevelSet => "node log-level",
             NoteKind::SnapshotSaved => "snapshot save",
+            NoteKind::SnapshotRestored => "snapshot restore",
+            NoteKind::ClusterRecovered => "cluster recover",
         }
     }
 }

@@ -14,7 +14,7 @@ use raftsman_domain::AlarmRule;
 use raftsman_domain::extension::Extension as _;
 
 use super::command::{JobRef, RequestKey, RetryTarget, RunRef, SetAlarms, Update};
-use super::level::{AUDIT, DEDUP, EXTENSIONS, FIRST, GATES, JOB_SETS, PURGE, TOKENS, WORKFLOWS};
+use super::level::{AUDIT, BACKUPS, DEDUP, EXTENSIONS, FIRST, GATES, JOB_SETS, PURGE, TOKENS, WORKFLOWS};
 use super::token::SetToken;
 use super::workflow::RetrySteps;
 use crate::Command;
@@ -318,7 +318,9 @@ impl Command {
 
 /// The feature level from which every node knows the alarm rule.
 fn level_of_rule(rule: AlarmRule) -> u32 {
-    if rule >= AlarmRule::CalendarExpiry {
+    if rule >= AlarmRule::SlowDisk {
+        BACKUPS
+    } else if rule >= AlarmRule::CalendarExpiry {
         GATES
     } else if rule >= AlarmRule::JobFailed {
         JOB_SETS

@@ -20,6 +20,7 @@
 //! | 9 | Workflows, `Emit` and `RetrySteps`; shards and broadcasts; labels and sticky keys |
 //! | 10 | `ChangeGate`: gates; debounce; `SetCalendar`: business calendars; the start, end and spread of periodic jobs; node groups take turns in a `Tick` |
 //! | 11 | The size of finished runs is counted and limited; `Expire` purges log lines in bulk |
+//! | 12 | Silences and routes of the alarms `slow_disk` and `backup_stale`; the audit actions of a restore and a recovery |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -49,5 +50,7 @@ pub const FAIR_TIMERS: u32 = GATES;
 pub const HISTORY_BYTES: u32 = 11;
 /// `Expire` purges the runs of all node groups as one batch, and their log lines with range deletions.
 pub const BATCH_PURGE: u32 = HISTORY_BYTES;
+/// The log may name the alarm rules `slow_disk` and `backup_stale`, and the audit log may name restores and recoveries.
+pub const BACKUPS: u32 = 12;
 /// The highest level that this release supports.
-pub const NEWEST: u32 = 11;
+pub const NEWEST: u32 = 12;

@@ -105,7 +105,7 @@ pub struct JobRow {
     pub updated: Timestamp,
     /// The number of the next run, unless the job has a [`PeriodicRow`], which then holds that number.
     pub next_number: u64,
-    /// When the job was suspended. Only an active job can be suspended.
+    /// When the job was suspended. Only an active job can be suspended. See also [`JobRow::HELD`].
     pub suspended: Option<Timestamp>,
     /// The job's own entry in the index of finished runs. It is set if the job ended without a run through
     /// which retention would find it.
@@ -151,6 +151,20 @@ pub(crate) struct JobHead {
 }
 
 impl JobRow {
+    /// The value of `suspended` for a job that a restore holds for review. Every release treats it as a suspension, so a
+    /// snapshot of any feature level can be restored with it.
+    pub const HELD: Option<Timestamp> = Some(Timestamp::ZERO);
+
+    /// Whether a restore holds the job for review.
+    pub fn is_held(&self) -> bool {
+        self.suspended == JobRow::HELD
+    }
+
+    /// Returns the time of the suspension for display. For a held job, it is the time of the last update.
+    pub fn suspended_since(&self) -> Option<Timestamp> {
+        if self.is_held() { Some(self.updated) } else { self.suspended }
+    }
+
     /// Whether the job may have revisions, a run summary or a pruned set member. The first revision of a one-shot job
     /// never has any, so retention can purge it without reading it.
     pub fn may_have_details(&self) -> bool {

@@ -43,6 +43,23 @@ pub struct QueueContent {
 }
 
 impl Inventory {
+    /// Returns the name to show for a key of `tables`. Some keys are numbers, such as `table_16`. They cannot change,
+    /// because snapshot files store them and every release compares them.
+    pub fn display_name(table: &str) -> &str {
+        match table.strip_prefix("table_").and_then(|number| number.parse().ok()) {
+            Some(tag::REQUEST_AGE) => "request_ages",
+            Some(tag::DELETED) => "deleted_jobs",
+            Some(tag::FEEDBACK_GROUP) => "feedback_groups",
+            Some(tag::LOG_AGE) => "job_log_ages",
+            Some(tag::GROUP_STATS) => "node_group_statistics",
+            Some(tag::TRACKER_STATS) => "tasktracker_statistics",
+            Some(tag::JOBTRACKER_STATS) => "jobtracker_statistics",
+            Some(tag::SAMPLED) => "sampled_counters",
+            Some(tag::SILENCE) => "silences",
+            Some(_) | None => table,
+        }
+    }
+
     pub fn rows(&self) -> u64 {
         self.tables.values().map(|table| table.rows).sum()
     }

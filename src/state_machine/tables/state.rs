@@ -140,6 +140,11 @@ impl Tables {
         self.retained_runs.bytes()
     }
 
+    /// The number of finished runs of all node groups, including dead runs.
+    pub fn history_runs(&self) -> u64 {
+        self.retained_runs.total(None)
+    }
+
     /// Whether this node group, or any, has reached `finished_runs_max`.
     pub fn is_history_full(&self, group: Option<&NodeGroup>) -> bool {
         let Some(below) = self.meta.limits.finished_runs_max.checked_sub(1) else { return true };

@@ -9,7 +9,9 @@ use raftsman_domain::{Millis, Position, Timestamp};
 use super::memory_base::MemoryBase;
 use super::scenario_runner;
 use super::scenarios::SCRIPTS;
+use crate::schema::audit::{AuditEvent, Note, NoteKind};
 use crate::schema::codec;
+use crate::schema::row::Row;
 use crate::{IdFloor, Inventory, InventoryBuilder, Key, LogEntry, MissedPolicy, Restore, StateMachine};
 
 /// The time between the last entry and the restore, in which many runs become due.
@@ -40,12 +42,12 @@ fn restored(log: &[(u64, LogEntry)], missed: MissedPolicy) -> (StateMachine, Tim
 }
 
 pub(super) fn check(log: &[(u64, LogEntry)], name: &str) {
-    for missed in [MissedPolicy::Skip, MissedPolicy::RunLate] {
+    for missed in [MissedPolicy::Skip, MissedPolicy::RunLate, MissedPolicy::Hold] {
         let (machine, now) = restored(log, missed);
         assert_eq!(machine.check().unwrap(), [], "{name}, {missed:?}, after {} entries", log.len());
         let indexes = machine.tables().indexes();
         assert_eq!(indexes.executing(), 0, "{name}");
-        if missed == MissedPolicy::Skip {
+        if missed != MissedPolicy::RunLate {
             assert_eq!(indexes.ready_groups().count(), 0, "{name}: no run may be ready");
             assert_eq!(indexes.due(now).count(), 0, "{name}: no run may be due");
         }
@@ -81,6 +83,36 @@ fn restore_leaves_future_runs_unchanged() {
     let (new, _) = restored(&log, MissedPolicy::Skip);
     assert_eq!(inventory(&new), inventory(&old));
     assert_eq!(inventory(&new).queues["trade"].waiting, 3);
+}
+
+#[test]
+fn audit_record_of_a_restore_is_readable_at_the_level_of_the_snapshot() {
+    for (level, kind) in [(3, None), (11, Some(NoteKind::NodeAdded)), (12, Some(NoteKind::SnapshotRestored))]
+    {
+        let (mut machine, now) = restored(
+            &scenario_runner::log_of(&format!("at 1 level {level} + submit t1 trade")),
+            MissedPolicy::Skip,
+        );
+        let note = |kind| Note { kind, node: "n1".into(), detail: "restored".into() };
+        machine.record_origin(now, note(NoteKind::SnapshotRestored)).unwrap();
+        assert_eq!(machine.check().unwrap(), []);
+        let stored = machine.tables().get(&Key::Audit(0)).unwrap();
+        let event = if let Some(Row::Audit(row)) = stored { Some(row.event) } else { None };
+        assert_eq!(event, kind.map(|kind| AuditEvent::Note(note(kind))), "level {level}");
+    }
+}
+
+#[test]
+fn occurrences_that_a_restore_skipped_differ_from_those_of_a_suspension() {
+    let script = "at 1000 submit r trade every=1000 count=99\nat 1500 suspend trade/r\nat 4500 resume trade/r\nat 5000 tick";
+    let (machine, _) = restored(&scenario_runner::log_of(script), MissedPolicy::Skip);
+    let (tables, mut by_restore) = (machine.tables(), Vec::new());
+    for row in tables.scan(Bound::Excluded(&Key::Meta), &Key::end()) {
+        if let (Key::History(run), Row::History(row)) = row.unwrap() {
+            by_restore.push((row.due.as_millis(), tables.is_skipped_by_restore(run.job, &row).unwrap()));
+        }
+    }
+    assert_eq!(by_restore, [(1000, false), (2000, false), (5000, true), (6000, true)]);
 }
 
 /// 2027-01-01T00:00:00Z.

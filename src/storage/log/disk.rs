@@ -155,6 +155,10 @@ pub(super) struct LogDisk {
 }
 
 impl LogDisk {
+    pub(super) fn engine(&self) -> &dyn LogEngine {
+        &*self.engine
+    }
+
     pub(super) fn usage(&self) -> DiskUsage {
         self.engine.usage()
     }

@@ -17,6 +17,7 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt};
@@ -25,6 +26,7 @@ use openraft::{OptionalSend, RaftLogReader};
 use parking_lot::RwLock;
 use raftsman_fault_injection::failpoint::failpoint;
 use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
 
 use self::disk::{LogDisk, WriteOp};
 use self::sync_record::SyncRecord;
@@ -32,6 +34,7 @@ use self::tail_cache::TailCache;
 use self::writer::{Completion, QUEUE_BYTES_MAX, Writer};
 use super::engine::{DiskUsage, LogEngine};
 use super::fatal::OnFatal;
+use super::latency::Latency;
 use super::state::DurableIndex;
 use super::types::{Entry, LogId, Types, Vote};
 
@@ -67,6 +70,17 @@ struct Inner {
     on_fatal: OnFatal,
     appended_bytes: AtomicU64,
     appended: watch::Sender<Option<u64>>,
+    vote_status: watch::Sender<VoteStatus>,
+}
+
+/// The node's latest vote and the progress of saving it.
+#[derive(Clone, Copy, Debug)]
+pub struct VoteStatus {
+    pub latest: Option<Vote>,
+    /// Whether `latest` is not durable yet.
+    pub is_saving: bool,
+    /// The end and the duration of the last save since the log was opened.
+    pub last_save: Option<(Instant, Duration)>,
 }
 
 /// The in-memory log state that readers and the writer share.
@@ -99,6 +113,16 @@ impl LogStore {
     /// Watches the last index of the most recent append.
     pub fn watch_appended(&self) -> watch::Receiver<Option<u64>> {
         self.inner.appended.subscribe()
+    }
+
+    /// Watches the vote. It changes as soon as a save begins.
+    pub fn watch_vote(&self) -> watch::Receiver<VoteStatus> {
+        self.inner.vote_status.subscribe()
+    }
+
+    /// Returns the latency of writing and syncing one batch.
+    pub fn latency(&self) -> Arc<Latency> {
+        self.inner.writer.latency()
     }
 
     /// Opens the log that is stored in `engine`.
@@ -142,7 +166,10 @@ impl LogStore {
         };
         let (memory, appended_bytes) = (RwLock::new(memory), AtomicU64::new(0));
         let appended = watch::Sender::new(None);
-        let inner = Inner { writer, disk, memory, flushed, state, on_fatal, appended_bytes, appended };
+        let vote_status =
+            watch::Sender::new(VoteStatus { latest: found.vote, is_saving: false, last_save: None });
+        let inner =
+            Inner { writer, disk, memory, flushed, state, on_fatal, appended_bytes, appended, vote_status };
         Ok(LogStore { inner: Arc::new(inner) })
     }
 
@@ -219,6 +246,10 @@ impl LogStore {
     /// If the disk fails.
     pub fn committed(&self) -> Result<Option<LogId>, LogError> {
         self.inner.disk.committed()
+    }
+
+    pub(super) fn engine(&self) -> &dyn LogEngine {
+        self.inner.disk.engine()
     }
 
     /// Returns the resource usage of the log database.
@@ -431,6 +462,8 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        let began = Instant::now();
+        self.inner.vote_status.send_modify(|status| (status.latest, status.is_saving) = (Some(*vote), true));
         failpoint("vote::before_save");
         let (done, synced) = oneshot::channel();
         self.inner
@@ -439,6 +472,8 @@ impl RaftLogStorage<Types> for LogStore {
         synced.await.map_err(|_| io::Error::other("the log writer thread has stopped"))??;
         failpoint("vote::after_save");
         self.inner.memory.write().vote = Some(*vote);
+        let last_save = Some((Instant::now(), began.elapsed()));
+        self.inner.vote_status.send_replace(VoteStatus { latest: Some(*vote), is_saving: false, last_save });
         Ok(())
     }
 

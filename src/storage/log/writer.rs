@@ -21,6 +21,7 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 
 use super::super::engine::SyncTask;
 use super::super::fatal::OnFatal;
+use super::super::latency::Latency;
 use super::super::types::{LogId, Types};
 use super::disk::{LogDisk, WriteOp};
 use super::flushed_index::FlushedIndex;
@@ -81,6 +82,7 @@ struct Shared {
     wake_task: Notify,
     capacity: Semaphore,
     syncs: AtomicU64,
+    latency: Arc<Latency>,
     record: Mutex<Option<SyncRecord>>,
 }
 
@@ -176,6 +178,10 @@ impl Writer {
         queue.deferred.push(op);
     }
 
+    pub(super) fn latency(&self) -> Arc<Latency> {
+        Arc::clone(&self.shared.latency)
+    }
+
     /// Returns the number of syncs so far.
     pub(super) fn syncs(&self) -> u64 {
         self.shared.syncs.load(Ordering::Relaxed)
@@ -215,6 +221,7 @@ impl Worker {
             wake_task: Notify::new(),
             capacity: Semaphore::new(QUEUE_BYTES_MAX / PERMIT_BYTES),
             syncs: AtomicU64::new(0),
+            latency: Arc::default(),
             record: Mutex::default(),
         });
         let (disk, flushed, on_fatal) = (Arc::clone(disk), Arc::clone(flushed), Arc::clone(on_fatal));
@@ -222,17 +229,23 @@ impl Worker {
     }
 
     fn run(mut self, sync: &SyncFn) {
+        let latency = Arc::clone(&self.shared.latency);
         while let Some(batch) = self.next_batch() {
             let events: Vec<Event> = batch.completions.iter().filter_map(Completion::event).collect();
+            let lowering = latency.start_unsampled();
             self.update_record(|record| record.lower(&events));
+            drop(lowering);
+            let syncing = latency.start();
             self.write(&batch.ops);
             if self.should_sync() {
                 failpoint("log::before_sync");
                 let result = sync(&self.disk);
                 self.record_sync(result);
                 failpoint("log::after_sync");
-                self.update_record(|record| record.raise(&events));
             }
+            drop(syncing);
+            let _completing = latency.start_unsampled();
+            self.update_record(|record| record.raise(&events));
             batch.completions.into_iter().for_each(|completion| self.complete(completion));
             failpoint("log::after_ack");
         }
@@ -253,7 +266,9 @@ impl Worker {
             }
             self.write(&batch.ops);
             if self.should_sync() {
+                let syncing = self.shared.latency.start();
                 let result = sync().await;
+                drop(syncing);
                 self.record_sync(result.map_err(|error| error.to_string()));
             }
             batch.completions.into_iter().for_each(|completion| self.complete(completion));

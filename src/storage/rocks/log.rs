@@ -5,6 +5,7 @@
 //! to wait for any other writes and file deletions in progress.
 
 use std::fmt;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
@@ -17,8 +18,9 @@ use rocksdb::{
     WriteOptions,
 };
 
-use super::{MANIFEST_BYTES_MAX, SST_PARTITION_BY_TABLE, max_open_files, usage, wal_headers};
-use crate::engine::{Change, DiskUsage, EngineError, LogEngine, Records};
+use super::purged_ranges::KeyRange;
+use super::{MANIFEST_BYTES_MAX, SST_PARTITION_BY_TABLE, file_check, max_open_files, usage, wal_headers};
+use crate::engine::{Change, DiskUsage, EngineError, FileCheck, LogEngine, Records};
 
 /// The size of memtables and files. Writing a 64 MiB file, or deleting one on a file system with discard
 /// enabled, stalls every fsync for tenths of a second. With small files, fsyncs can run in between.
@@ -35,6 +37,8 @@ pub(super) struct RocksLog {
     db: Arc<DB>,
     /// The most recently started thread that deletes purged files.
     remover: Mutex<Option<JoinHandle<()>>>,
+    /// The most recently freed range, until it is compacted.
+    freed: Mutex<Option<KeyRange>>,
 }
 
 impl RocksLog {
@@ -43,6 +47,7 @@ impl RocksLog {
         Ok(RocksLog {
             db: Arc::new(DB::open(&options(), dir).map_err(engine_error)?),
             remover: Mutex::default(),
+            freed: Mutex::default(),
         })
     }
 
@@ -51,7 +56,7 @@ impl RocksLog {
         let mut options = options();
         options.create_if_missing(false);
         let db = DB::open_for_read_only(&options, dir, false).map_err(engine_error)?;
-        Ok(RocksLog { db: Arc::new(db), remover: Mutex::default() })
+        Ok(RocksLog { db: Arc::new(db), remover: Mutex::default(), freed: Mutex::default() })
     }
 
     fn wait_for_remover(&self) {
@@ -111,12 +116,24 @@ impl LogEngine for RocksLog {
         let log_failure = |error: &dyn fmt::Display| {
             raftsman_log::warn!(%error, "failed to delete purged log files; they remain until the next compaction");
         };
+        *self.freed.lock() = Some((from.to_vec(), to.to_vec()));
         let (db, from, to) = (Arc::clone(&self.db), from.to_vec(), to.to_vec());
         let remove = move || db.delete_file_in_range(from, to).unwrap_or_else(|error| log_failure(&error));
         // Run one deletion at a time. Purges are minutes apart, so this rarely waits.
         self.wait_for_remover();
         let remover = thread::Builder::new().name("log-purge".into()).spawn(remove);
         *self.remover.lock() = remover.inspect_err(|error| log_failure(error)).ok();
+    }
+
+    /// `free_range` deletes neither files of level 0 nor files that also have a later entry. They keep their
+    /// blob files alive.
+    fn compact_freed_range(&self) {
+        let Some((from, to)) = self.freed.lock().take() else { return };
+        self.db.compact_range(Some(from), Some(to));
+    }
+
+    fn check_files(&self) -> io::Result<FileCheck> {
+        file_check::check(&self.db, || file_check::replace_wal(&self.db))
     }
 }
 

@@ -6,14 +6,17 @@
 //! buffers bypass the memtable: see [`SstIngester`].
 
 mod bulk_load;
+mod file_check;
 mod ingest;
 mod log;
+mod manual_compaction;
 mod multi_get;
 mod purged_ranges;
 mod read_view;
 mod wal_headers;
 
 use std::fmt;
+use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -27,7 +30,9 @@ use rocksdb::{
 };
 
 use super::damage::reports_corruption;
-use super::engine::{DiskUsage, EngineError, Engines, IoMode, LogEngine, StateEngine};
+use super::engine::{
+    CompactionRange, DiskUsage, EngineError, Engines, FileCheck, IoMode, LogEngine, StateEngine,
+};
 use super::files::OwnedDir;
 use ingest::SstIngester;
 use log::RocksLog;
@@ -123,7 +128,7 @@ pub struct RocksBase {
     /// Reused for point lookups, because creating the options takes about as long as a lookup.
     read_options: ReadOptions,
     ingester: Mutex<SstIngester>,
-    /// Also held during a checkpoint, which flushes the memtable concurrently with the flusher thread.
+    /// Also held by every operation that may flush the memtable concurrently with the flusher thread.
     purged_ranges: Mutex<PurgedRanges>,
     /// Cloned by every point-in-time view, so that the reference count shows whether any view is open.
     readers: Arc<()>,
@@ -288,6 +293,27 @@ impl StateEngine for RocksBase {
 
     fn check_reads(&self) -> Result<(), BaseError> {
         self.corruption.0.get().cloned().map_or(Ok(()), Err)
+    }
+
+    fn check_files(&self) -> io::Result<FileCheck> {
+        file_check::check(&self.db, || {
+            let _flushing = self.purged_ranges.lock();
+            file_check::replace_wal(&self.db)
+        })
+    }
+
+    fn compaction_ranges(&self) -> Result<Vec<CompactionRange>, BaseError> {
+        manual_compaction::ranges(&self.db)
+    }
+
+    fn compact(&self, range: &CompactionRange, bytes_max: u64) -> Result<bool, BaseError> {
+        if !self.corruption.record(manual_compaction::fits(&self.db, range, bytes_max))? {
+            return Ok(false);
+        }
+        let _flushing = self.purged_ranges.lock();
+        // This flushes the memtable if necessary. RocksDB reports a failure to the next write.
+        self.db.compact_range(range.0.as_ref(), range.1.as_ref());
+        Ok(true)
     }
 
     fn mark_obsolete(&self) {

@@ -45,6 +45,8 @@ impl StateStore {
     ) -> Result<(), StateError> {
         let shared = &self.inner.shared;
         loop {
+            // Yielding lets a signal interrupt a long restore.
+            tokio::task::yield_now().await;
             shared.wait_until(|| shared.has_capacity()).await?;
             let has_more = blocking_in_place(|| {
                 let mut machine = shared.machine.write();

@@ -267,9 +267,9 @@ impl Shared {
     }
 
     /// Raises the durable index if a background flush has completed, and stops the node if a read has found
-    /// corruption.
+    /// corruption. It does not wait for a write in progress, after which the flusher polls anyway.
     pub(super) fn poll_flush(&self) {
-        let mut target = self.target.lock();
+        let Some(mut target) = self.target.try_lock() else { return };
         let ended = target.check_flush_complete(&self.durable).and_then(|()| target.base.check_reads());
         self.stop_on_error(&mut target, ended);
     }
@@ -420,14 +420,25 @@ impl Worker {
                         tokio::time::sleep(SHUTDOWN_POLL_INTERVAL / 10).await;
                     }
                     if self.shared.log.covers(buffer.last_index()) {
+                        self.wait_for_simulated_disk().await;
                         self.write(&buffer, generation, FlushPriority::Normal);
                     }
                 }
-                NextAction::Task(FlushTask::Flush(done)) => self.flush(done),
+                NextAction::Task(FlushTask::Flush(done)) => {
+                    self.wait_for_simulated_disk().await;
+                    self.flush(done);
+                }
                 NextAction::Idle => self.seal(),
                 NextAction::Closed => return self.shared.queue.lock().tasks.clear(),
             }
             self.shared.poll_flush();
+        }
+    }
+
+    async fn wait_for_simulated_disk(&self) {
+        let delay = self.shared.base().simulated_delay();
+        if let Some(delay) = delay {
+            delay.await;
         }
     }
 

@@ -18,6 +18,7 @@ mod apply_timings;
 #[cfg(feature = "server")]
 mod bootstrap;
 mod checkpoint;
+mod compaction;
 mod consistent_read;
 mod directory;
 mod durable_index;

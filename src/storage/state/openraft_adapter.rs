@@ -1,6 +1,7 @@
 //! Implements openraft's state machine traits by delegating to [`StateStore`].
 
 use std::io;
+use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -8,6 +9,7 @@ use openraft::{OptionalSend, RaftSnapshotBuilder};
 use raftsman_fault_injection::failpoint::failpoint;
 
 use super::super::blocking::{blocking, run_low_priority};
+use super::super::latency::StateLatency;
 use super::super::snapshot::SnapshotData;
 use super::super::types::{LogId, SnapshotMeta, StoredMembership, Types};
 use super::{StateError, StateStore};
@@ -18,6 +20,7 @@ type Snapshot = openraft::alias::SnapshotOf<Types, SnapshotData>;
 #[derive(Debug)]
 pub struct StateMachineAdapter {
     state: StateStore,
+    latency: Arc<StateLatency>,
 }
 
 /// Builds a snapshot of the current state, concurrently with the applying of entries.
@@ -28,7 +31,11 @@ pub struct SnapshotBuilder {
 
 impl StateMachineAdapter {
     pub(super) fn new(state: StateStore) -> StateMachineAdapter {
-        StateMachineAdapter { state }
+        StateMachineAdapter { state, latency: Arc::default() }
+    }
+
+    pub fn latency(&self) -> Arc<StateLatency> {
+        Arc::clone(&self.latency)
     }
 }
 
@@ -46,6 +53,7 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
     {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
+            let _applying = self.latency.apply.start_unsampled();
             let applied = self.state.apply(&entry).await?;
             failpoint("state::before_reply");
             if let Some(responder) = responder {
@@ -69,6 +77,7 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
         meta: &SnapshotMeta,
         snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
+        let _installing = self.latency.install.start_unsampled();
         let (state, meta) = (self.state.clone(), meta.clone());
         flatten_join_result(blocking(move || state.install(&meta, &snapshot)).await)
     }

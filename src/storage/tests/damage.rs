@@ -1,6 +1,7 @@
 //! Tests that startup distinguishes a torn tail from damage to synced data, and rebuilds from local files
 //! where it can.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,7 +10,8 @@ use openraft::RaftSnapshotBuilder;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use tempfile::TempDir;
 
-use super::super::engine::Change;
+use super::super::data_dir::DiskMonitor;
+use super::super::engine::{Change, FileCheck};
 use super::super::types::{Vote, log_id};
 use super::super::{DataDir, LogStore, Repair, StateOptions, Store, damage, files};
 use super::{CallbackRecorder, EAGER, append_durably, apply, entry, index, options, rocks, runtime};
@@ -169,9 +171,13 @@ fn a_damaged_table_that_state_and_snapshot_share_needs_a_repair() {
     let (dir, store) = runtime().block_on(member_with_snapshot());
     drop(store);
     // Damage every table, because the newest file may be the unused output of an interrupted compaction.
-    let database = find(&dir.path().join("state"), "db-");
-    for table in files::names(&database).unwrap().iter().filter(|name| name.ends_with(".sst")) {
-        let path = database.join(table);
+    // A completed compaction leaves the snapshot with tables of its own. Shared tables have the same name.
+    let mut tables = BTreeMap::new();
+    for database in ["db-", "snap-"].map(|name| find(&dir.path().join("state"), name)) {
+        let names = files::names(&database).unwrap().into_iter().filter(|name| name.ends_with(".sst"));
+        tables.extend(names.map(|name| (name.clone(), database.join(name))));
+    }
+    for path in tables.into_values() {
         if fs::metadata(&path).unwrap().len() > 0 {
             flip_early_bit(&path);
         }
@@ -217,4 +223,113 @@ fn a_damaged_node_file_is_restored_and_a_wiped_directory_is_a_new_node() {
     ["log", "state"].iter().for_each(|name| fs::remove_dir_all(dir.path().join(name)).unwrap());
     let store = start(dir.path());
     assert!(store.data_dir.node_id() != id && store.data_dir.damage_found().is_empty());
+}
+
+/// Looks for deleted files. Returns whether any were found, and whether any are still missing.
+fn check_files(store: &Store) -> (bool, bool) {
+    let monitor = DiskMonitor::new(&store.data_dir, &store.log, &store.state);
+    monitor.check_files(&|| false).unwrap();
+    (monitor.found_damage(), monitor.has_missing_files())
+}
+
+#[test]
+fn a_file_that_is_put_back_needs_no_repair() {
+    let (dir, store) = runtime().block_on(member());
+    let monitor = DiskMonitor::new(&store.data_dir, &store.log, &store.state);
+    let (current, moved) = (dir.path().join("log/CURRENT"), dir.path().join("moved"));
+    for (from, to, is_missing) in [(&current, &moved, true), (&moved, &current, false)] {
+        fs::rename(from, to).unwrap();
+        monitor.check_files(&|| false).unwrap();
+        assert_eq!(monitor.has_missing_files(), is_missing);
+    }
+    drop((monitor, store));
+    assert!(start(dir.path()).data_dir.damage_found().is_empty());
+}
+
+#[test]
+fn a_deleted_wal_or_node_file_is_replaced_without_losing_entries() {
+    let (dir, mut store) = runtime().block_on(member());
+    let (log, state) = (dir.path().join("log"), find(&dir.path().join("state"), "db-"));
+    for file in [find(&log, ".log"), find(&state, ".log"), dir.path().join("node.json")] {
+        fs::remove_file(&file).unwrap();
+        assert_eq!(check_files(&store), (true, false), "{file:?}");
+        assert_eq!(check_files(&store), (false, false), "{file:?}");
+    }
+    runtime().block_on(append_durably(&mut store.log, vec![entry(ENTRIES)]));
+    drop(store);
+    let store = start(dir.path());
+    assert_eq!((store.data_dir.damage_found(), index(store.log.last_log_id())), (vec![], Some(ENTRIES)));
+}
+
+#[test]
+fn any_other_deleted_file_is_reported_and_then_repaired_at_startup() {
+    let damages: [fn(&Path); 5] = [
+        |dir| fs::remove_file(find(&dir.join("log"), ".blob")).unwrap(),
+        |dir| fs::remove_file(find(&dir.join("log"), ".sst")).unwrap(),
+        |dir| fs::remove_file(find(&dir.join("log"), "MANIFEST")).unwrap(),
+        |dir| fs::remove_file(find(&dir.join("state"), "db-").join("CURRENT")).unwrap(),
+        |dir| fs::remove_dir_all(dir.join("state")).unwrap(),
+    ];
+    for (number, damage) in damages.into_iter().enumerate() {
+        let (dir, store) = runtime().block_on(member());
+        // A restart moves the entries from the WAL to SST and blob files.
+        drop(store);
+        let store = start(dir.path());
+        damage(dir.path());
+        assert_eq!(check_files(&store), (true, true), "{number}");
+        drop(store);
+        // RocksDB writes a missing manifest again when it closes, so nothing is lost.
+        let (store, is_manifest) = (start(dir.path()), number == 2);
+        assert_eq!(store.data_dir.damage_found().len(), usize::from(!is_manifest), "{number}");
+        if is_manifest {
+            assert_eq!(index(store.log.last_log_id()), Some(ENTRIES - 1));
+        }
+    }
+}
+
+#[test]
+fn files_that_rocksdb_deletes_itself_are_not_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = rocks().open_log(dir.path()).unwrap();
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            for key in 1..40 {
+                log.write(&[Change::Put(&[b'e', key], &[0; 1_000]), Change::Delete(&[b'e', key - 1])])
+                    .unwrap();
+                log.free_range(b"e", &[b'e', key - 1]);
+                log.compact_freed_range();
+            }
+        });
+        while !writer.is_finished() {
+            assert_eq!(log.check_files().unwrap(), FileCheck::Complete);
+        }
+    });
+}
+
+#[test]
+fn a_repair_keeps_linked_directories_and_unrelated_files_on_their_disk() {
+    let ((dir, store), disk) = (runtime().block_on(member()), tempfile::tempdir().unwrap());
+    drop(store);
+    let (log, state) = (dir.path().join("log"), dir.path().join("state"));
+    for (link, target) in [(&log, disk.path().join("log")), (&state, disk.path().join("state"))] {
+        fs::rename(link, disk.path().join("unmounted")).unwrap();
+        std::os::unix::fs::symlink(&target, link).unwrap();
+        let error = Store::open_or_repair(dir.path(), options(EAGER)).unwrap_err().to_string();
+        assert!(error.contains("mount its disk"), "{error}");
+        fs::rename(disk.path().join("unmounted"), &target).unwrap();
+        fs::write(target.join("notes.log"), "unrelated").unwrap();
+    }
+    assert_eq!(repair_after_start(dir.path()), None);
+    fs::remove_file(log.join("CURRENT")).unwrap();
+    // The second start finds the files of an interrupted repair.
+    for _ in 0..2 {
+        let store = start(dir.path());
+        assert_eq!(store.log.last_log_id(), None);
+        assert_eq!(store.data_dir.damaged_files(), (log.join("damaged-files"), state.join("damaged-files")));
+        assert!(find(&log.join("damaged-files"), ".blob").exists());
+    }
+    start(dir.path()).data_dir.finish_repair().unwrap();
+    for link in [log, state] {
+        assert!(link.is_symlink() && link.join("notes.log").exists() && !link.join("damaged-files").exists());
+    }
 }

@@ -1,5 +1,6 @@
 //! Tests of the whole store (openraft's suite, SIGKILL, torn logs, snapshots) and their shared helpers.
 
+mod compaction;
 mod consistent_read;
 mod crash;
 mod damage;

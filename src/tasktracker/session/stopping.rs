@@ -58,7 +58,12 @@ impl Session {
 
     pub(super) fn stop_working_if_cut_off(&mut self, now: Millis, effects: &mut Vec<Effect>) {
         if self.heartbeats.stop_working_at().is_some_and(|at| at <= now) {
-            self.cut_off = true;
+            if !std::mem::replace(&mut self.cut_off, true) {
+                raftsman_log::warn!(
+                    "no leader has acknowledged a heartbeat for {} (scheduler.stop_working_after); stopping all running jobs",
+                    self.heartbeats.stop_working_after
+                );
+            }
             self.stop_all(&StopCause::CutOff, plus(now, self.grace.min(CUT_OFF_GRACE)), effects);
         }
     }

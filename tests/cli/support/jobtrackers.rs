@@ -32,6 +32,11 @@ struct Node {
 impl JobTrackers {
     /// Starts the nodes with these values of `--set`, and creates the cluster.
     pub(crate) fn start(settings: &[&str]) -> JobTrackers {
+        JobTrackers::start_with(settings, |_, _| {})
+    }
+
+    /// Like [`JobTrackers::start`], but first passes each node's number and command to `prepare`.
+    pub(crate) fn start_with(settings: &[&str], prepare: impl Fn(usize, &mut Command)) -> JobTrackers {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let reserve = || [(); COUNT].map(|()| ports::reserve("127.0.0.1").to_string());
         let (clients, peers) = (reserve(), reserve());
@@ -47,6 +52,7 @@ impl JobTrackers {
             command.args(["--listen-client", client, "--listen-peer", peer]);
             command.arg("--config").arg(&config).arg("--data-dir").arg(cluster.directory().join(&name));
             command.args(settings.iter().flat_map(|setting| ["--set", setting]));
+            prepare(number, &mut command);
             let process = Process::spawn(&name, &mut command);
             cluster.nodes.push(Node { name, command, process });
         }
@@ -60,6 +66,10 @@ impl JobTrackers {
     /// Returns the client addresses, separated by commas.
     pub(crate) fn addresses(&self) -> &str {
         &self.addresses
+    }
+
+    pub(crate) fn process(&mut self, number: usize) -> &mut Process {
+        &mut self.nodes[number].process
     }
 
     /// Returns the directory that is every process's `TMPDIR`.

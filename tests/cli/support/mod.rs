@@ -1,6 +1,7 @@
 //! Runs the `raftsman` binary as a single command, a development cluster or three JobTrackers.
 
 mod dev_cluster;
+pub(crate) mod http;
 mod jobtrackers;
 
 use std::io::{PipeReader, Write as _};

@@ -3,4 +3,5 @@
 mod delivery;
 mod job_alarms;
 mod notification_targets;
+mod slow_disk;
 mod webhook;

@@ -32,6 +32,13 @@ struct RestartableCluster {
     _dir: TempDir,
 }
 
+impl Drop for RestartableCluster {
+    /// A running node would report damage when its directory is deleted.
+    fn drop(&mut self) {
+        self.running.iter().flatten().for_each(|node| node.stopping().cancel());
+    }
+}
+
 impl RestartableCluster {
     async fn cluster_of(count: usize) -> RestartableCluster {
         let dir = tempfile::tempdir().expect("a temporary directory");
@@ -254,5 +261,24 @@ async fn without_a_majority_the_node_suggests_recover_which_keeps_readable_entri
     assert!(!nodes.tracker(0).found_damage());
     nodes.submit(0, "job-4").await;
     nodes.assert_tasks(0, &["job-1", "job-2", "job-4"]).await;
+    nodes.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recovery_keeps_linked_directories_on_their_disk() {
+    let disk = tempfile::tempdir().expect("a temporary directory");
+    let mut nodes = RestartableCluster::cluster_of(1).await;
+    nodes.submit(0, "job-1").await;
+    nodes.stop(0).await;
+    for name in ["log", "state"] {
+        fs::rename(nodes.dir(0).join(name), disk.path().join(name)).expect("the directory is moved");
+        std::os::unix::fs::symlink(disk.path().join(name), nodes.dir(0).join(name)).expect("a link");
+    }
+    fs::remove_file(disk.path().join("log/CURRENT")).expect("the node has a log");
+    let recovery = Recovery::prepare(nodes.dir(0)).await.expect("the state is intact");
+    recovery.begin(SystemClock.wall()).await.expect("the recovery creates a new cluster");
+    nodes.start(0).await;
+    nodes.assert_tasks(0, &["job-1"]).await;
+    assert!(nodes.dir(0).join("log").is_symlink() && nodes.dir(0).join("state").is_symlink());
     nodes.stop_all().await;
 }

@@ -21,6 +21,9 @@ async fn retried_leadership_transfer_happens_once() {
     assert!(moved.term > term);
     let repeated = client.transfer_leader(request).await.expect("the node responds").into_inner();
     assert_eq!((repeated.term, repeated.leader), (moved.term, moved.leader), "the retry transfers nothing");
+    let outdated = pb::TransferLeaderRequest { node: cluster.nodes[first].name().into(), term };
+    let rejected = client.transfer_leader(outdated).await.expect_err("the named node does not lead");
+    assert!(rejected.message().contains("an election overlapped"), "{rejected}");
     cluster.stop().await;
 }
 

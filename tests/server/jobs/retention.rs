@@ -1,6 +1,8 @@
 //! Tests retention cleanup. The leader scans its own disk for old runs and replicates the result of the scan
 //! through the log.
 
+use std::path::Path;
+
 use futures_util::future::join_all;
 use raftsman::JobClient;
 use raftsman::domain::{JobId, NodeGroup, Position, TaskId};
@@ -8,11 +10,14 @@ use raftsman::jobtracker::leader::AdmissionQueue;
 use raftsman::jobtracker::{JobTracker, NodeOptions};
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
-use raftsman::state_machine::schema::command::{JobIdRange, Purge, PurgedTaskKeys};
+use raftsman::state_machine::schema::command::{
+    Cancel, JobIdRange, JobRef, Purge, PurgedTaskKeys, RequestKey,
+};
 use raftsman::state_machine::{Command, StateMachine};
 use raftsman_test_kit::wait;
 
 use crate::support::cluster::Cluster;
+use crate::support::raw_grpc::job;
 use crate::support::sdk::{Double, SdkTracker, client};
 
 const JOBS: u64 = 600;
@@ -27,7 +32,11 @@ async fn run(jobs: &JobClient, count: u64) {
 }
 
 async fn set_finished_runs_max(cluster: &Cluster, runs: u64) {
-    let changes = vec![pb::LimitChange { name: "finished_runs_max".into(), value: runs }];
+    set_limit(cluster, "finished_runs_max", runs).await;
+}
+
+async fn set_limit(cluster: &Cluster, name: &str, value: u64) {
+    let changes = vec![pb::LimitChange { name: name.into(), value }];
     let mut limits = ClusterServiceClient::new(cluster.channel(0).await);
     limits
         .set_limits(pb::SetLimitsRequest { changes, ..Default::default() })
@@ -64,6 +73,43 @@ async fn leader_purges_the_runs_above_the_limit() {
     assert_eq!(counts.total.expect("there is a total").finished, RETAINED);
     assert_eq!(cluster.nodes[0].read(|machine| machine.check()).expect("the disk works"), []);
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn idle_node_frees_purged_history_in_its_tables_snapshot_and_log() {
+    const MIB: u64 = 1 << 20;
+    let cluster = Cluster::of(1).await;
+    let (node, mut jobs) = (&cluster.nodes[0], cluster.jobs(0).await);
+    let mut payload = vec![0; MIB as usize / 2];
+    fastrand::fill(&mut payload);
+    for task in (0..48).map(|number| format!("scan-{number}")) {
+        let job = pb::Job { payload: payload.clone().into(), ..job(&task) };
+        jobs.submit(pb::SubmitRequest { jobs: vec![job], idempotency: None }).await.unwrap();
+        let job = JobRef::Key(NodeGroup::new("trade").unwrap(), TaskId::new(task).unwrap());
+        let cancel = Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() });
+        node.command(AdmissionQueue::Completion, cancel, wait::TIMEOUT).await.unwrap();
+    }
+    node.raft().trigger_snapshot().await.unwrap();
+    wait::until_async("a snapshot", async || node.raft().metrics().snapshot_index > 0).await;
+    let dir = &node.options().data_dir;
+    assert!(tree_bytes(dir) > 60 * MIB);
+
+    set_limit(&cluster, "finished_bytes_max", MIB).await;
+    wait::until_async("the space to return", async || tree_bytes(dir) < 12 * MIB).await;
+    drop(jobs);
+    let cluster = Cluster::on(cluster.stop_and_keep_dirs().await.remove(0), "n1").await;
+    assert!(!cluster.nodes[0].found_damage());
+    assert_eq!(cluster.nodes[0].read(StateMachine::check).unwrap(), []);
+    cluster.stop().await;
+}
+
+/// Adds up the sizes of all files, of which any may be deleted concurrently.
+fn tree_bytes(path: &Path) -> u64 {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|entry| tree_bytes(&entry.path())).sum(),
+        Err(_) => path.metadata().map_or(0, |file| file.len()),
+    }
 }
 
 /// Returns the index and the digest of each of the next purge entries. The subscription starts before the

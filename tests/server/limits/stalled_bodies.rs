@@ -74,3 +74,39 @@ async fn livez_responds_while_stalled_bodies_or_health_watches_hold_every_connec
     drop(watches);
     cluster.stop().await;
 }
+
+/// HTTP libraries hide a reset that follows the response, so this test reads the frames itself.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn http2_stream_is_not_reset_when_the_response_precedes_the_body() {
+    const DATA: u8 = 0;
+    const HEADERS: u8 = 1;
+    const RST_STREAM: u8 = 3;
+    const SETTINGS: u8 = 4;
+    const END_STREAM: u8 = 1;
+    const END_HEADERS: u8 = 4;
+    // `POST http://localhost/unknown`, encoded with HPACK's static table.
+    const REQUEST: &[u8] = b"\x83\x86\x01\x09localhost\x04\x08/unknown";
+    let frame = |kind, flags, stream, payload: &[u8]| {
+        [&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, stream], payload].concat()
+    };
+    let cluster = Cluster::with(1, |options| options.body_timeout = Duration::from_secs(3600)).await;
+    let mut socket = TcpStream::connect(cluster.nodes[0].client_addr()).await.unwrap();
+    socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
+    socket.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
+    for stream in [1, 3, 5] {
+        socket.write_all(&frame(HEADERS, END_HEADERS, stream, REQUEST)).await.unwrap();
+        loop {
+            let mut header = [0; 9];
+            wait::within("a frame", socket.read_exact(&mut header)).await.unwrap();
+            let [_, high, low, kind, flags, ..] = header;
+            socket.read_exact(&mut vec![0; u16::from_be_bytes([high, low]).into()]).await.unwrap();
+            assert_ne!(kind, RST_STREAM, "the server reset a stream");
+            if (kind, flags) == (DATA, END_STREAM) {
+                break;
+            }
+        }
+        socket.write_all(&frame(DATA, END_STREAM, stream, b"late")).await.unwrap();
+    }
+    drop(socket);
+    cluster.stop().await;
+}

@@ -13,10 +13,13 @@ use raftsman::raft::RaftConfig;
 use raftsman::storage::{DataDir, DataDirError};
 use raftsman_test_kit::wait;
 use tempfile::TempDir;
+use tokio_util::sync::DropGuard;
 use tonic::transport::Channel;
 
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<JobTracker>,
+    /// Dropped before the directories, because a running node reports damage if its files are deleted.
+    stop_guards: Vec<DropGuard>,
     _dirs: Vec<TempDir>,
 }
 
@@ -57,7 +60,7 @@ impl Cluster {
         count: usize,
         tune: impl Fn(usize, NodeOptions) -> NodeOptions,
     ) -> Cluster {
-        let mut cluster = Cluster { nodes: Vec::new(), _dirs: Vec::new() };
+        let mut cluster = Cluster { nodes: Vec::new(), stop_guards: Vec::new(), _dirs: Vec::new() };
         for n in 1..=count {
             let dir = tempfile::tempdir().expect("a temporary directory");
             let options = tune(n - 1, test_options(&format!("n{n}"), dir.path()));
@@ -68,7 +71,7 @@ impl Cluster {
 
     /// Starts one node on an existing data directory.
     pub(crate) async fn on(dir: TempDir, name: &str) -> Cluster {
-        let mut cluster = Cluster { nodes: Vec::new(), _dirs: Vec::new() };
+        let mut cluster = Cluster { nodes: Vec::new(), stop_guards: Vec::new(), _dirs: Vec::new() };
         // A single node cannot lose an election to another, and the default timers elect it sooner.
         let options = NodeOptions { raft: RaftConfig::default(), ..test_options(name, dir.path()) };
         cluster.start(options, dir).await;
@@ -78,6 +81,7 @@ impl Cluster {
     async fn start(&mut self, options: NodeOptions, dir: TempDir) {
         let (node, port) = JobTracker::start(options).await.expect("the node starts");
         tokio::spawn(api::serve(node.clone(), port));
+        self.stop_guards.push(node.stopping().clone().drop_guard());
         self.nodes.push(node);
         self._dirs.push(dir);
     }

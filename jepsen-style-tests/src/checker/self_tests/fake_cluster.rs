@@ -14,7 +14,7 @@ use crate::checker::reply::{CancelResult, Push, Reply, SubmitResult};
 use crate::checker::values::{Id, RunRef, WallTime};
 use crate::history::format::{
     AppliedCommand, AppliedEntry, Effect, Event, EventKind, Exec, ExecEvent, Fault, FaultEdge, FaultOutcome,
-    Flood, ReceivedFeedback, RunInfo, Save, SaveEvent, Usage,
+    Flood, PERMANENT, ReceivedFeedback, RunInfo, Save, SaveEvent, Usage,
 };
 
 /// The monotonic time at which the fake cluster starts.
@@ -128,7 +128,9 @@ impl FakeCluster {
         (0..60).for_each(|_| self.step());
         let quiet = self.ms;
         self.leader_dies();
+        self.fault(3, FaultEdge::Start, PERMANENT, "n1");
         (0..40).for_each(|_| self.step());
+        self.fault(3, FaultEdge::Stop, PERMANENT, "n1");
         self.zombie();
         (0..40).for_each(|_| self.step());
         let healed = self.ms;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::fake_cluster::{NODES, valid_evidence};
 use crate::checker::evidence::{CrashMarker, Evidence, NodeDigest};
 use crate::checker::{Analysis, RuleFinding, Verdict, check};
-use crate::history::format::{AppliedEntry, Event, EventKind, Exec, ExecEvent, FaultEdge};
+use crate::history::format::{AppliedEntry, Event, EventKind, Exec, ExecEvent, FaultEdge, PERMANENT};
 
 pub(super) fn evaluate(evidence: &Evidence) -> (Verdict, Vec<(&'static str, Verdict, String)>) {
     let analysis = Analysis::new(evidence);
@@ -465,6 +465,23 @@ const MUTATIONS: &[Mutation] = &[
         mutate: |evidence| {
             let healed = evidence.info.healed_ns;
             evidence.history.retain(|event| event.t < healed || event.node.as_deref() != Some("n3"));
+            Some(())
+        },
+    },
+    Mutation {
+        description: "no job started for a long time although a majority was healthy",
+        detected_by: &["V2"],
+        mutate: |evidence| {
+            let end = evidence.end_ns();
+            evidence.faults.iter_mut().rfind(|fault| fault.kind == PERMANENT)?.t = end;
+            Some(())
+        },
+    },
+    Mutation {
+        description: "the leader kept changing although a majority was healthy",
+        detected_by: &["V2"],
+        mutate: |evidence| {
+            evidence.logs.values_mut().flatten().for_each(|entry| entry.term = entry.index);
             Some(())
         },
     },

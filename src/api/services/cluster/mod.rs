@@ -14,3 +14,4 @@ pub(crate) mod log_stats_json;
 pub(crate) mod log_workflow_json;
 pub(crate) mod save_snapshot;
 pub(crate) mod service;
+mod status;

@@ -5,28 +5,25 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
-use raftsman_domain::{Millis, build_commit};
-use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::{CommandError, JobTracker};
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman_protocol::pb::cluster_service_server::ClusterService;
-use raftsman_protocol::{Reason, RpcError, duration, pb, timestamp};
-use raftsman_raft::{Leader, Member, MembershipError, NodeMetrics, PeerStatus, Role};
-use raftsman_state_machine::StateMachine;
+use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_raft::{Leader, Member, MembershipError, NodeMetrics};
 use raftsman_state_machine::schema::audit::NoteKind;
-use raftsman_state_machine::schema::level;
 use raftsman_storage::NodeId;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{feature_level, init, limits, log_export, save_snapshot};
+use super::{feature_level, init, limits, log_export, save_snapshot, status};
+use crate::common::handler_support::{command_error, linearize};
 use crate::common::idempotency::IdempotencyKey;
 use crate::common::local_operations;
 use crate::forwarding::peer_calls::{self, forwarded_request};
 use crate::services::leadership::address;
 
-/// The timeout for a status request to another JobTracker.
-const PEER_STATUS_TIMEOUT: Duration = Duration::from_millis(800);
+/// How long a check waits for the first heartbeats of a new leader.
+const POLL_TIMEOUT: Duration = Duration::from_millis(800);
 /// The timeout for the first request over a new connection, which takes three round trips with TLS.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A member that has not responded to the leader for this long counts as unreachable.
@@ -42,29 +39,7 @@ impl ClusterService for ClusterHandler {
         &self,
         _request: Request<pb::StatusRequest>,
     ) -> Result<Response<pb::StatusResponse>, Status> {
-        let raft = self.0.raft();
-        let metrics = raft.metrics();
-        let election_timeout = self.0.options().raft.election_timeout_max.into();
-        let members = metrics.voters.iter().chain(&metrics.learners);
-        let nodes = join_all(members.map(|member| self.node_status(&metrics, member))).await;
-        let newest = nodes.iter().map(|node| node.last_log_index).max().unwrap_or(0);
-        let lag = |node: pb::ClusterNode| pb::ClusterNode {
-            lag: newest.saturating_sub(node.applied_index),
-            ..node
-        };
-        Ok(Response::new(pb::StatusResponse {
-            cluster_id: raft.identity().cluster().unwrap_or_default(),
-            node_id: raft.id().to_string(),
-            leader_id: match metrics.leader {
-                Some(leader) if !metrics.has_lost_quorum(election_timeout) => leader.to_string(),
-                Some(_) | None => String::new(),
-            },
-            term: metrics.term,
-            nodes: nodes.into_iter().map(lag).collect(),
-            time: Some(timestamp(self.0.now())),
-            feature_level: self.0.with_state(StateMachine::feature_level),
-            round_trip_max: Some(duration(self.0.options().raft.round_trip_max())),
-        }))
+        Ok(Response::new(status::status(&self.0).await))
     }
 
     async fn init(&self, request: Request<pb::InitRequest>) -> Result<Response<pb::InitResponse>, Status> {
@@ -123,17 +98,23 @@ impl ClusterService for ClusterHandler {
         let pb::TransferLeaderRequest { node: wanted, term } = request.into_inner();
         let metrics = self.0.raft().metrics();
         if term != 0 && metrics.term != term {
-            return Ok(Response::new(self.current_leader().await));
+            let expected = if wanted.is_empty() { None } else { Some(self.find(&wanted)?) };
+            return self.confirm_leader(expected).await.map(Response::new);
         }
         let to = if wanted.is_empty() {
             self.best_successor().await?
         } else {
             self.find_successor(&wanted).await?
         };
+        if to == metrics.id {
+            return self.confirm_leader(Some(to)).await.map(Response::new);
+        }
         self.0.raft().transfer_leader(to).await.map_err(|error| membership_error_status(&error))?;
         let response = self.current_leader().await;
-        if to != metrics.id {
-            self.0.record_audit_event(NoteKind::LeaderMoved, self.name_of(to), "").await;
+        self.0.record_audit_event(NoteKind::LeaderMoved, self.name_of(to), "").await;
+        if !names_leader(&response, to) {
+            let text = format!("{} became the leader, but lost the leadership again", self.name_of(to));
+            return Err(RpcError::unknown(Reason::OutcomeUnknown, text).into());
         }
         Ok(Response::new(response))
     }
@@ -213,9 +194,20 @@ impl ClusterHandler {
     }
 
     async fn promote(&self, node: &str) -> Result<pb::PromoteNodeResponse, Status> {
-        let node = self.find(node)?;
+        let learners = self.0.raft().metrics().learners;
+        // Only a learner can be promoted, so a voter with the same name causes no ambiguity.
+        let node = match learners.iter().filter(|learner| is_named(learner, node)).collect::<Vec<_>>()[..] {
+            [learner] => learner.id,
+            _ => self.find(node)?,
+        };
         let name = self.name_of(node);
-        if let Some(learner) = self.0.raft().metrics().learners.iter().find(|learner| learner.id == node) {
+        if let Some(learner) = learners.iter().find(|learner| learner.id == node) {
+            // A stopped learner of a quiet cluster does not lag, but as a voter it could cost the majority.
+            let peer_address = &learner.node.peer_addr;
+            self.0.raft().handshake(peer_address, Some(node), HANDSHAKE_TIMEOUT).await.map_err(|error| {
+                let text = format!("cannot promote {name}: {}", error.describe_at(peer_address));
+                RpcError::not_applied(Reason::NodeNotFound, text)
+            })?;
             self.check_connections(learner).await?;
         }
         self.0.raft().promote(node).await.map_err(|error| membership_error_status(&error))?;
@@ -228,13 +220,28 @@ impl ClusterHandler {
         self.check_majority_without(node).await?;
         let name = self.name_of(node);
         self.0.raft().remove(node).await.map_err(|error| membership_error_status(&error))?;
-        self.0.record_audit_event(NoteKind::NodeRemoved, name, "").await;
+        self.0.record_audit_event(NoteKind::NodeRemoved, name, format!("had the id {node}")).await;
         Ok(pb::RemoveNodeResponse { voters: self.voters() })
     }
 
     async fn check_connections(&self, joining: &Member) -> Result<(), Status> {
         let checked = self.0.raft().check_connections(joining).await;
         checked.map_err(|broken| RpcError::not_applied(Reason::NodeNotFound, broken.to_string()).into())
+    }
+
+    /// Responds to a transfer that changes nothing. A majority confirms the leader, which must be `expected`.
+    async fn confirm_leader(&self, expected: Option<NodeId>) -> Result<pb::TransferLeaderResponse, Status> {
+        linearize(&self.0).await?;
+        let response = self.current_leader().await;
+        let Some(other) = expected.filter(|expected| !names_leader(&response, *expected)) else {
+            return Ok(response);
+        };
+        let text = format!(
+            "an election overlapped with the transfer, and {} does not lead in term {}; request the transfer again",
+            self.name_of(other),
+            response.term
+        );
+        Err(RpcError::not_applied(Reason::NodeNotFound, text).into())
     }
 
     /// Returns the current leader. A node that has just transferred the leadership may learn of its successor
@@ -249,63 +256,30 @@ impl ClusterHandler {
         pb::TransferLeaderResponse { leader, term: seen.term }
     }
 
-    async fn node_status(&self, metrics: &NodeMetrics, member: &Member) -> pb::ClusterNode {
-        let learner = metrics.learners.iter().any(|learner| learner.id == member.id);
-        let status = if member.id == metrics.id {
-            Ok(None)
-        } else {
-            self.0.raft().peer_status(member, PEER_STATUS_TIMEOUT).await.map(Some)
-        };
-        let base = pb::ClusterNode {
-            node_id: member.id.to_string(),
-            name: member.node.name.clone(),
-            peer_address: member.node.peer_addr.clone(),
-            client_address: member.node.client_addr.clone(),
-            ..pb::ClusterNode::default()
-        };
-        match status {
-            Ok(None) => pb::ClusterNode {
-                role: role(metrics.role, learner).into(),
-                health: pb::NodeHealth::Up.into(),
-                term: metrics.term,
-                last_log_index: metrics.last_log_index,
-                commit_index: metrics.committed_index,
-                applied_index: metrics.applied_index,
-                snapshot_index: metrics.snapshot_index,
-                version: env!("CARGO_PKG_VERSION").into(),
-                build_commit: build_commit().into(),
-                uptime: Some(duration(Millis::from(self.0.uptime()))),
-                feature_level_max: level::NEWEST,
-                ..base
-            },
-            Ok(Some(ref status @ PeerStatus { damage: Some(ref damage), .. })) => {
-                repairing(with_peer_status(base, status, learner), damage, learner)
-            }
-            Ok(Some(status)) => pb::ClusterNode {
-                round_trip: self.0.raft().round_trip(member.id).map(|time| duration(Millis::from(time))),
-                ..with_peer_status(base, &status, learner)
-            },
-            Err(error) => pb::ClusterNode {
-                role: if learner { pb::NodeRole::Learner } else { pb::NodeRole::Follower }.into(),
-                health: pb::NodeHealth::Down.into(),
-                note: error.to_string(),
-                ..base
-            },
-        }
-    }
-
+    /// Finds a member by id or by name. A replacement may have the name of the member that it replaces.
     fn find(&self, name_or_id: &str) -> Result<NodeId, Status> {
         let metrics = self.0.raft().metrics();
-        let mut members = metrics.voters.iter().chain(&metrics.learners);
-        let found =
-            members.find(|member| member.node.name == name_or_id || member.id.to_string() == name_or_id);
-        found.map(|member| member.id).ok_or_else(|| {
-            let text = format!(
-                "the cluster has no member with the name or id {name_or_id:?}; `raftsman cluster \
-             status` lists the members"
-            );
-            RpcError::not_applied(Reason::NodeNotFound, text).into()
-        })
+        let members = metrics.voters.iter().chain(&metrics.learners);
+        let found: Vec<&Member> = members.filter(|member| is_named(member, name_or_id)).collect();
+        match found[..] {
+            [member] => Ok(member.id),
+            [] => {
+                let text = format!(
+                    "the cluster has no member with the name or id {name_or_id:?}; `raftsman cluster \
+                     status` lists the members"
+                );
+                Err(RpcError::not_applied(Reason::NodeNotFound, text).into())
+            }
+            _ => {
+                let describe = |member: &Member| {
+                    let state = if is_responsive(&metrics, member.id) { "up" } else { "down" };
+                    format!("{} ({state}, at {})", member.id, member.node.peer_addr)
+                };
+                let ids: Vec<String> = found.into_iter().map(describe).collect();
+                let text = format!("several members are named {name_or_id:?}; use an id: {}", ids.join(", "));
+                Err(RpcError::not_applied(Reason::InvalidArgument, text).into())
+            }
+        }
     }
 
     fn name_of(&self, node: NodeId) -> String {
@@ -333,13 +307,20 @@ impl ClusterHandler {
         let node = self.find(wanted)?;
         let replicates =
             poll_until(|| is_responsive(&self.0.raft().metrics(), node).then_some(())).await.is_some();
-        (replicates && self.0.raft().can_take_over(node).await).then_some(node).ok_or_else(|| {
-            let text = format!(
-                "cannot transfer the leadership to {wanted}: it does not respond; check `raftsman \
-             cluster status` or choose another voter"
-            );
-            RpcError::not_applied(Reason::NodeNotFound, text).into()
-        })
+        if replicates && self.0.raft().can_take_over(node).await {
+            return Ok(node);
+        }
+        let members = status::status(&self.0).await.nodes;
+        let problem = members
+            .iter()
+            .find(|member| member.node_id == node.to_string())
+            .filter(|member| member.disk_stalled_for.is_some())
+            .map_or("it does not respond", |member| &member.note);
+        let text = format!(
+            "cannot transfer the leadership to {wanted}: {problem}; check `raftsman cluster status` or choose \
+             another voter"
+        );
+        Err(RpcError::not_applied(Reason::NodeNotFound, text).into())
     }
 
     /// Returns the sorted names of the voters.
@@ -369,16 +350,19 @@ impl ClusterHandler {
     }
 
     /// Connects to the leader if another node leads. A call that was already forwarded is rejected instead of
-    /// forwarded again.
+    /// forwarded again. Without a leader the call fails, because the local membership may be outdated.
     async fn remote_leader<T>(
         &self,
         request: &mut Request<T>,
     ) -> Result<Option<ClusterServiceClient<tonic::transport::Channel>>, Status> {
-        let seen = self.0.leadership().borrow().clone();
-        let Some(Leader { id, node, .. }) = seen.leader.filter(|leader| leader.id != self.0.raft().id())
-        else {
+        if self.0.raft().identity().cluster().is_none() {
+            return Err(command_error(CommandError::NotInitialized).into());
+        }
+        let leader = poll_until(|| self.0.raft().live_leader()).await;
+        let Leader { id, node, .. } = leader.ok_or_else(|| command_error(CommandError::NoLeader))?;
+        if id == self.0.raft().id() {
             return Ok(None);
-        };
+        }
         if peer_calls::is_forwarded(request) {
             return Err(RpcError::not_applied(
                 Reason::NotLeader,
@@ -411,7 +395,7 @@ async fn poll_until<T>(check: impl Fn() -> Option<T>) -> Option<T> {
             }
         }
     };
-    tokio::time::timeout(PEER_STATUS_TIMEOUT, polling).await.ok()
+    tokio::time::timeout(POLL_TIMEOUT, polling).await.ok()
 }
 
 /// Whether a member has responded to this leader recently.
@@ -420,43 +404,12 @@ fn is_responsive(metrics: &NodeMetrics, member: NodeId) -> bool {
     member == metrics.id || metrics.time_since_ack.get(&member).is_some_and(is_recent)
 }
 
-fn role(role: Role, learner: bool) -> pb::NodeRole {
-    match role {
-        Role::Leader => pb::NodeRole::Leader,
-        Role::Candidate => pb::NodeRole::Candidate,
-        Role::Follower | Role::Learner if learner => pb::NodeRole::Learner,
-        Role::Follower => pb::NodeRole::Follower,
-        Role::Learner | Role::Stopped => pb::NodeRole::Outsider,
-    }
+fn names_leader(response: &pb::TransferLeaderResponse, node: NodeId) -> bool {
+    response.leader.as_ref().is_some_and(|leader| leader.node_id == node.to_string())
 }
 
-fn with_peer_status(base: pb::ClusterNode, status: &PeerStatus, learner: bool) -> pb::ClusterNode {
-    pb::ClusterNode {
-        role: role(status.role, learner).into(),
-        health: pb::NodeHealth::Up.into(),
-        term: status.term,
-        last_log_index: status.last_log_index,
-        commit_index: status.committed_index,
-        applied_index: status.applied_index,
-        snapshot_index: status.snapshot_index,
-        version: status.version.clone(),
-        build_commit: status.build_commit.clone(),
-        uptime: Some(duration(Millis::from(status.uptime))),
-        feature_level_max: status.feature_level_max,
-        ..base
-    }
-}
-
-/// Describes a node that awaits repair. Its empty log lacks the membership, so the role that it reports is
-/// wrong and is replaced.
-fn repairing(node: pb::ClusterNode, damage: &str, learner: bool) -> pb::ClusterNode {
-    pb::ClusterNode {
-        role: role(Role::Follower, learner).into(),
-        health: pb::NodeHealth::Waiting.into(),
-        repairing: true,
-        note: format!("damaged, and excluded from quorums until the leader has repaired it: {damage}"),
-        ..node
-    }
+fn is_named(member: &Member, name_or_id: &str) -> bool {
+    member.node.name == name_or_id || member.id.to_string() == name_or_id
 }
 
 fn membership_error_status(error: &MembershipError) -> Status {

@@ -12,7 +12,9 @@ use raftsman_state_machine::schema::row::{
     SkipReason, StopReason,
 };
 use raftsman_state_machine::schema::run_summary::{RecentRun, RunSummaryRow};
-use raftsman_state_machine::{BaseError, JobState, JobView, LogEvent, LogView, Rows, RunState, RunView};
+use raftsman_state_machine::{
+    BaseError, JobState, JobView, LogEvent, LogView, Rows, RunState, RunView, SKIPPED_BY_RESTORE,
+};
 
 use super::wait_reasons::WaitExplainer;
 
@@ -232,7 +234,7 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         counts: None,
         why_waiting: waiting.as_ref().map(|waiting| waiting.sentence.clone()).unwrap_or_default(),
         waiting: waiting.map(|waiting| waiting.details),
-        suspend_time: view.row.suspended.map(timestamp),
+        suspend_time: view.row.suspended_since().map(timestamp),
         submitted_by: spec.submitted_by.clone(),
         payload_bytes: u32::try_from(spec.payload.len()).unwrap_or(u32::MAX),
         secret_param_names: spec.secret_params.reveal().keys().cloned().collect(),
@@ -401,6 +403,9 @@ fn final_state_line(final_state: FinalState, error: &str) -> (pb::JobLogType, pb
         FinalState::Failed => (pb::JobLogType::Finished, pb::LogLevel::Error, "failed".to_owned()),
         FinalState::Dead => (pb::JobLogType::Dead, pb::LogLevel::Error, "dead".to_owned()),
         FinalState::Cancelled => (pb::JobLogType::Cancel, pb::LogLevel::Info, "cancelled".to_owned()),
+        FinalState::Skipped { last, count, .. } if error == SKIPPED_BY_RESTORE => {
+            (pb::JobLogType::Skipped, pb::LogLevel::Warn, format!("{count} skipped up to {last}"))
+        }
         FinalState::Skipped { reason, last, count } => {
             let text = format!("{count} skipped up to {last}: {}", skip_text(reason));
             (pb::JobLogType::Skipped, pb::LogLevel::Warn, text)

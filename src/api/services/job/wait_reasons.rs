@@ -101,7 +101,7 @@ impl<'a> WaitExplainer<'a> {
 
     /// Returns the reason that blocks the job's next execution, or `None` if the job is running or has ended.
     pub(crate) fn explain(&self, view: &JobView) -> Result<Option<WaitExplanation>, BaseError> {
-        match (&view.run, view.row.suspended) {
+        match (&view.run, view.row.suspended_since()) {
             (Some(RunView { state: RunState::Active(active), .. }), Some(since)) => {
                 self.suspended_run(view, active, since).map(Some)
             }
@@ -120,7 +120,7 @@ impl<'a> WaitExplainer<'a> {
         run: RunId,
         active: &ActiveRun,
     ) -> Result<Option<WaitExplanation>, BaseError> {
-        let suspended_since = view.row.suspended.filter(|_| !active.despite_suspend);
+        let suspended_since = view.row.suspended_since().filter(|_| !active.despite_suspend);
         Ok(match (&active.state, suspended_since) {
             (ActiveState::Executing { .. }, _) => None,
             (ActiveState::Waiting { .. }, _) if active.is_queued() => {

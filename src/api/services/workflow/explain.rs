@@ -194,6 +194,12 @@ impl Explainer<'_> {
                 "a newer revision replaced the job".to_owned(),
                 format!("see what changed with `raftsman job history {id}`"),
             ),
+            SkipReason::Suspended if self.rows.is_skipped_by_restore(id, row)? => (
+                "skipped_restore",
+                "the cluster was restored from a snapshot, and the old cluster may already have run the job"
+                    .to_owned(),
+                rerun,
+            ),
             SkipReason::Suspended => ("skipped_suspended", "the job was suspended".to_owned(), rerun),
         };
         let what = match count {

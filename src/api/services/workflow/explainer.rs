@@ -227,6 +227,17 @@ impl<'a> Explainer<'a> {
     }
 
     fn suspension_cause(&self, job: JobId, since: Timestamp) -> Result<pb::Cause, BaseError> {
+        if self.rows.job_row(job)?.is_some_and(|row| row.is_held()) {
+            return Ok(cause(
+                "held_by_restore",
+                format!(
+                    "a restore holds job {job} for review, because the old cluster may already have run it"
+                ),
+                format!(
+                    "release it with `raftsman job resume {job}`, or drop it with `raftsman job cancel {job}`"
+                ),
+            ));
+        }
         let (by, reason) = self.requester(job, LoggedOperation::Suspended, "suspend")?;
         let description = with_detail(format!("job {job} was suspended at {since}{by}"), &reason);
         Ok(cause("suspended", description, format!("resume it with `raftsman job resume {job}`")))

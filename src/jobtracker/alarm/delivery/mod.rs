@@ -15,6 +15,7 @@ mod run_log;
 mod schedule;
 mod send;
 mod settings;
+mod stored_state;
 mod targets;
 mod webhook;
 

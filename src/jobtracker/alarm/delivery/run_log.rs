@@ -17,18 +17,21 @@ const ROWS_MAX: usize = 4 * LOG_LINES_MAX;
 
 /// Adds the log lines to the notifications that report a problem with a run.
 pub(super) async fn attach(tracker: &JobTracker, notifications: &mut [Notification]) {
-    if notifications.iter().all(|notification| run_of(notification).is_none()) {
+    let runs: Vec<_> = notifications.iter().map(run_of).collect();
+    if runs.iter().all(Option::is_none) {
         return;
     }
-    let read = |rows: &Rows<'_>, ()| {
-        for notification in notifications {
-            if let Some(run) = run_of(notification) {
-                // The alarm matters more than its log, so it is sent even if the log cannot be read.
-                notification.log = last_lines(rows, run).unwrap_or_default();
-            }
-        }
+    // The alarm matters more than its log, so it is sent even if the log cannot be read.
+    let read = move |rows: &Rows<'_>, ()| -> Vec<_> {
+        runs.into_iter()
+            .map(|run| run.and_then(|run| last_lines(rows, run).ok()).unwrap_or_default())
+            .collect()
     };
-    tracker.read_rows(|_| (), read).await;
+    let reader = tracker.clone();
+    let logs = tracker.unless_disk_stalls(async move { reader.read_rows(|_| (), read).await }).await;
+    for (notification, log) in notifications.iter_mut().zip(logs.unwrap_or_default()) {
+        notification.log = log;
+    }
 }
 
 fn run_of(notification: &Notification) -> Option<RunId> {

@@ -4,20 +4,21 @@
 //! whose last round ended before it began, so it sees every delivery that they have recorded.
 //!
 //! Reading the alarms takes a snapshot of the rows, which makes a busy node write its buffer to disk early. A scan
-//! therefore reads them only if a target is ready and this node has alarms to send.
+//! therefore reads them only if a target is ready and this node is the leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use raftsman_domain::{AlarmTarget, Timestamp};
+use raftsman_state_machine::BaseError;
 use raftsman_state_machine::schema::target::TargetFormat;
-use raftsman_state_machine::{BaseError, Rows};
 use tokio::task::{self, JoinError, JoinSet};
 
 use super::notification::Notification;
 use super::round::Round;
 use super::schedule::Schedule;
+use super::stored_state::{StoredSettings, cluster_alarms};
 use super::{AlarmView, route};
 use crate::JobTracker;
 use crate::node_state::alarm_targets::{self, Target};
@@ -84,22 +85,17 @@ struct Scan<'a> {
 
 impl Scan<'_> {
     /// Returns the alarms that this node sends: the cluster's if it is the leader, and its local ones.
-    async fn alarms(&self) -> Result<Vec<Arc<AlarmView>>, BaseError> {
-        if !self.is_leader && self.tracker.alarms().local.lock().is_empty() {
-            return Ok(Vec::new());
-        }
-        let read = |rows: &Rows<'_>, ()| self.tracker.alarms_of(rows, self.time);
-        let (mut alarms, silences) = self.tracker.read_rows(|_| (), read).await?;
-        if !self.is_leader {
-            alarms.clear();
-        }
-        alarms.extend(self.tracker.local_alarms(&silences));
+    async fn alarms(&self, stored: &StoredSettings) -> Result<Vec<Arc<AlarmView>>, BaseError> {
+        let mut alarms =
+            if self.is_leader { cluster_alarms(self.tracker, self.time).await? } else { Vec::new() };
+        alarms.extend(self.tracker.local_alarms(&stored.silences));
         Ok(alarms.into_iter().map(Arc::new).collect())
     }
 }
 
 #[derive(Default)]
 struct Targets {
+    stored: StoredSettings,
     states: BTreeMap<AlarmTarget, TargetState>,
     /// The cluster time of the previous scan, or zero before the first one.
     scanned: Timestamp,
@@ -121,9 +117,8 @@ type Due = Vec<(AlarmTarget, Vec<Notification>)>;
 impl Targets {
     async fn find_due(&mut self, scan: &Scan<'_>) -> Result<Due, BaseError> {
         let options = &scan.tracker.options().alarms;
-        let (stored, time) =
-            scan.tracker.read(|machine| (machine.tables().targets(), machine.tables().meta().now));
-        self.update(alarm_targets::all(options, stored?), time);
+        self.stored.refresh(scan.tracker, scan.time).await?;
+        self.update(alarm_targets::all(options, self.stored.targets.clone()), self.stored.time);
         let statistics = &scan.tracker.alarms().statistics;
         statistics.lock().retain(|name, _| self.states.contains_key(name));
         let is_ready = |state: &TargetState| state.round.is_none() && state.schedule.is_ready(scan.now);
@@ -131,7 +126,7 @@ impl Targets {
         if !self.states.values().any(is_ready) {
             return Ok(all_due);
         }
-        let alarms = scan.alarms().await?;
+        let alarms = scan.alarms(&self.stored).await?;
         for (name, state) in self.states.iter_mut().filter(|(_, state)| is_ready(state)) {
             let pending = alarms.iter().filter_map(|alarm| {
                 let pending = route::pending(&state.target, state.since, alarm, options, scan.time)?;

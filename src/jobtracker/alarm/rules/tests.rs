@@ -307,6 +307,34 @@ fn local_rules_raise_and_recover() {
 }
 
 #[test]
+fn stalled_node_that_hears_a_leader_does_not_raise_no_leader() {
+    let raises = |is_disk_stalled, contact: Option<u64>| {
+        let local = LocalReadings {
+            leaderless: Some(Duration::from_secs(30)),
+            is_disk_stalled,
+            time_since_leader_contact: contact.map(Duration::from_secs),
+            ..LocalReadings::default()
+        };
+        on_node(local)(time(0)).iter().any(|finding| finding.rule == AlarmRule::NoLeader)
+    };
+    assert!(!raises(true, Some(1)));
+    assert!(raises(true, Some(10)));
+    assert!(raises(true, None));
+    assert!(raises(false, Some(1)));
+}
+
+#[test]
+fn slow_disk_is_raised_only_if_the_latency_persists() {
+    let with_delay =
+        |ms| on_node(LocalReadings { disk_delay: Duration::from_millis(ms), ..LocalReadings::default() });
+    let mut harness = Harness::new();
+    assert_eq!(harness.until(5, with_delay(3000)), [""; 0]);
+    assert_eq!(harness.until(30, with_delay(499)), [""; 0]);
+    assert_eq!(harness.until(50, with_delay(500)), ["45 slow_disk n1 raised"]);
+    assert_eq!(harness.until(200, with_delay(5)), ["115 slow_disk n1 over"]);
+}
+
+#[test]
 fn new_leader_does_not_reraise_or_recover_early() {
     let mut harness = Harness::new();
     let dead = FinishedCounts { succeeded: 0, failed: 0, dead: 1 };

@@ -46,6 +46,20 @@ pub(crate) fn admit(change: &mut Change<'_>, run: RunId, live: &ActiveRun) -> Re
     Ok(control == Control::Run)
 }
 
+/// Suspends a waiting or ready run if one of its ancestors is suspended, and returns whether that is the case.
+pub(crate) fn follow_suspension(
+    change: &mut Change<'_>,
+    run: RunId,
+    live: &ActiveRun,
+) -> Result<bool, BaseError> {
+    let Some(link) = &live.extension.child else { return Ok(false) };
+    let is_held = of(change, link.parent)? == Control::Hold;
+    if is_held {
+        enforce(change, run, live, Control::Hold)?;
+    }
+    Ok(is_held)
+}
+
 /// Stores a run after it was stopped, suspended or resumed. If it has children, the change is propagated to them.
 pub(crate) fn store(change: &mut Change<'_>, run: RunId, mut live: ActiveRun) -> Result<(), BaseError> {
     if let ActiveState::Parent(state) = &mut live.state {

@@ -56,6 +56,8 @@ pub struct JobFilter {
     pub ended: TimeRange,
     /// Whether the children of workflows are left out.
     pub top_level_only: bool,
+    /// Whether only the jobs that a restore holds for review match.
+    pub held: bool,
 }
 
 /// The filterable attributes of a list entry that are not in its job row.
@@ -75,7 +77,7 @@ impl JobFilter {
     /// Whether the filter selects only states of active jobs.
     pub(super) fn selects_only_active(&self) -> bool {
         let is_active = |state: &JobState| !matches!(state, JobState::Ended(_));
-        !self.states.is_empty() && self.states.iter().all(is_active)
+        self.held || !self.states.is_empty() && self.states.iter().all(is_active)
     }
 
     /// Whether the filter has no condition other than the node group and `top_level_only`.
@@ -90,6 +92,7 @@ impl JobFilter {
         let is_by_task_id = self.task_id.is_some() || !self.task_id_prefix.is_empty();
         let omits_children = self.top_level_only || is_by_task_id;
         (!omits_children || spec.extension.parent.is_none())
+            && (!self.held || row.is_held())
             && (self.ids.is_empty() || self.ids.contains(&id))
             && self.node_group.as_ref().is_none_or(|group| *group == spec.node_group)
             && self.task_id.as_ref().is_none_or(|task| *task == spec.task_id)

@@ -1,6 +1,6 @@
 //! Tests that cancel, suspend, replace and restore reach a whole tree.
 
-use raftsman_domain::{Action, Children, JobSpec, OnConflict, RunId, Timestamp, When};
+use raftsman_domain::{Action, Children, JobSpec, Millis, OnConflict, RunId, Step, Timestamp, When};
 
 use super::{Fixture, cancel, dispatch, fan_out, job, nested, operation, pushes, step, step_when, steps_of};
 use crate::schema::reply::OperationReply;
@@ -62,11 +62,52 @@ fn restored(missed: MissedPolicy) -> (Fixture, RunId) {
     let push = it.start("a");
     it.complete(&push, Action::ExecuteSuccess);
     it.start("b");
+    restore(&mut it, missed);
+    (it, root)
+}
+
+fn restore(it: &mut Fixture, missed: MissedPolicy) {
     it.reopen();
     let mut restore = Restore::new(it.now, missed);
     while restore.step(&mut it.machine).unwrap() {}
     assert_eq!(it.machine.check().unwrap(), []);
-    (it, root)
+}
+
+#[test]
+fn a_restore_keeps_a_sleeping_tree_until_its_timer_is_overdue() {
+    for (downtime, final_state) in [(99, FinalState::Succeeded), (100, FinalState::Dead)] {
+        let mut it = Fixture::new();
+        let sleeping = Step { delay: Some(Millis::from_secs(100)), ..step("a", &[]) };
+        let root = it.submit(job(vec![nested("inner", Children::One, vec![sleeping])]));
+        assert!(it.dispatch().is_empty());
+        it.now = it.now + Millis::from_secs(downtime);
+        restore(&mut it, MissedPolicy::Skip);
+        it.session = it.connect("w");
+        assert!(it.dispatch().is_empty());
+        it.wait(1);
+        it.finish(root);
+        assert_eq!(it.final_state(root), final_state);
+    }
+}
+
+#[test]
+fn a_tree_that_is_suspended_or_held_survives_a_restore_and_waits_for_a_resume() {
+    for missed in [MissedPolicy::Skip, MissedPolicy::Hold] {
+        let mut it = Fixture::new();
+        let root = it.submit(large_tree());
+        assert!(!it.dispatch().is_empty());
+        if missed == MissedPolicy::Skip {
+            it.run(Command::Suspend(operation(root.job)));
+        }
+        restore(&mut it, missed);
+        let is_held = it.machine.tables().job_row(root.job).unwrap().unwrap().is_held();
+        assert_eq!(is_held, missed == MissedPolicy::Hold);
+        it.session = it.connect("w");
+        assert!((0..5).all(|_| it.dispatch().is_empty()));
+        it.run(Command::Resume(operation(root.job)));
+        assert_eq!(it.finish(root).len(), 121);
+        assert_eq!(it.final_state(root), FinalState::Succeeded);
+    }
 }
 
 #[test]

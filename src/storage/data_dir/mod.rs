@@ -15,6 +15,10 @@
 //! The format is the cluster's feature level ([`raftsman_state_machine::schema::level`]). An older release rejects a
 //! directory with an unknown level, because it could apply the log differently from the other nodes.
 
+mod monitor;
+#[cfg(feature = "server")]
+mod other_disk;
+
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -30,6 +34,7 @@ use super::node_file::{COPY, NAME as NODE, NodeFile};
 use super::types::NodeId;
 
 pub use super::node_file::Repair;
+pub use monitor::DiskMonitor;
 
 /// Node ids stay below this bound, so that JSON parsers that read numbers as floats do not lose precision.
 const NODE_ID_END: u64 = 1 << 53;
@@ -37,10 +42,14 @@ const NODE_ID_END: u64 = 1 << 53;
 const IGNORED_NAMES: [&str; 2] = ["lost+found", "LOCK"];
 
 /// Files that may remain in a wiped directory, or after a crash while the first node.json was written.
-const LEFTOVERS: [&str; 4] = [COPY, "node.tmp", SYNCED, "synced.tmp"];
+const LEFTOVERS: [&str; 5] = [COPY, "node.tmp", SYNCED, "synced.tmp", RESTORING];
+/// Marks `log/` and `state/` as the incomplete output of a restore, which the next restore may delete.
+const RESTORING: &str = "RESTORING";
 
 const SYNCED: &str = "synced";
 const DAMAGED: &str = "damaged";
+/// Takes the place of [`DAMAGED`] inside a `log/` or `state/` that is on another disk.
+const DAMAGED_IN_PLACE: &str = "damaged-files";
 const LOG: &str = "log";
 const STATE: &str = "state";
 
@@ -98,7 +107,14 @@ impl DataDir {
         permissions::create_directory(path).map_err(io_error_at(path))?;
         let lock = DirectoryLock::take(&path.join("LOCK")).map_err(io_error_at(path))?;
         let lock = lock.ok_or_else(|| DataDirError::Locked(path.to_owned()))?;
+        reject_broken_links(path)?;
         let (node, damage) = read_or_create(path)?;
+        #[cfg(feature = "server")]
+        if node.repair.is_some() {
+            for dir in [path.join(LOG), path.join(STATE)] {
+                other_disk::finish_setting_aside(&dir).map_err(io_error_at(&dir))?;
+            }
+        }
         // The log or the state may be a symbolic link to another disk.
         [path, &path.join(LOG), &path.join(STATE)].into_iter().for_each(permissions::restrict_tree);
         let node = Arc::new(Mutex::new(node));
@@ -215,8 +231,17 @@ impl DataDir {
     /// If the directory cannot be written.
     pub fn finish_repair(&self) -> Result<(), DataDirError> {
         self.set_repair(None)?;
-        files::remove_dir(&self.path.join(DAMAGED));
+        self.damaged_dirs().iter().for_each(|dir| files::remove_dir(dir));
         Ok(())
+    }
+
+    /// Returns every directory in which a repair may have set files aside.
+    fn damaged_dirs(&self) -> [PathBuf; 3] {
+        [
+            self.path.join(DAMAGED),
+            self.log_dir().join(DAMAGED_IN_PLACE),
+            self.state_dir().join(DAMAGED_IN_PLACE),
+        ]
     }
 
     fn set_repair(&self, repair: Option<Repair>) -> Result<(), DataDirError> {
@@ -237,7 +262,13 @@ impl DataDir {
             for name in [LOG, STATE] {
                 let (from, to) = (self.path.join(name), aside.join(name));
                 fs::create_dir_all(&from)?;
-                if to.exists() { fs::remove_dir_all(&from)? } else { fs::rename(&from, &to)? }
+                if other_disk::holds(&from) {
+                    other_disk::set_aside(&from)?
+                } else if to.exists() {
+                    fs::remove_dir_all(&from)?
+                } else {
+                    fs::rename(&from, &to)?
+                }
             }
             files::ignore_not_found(fs::remove_file(self.sync_record_path()))?;
             files::sync_dir(&aside)?;
@@ -246,33 +277,41 @@ impl DataDir {
         set_aside().map_err(io_error_at(&aside))
     }
 
-    /// Removes a `damaged/` directory left by a crash at the end of an earlier repair.
+    /// Durably moves the log and the state in `from` into this directory, after its own were set aside.
+    #[cfg(feature = "server")]
+    pub(super) fn adopt_files(&self, from: &Path) -> io::Result<()> {
+        for name in [LOG, STATE] {
+            let (from, to) = (from.join(name), self.path.join(name));
+            if other_disk::holds(&to) { other_disk::fill(&from, &to)? } else { fs::rename(from, to)? }
+        }
+        files::sync_dir(&self.path)
+    }
+
+    /// Removes the damaged files left by a crash at the end of an earlier repair.
     #[cfg(feature = "server")]
     pub(super) fn remove_damaged_files(&self) -> Result<(), DataDirError> {
-        let aside = self.path.join(DAMAGED);
-        files::ignore_not_found(fs::remove_dir_all(&aside)).map_err(io_error_at(&aside))
+        let remove =
+            |dir: &PathBuf| files::ignore_not_found(fs::remove_dir_all(dir)).map_err(io_error_at(dir));
+        self.damaged_dirs().iter().try_for_each(remove)
     }
 
     /// The directories of the damaged log and state, whether they were set aside or not.
     #[cfg(feature = "server")]
     pub(super) fn damaged_files(&self) -> (PathBuf, PathBuf) {
         let find = |name: &str| {
-            let aside = self.path.join(DAMAGED).join(name);
-            if self.repair().is_some() && aside.exists() { aside } else { self.path.join(name) }
+            let dir = self.path.join(name);
+            let candidates = [self.path.join(DAMAGED).join(name), dir.join(DAMAGED_IN_PLACE)];
+            candidates.into_iter().find(|aside| self.repair().is_some() && aside.exists()).unwrap_or(dir)
         };
         (find(LOG), find(STATE))
     }
 
-    /// Returns the available and total space of the directory's file system.
+    /// Returns the space of the fullest file system that holds a part of the directory.
     ///
     /// # Errors
     /// If `statvfs` fails.
     pub fn disk_space(&self) -> io::Result<DiskSpace> {
-        let stat = statvfs(&self.path)?;
-        Ok(DiskSpace {
-            free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
-            total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
-        })
+        DiskSpace::of_data_dir(&self.path)
     }
 }
 
@@ -302,7 +341,14 @@ impl UnfinishedDir {
         if path.join(NODE).exists() {
             return Err(DataDirError::AlreadyInitialized(path.to_owned()));
         }
+        if path.join(RESTORING).exists() {
+            files::remove_dir(&path.join(LOG));
+            files::remove_dir(&path.join(STATE));
+        }
         let node = new_node(path)?;
+        permissions::create(&path.join(RESTORING))
+            .and_then(|_| files::sync_dir(path))
+            .map_err(io_error_at(path))?;
         permissions::restrict_tree(path);
         Ok(UnfinishedDir { path: path.to_owned(), node, is_finished: false, _lock: lock })
     }
@@ -324,6 +370,7 @@ impl UnfinishedDir {
     /// # Errors
     /// If node.json cannot be written.
     pub fn finish(mut self, cluster_id: &str, level: u32) -> Result<(), DataDirError> {
+        fs::remove_file(self.path.join(RESTORING)).map_err(io_error_at(&self.path))?;
         (self.node.cluster_id, self.node.format) = (Some(cluster_id.to_owned()), level);
         self.node.write(&self.path)?;
         self.is_finished = true;
@@ -345,6 +392,36 @@ impl DiskSpace {
     pub fn free_percent(self) -> u64 {
         (u128::from(self.free_bytes) * 100).checked_div(u128::from(self.total_bytes)).unwrap_or(0) as u64
     }
+
+    fn of_data_dir(path: &Path) -> io::Result<DiskSpace> {
+        let parts = [LOG, STATE].into_iter().filter_map(|name| DiskSpace::of(&path.join(name)).ok());
+        let fuller = |one, other| std::cmp::min_by_key(one, other, |space: &DiskSpace| space.free_percent());
+        Ok(parts.fold(DiskSpace::of(path)?, fuller))
+    }
+
+    fn of(path: &Path) -> io::Result<DiskSpace> {
+        let stat = statvfs(path)?;
+        Ok(DiskSpace {
+            free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
+            total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
+        })
+    }
+}
+
+/// A link to a disk that is not mounted must not count as damage, because a repair discards the node's data.
+fn reject_broken_links(path: &Path) -> Result<(), DataDirError> {
+    for link in [path.join(LOG), path.join(STATE)] {
+        if let Ok(target) = fs::read_link(&link)
+            && !link.try_exists().map_err(io_error_at(&link))?
+        {
+            let message = format!(
+                "the link's target {} does not exist; mount its disk, or create the directory if its data is lost",
+                target.display()
+            );
+            return Err(DataDirError::Io { path: link, error: io::Error::other(message) });
+        }
+    }
+    Ok(())
 }
 
 /// Brings both copies of the node's file up to date. Also returns the damage to node.json, if there was any.

@@ -1,0 +1,43 @@
+//! Suspends the one-shot jobs that have overdue work, so that an operator can resume or cancel them after a restore.
+
+use raftsman_domain::{JobId, Position, RunId};
+
+use crate::lifecycle::suspension;
+use crate::lifecycle::workflow::control;
+use crate::query::overdue::SnapshotState;
+use crate::schema::key::Key;
+use crate::schema::limits::DUE_PER_ENTRY_MAX;
+use crate::schema::row::{ActiveRun, JobRow, LoggedOperation, Requester, Row};
+use crate::tables::base_store::BaseError;
+use crate::tables::transaction::Change;
+
+/// Holds the overdue runs among a batch of active runs that starts at `from`. Returns the start of the next batch.
+pub(super) fn next_batch(change: &mut Change<'_>, from: RunId) -> Result<Option<RunId>, BaseError> {
+    let end = Key::Active(RunId::of_whole(JobId(Position::MAX)));
+    let mut next = None;
+    for row in change.scan(&Key::Active(from), &end, DUE_PER_ENTRY_MAX)? {
+        let (Key::Active(run), Row::Active(active)) = row else { continue };
+        if SnapshotState::of_overdue(&active, change.now()).is_some() {
+            hold(change, active.extension.child.as_ref().map_or(run, |link| link.root))?;
+        }
+        next = Some(RunId { number: run.number + 1, ..run });
+    }
+    Ok(next)
+}
+
+fn hold(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    let (Some(active), Some(job)) = (change.active_run(run)?, change.job(run.job)?) else { return Ok(()) };
+    // A periodic job cannot have suspended runs, and releasing the held jobs must not undo an operator's suspension.
+    if active.periodic || active.stop.is_some() || suspension::is_suspended(change, run.job, &active)? {
+        return Ok(());
+    }
+    change.put_job(run.job, JobRow { suspended: JobRow::HELD, ..JobRow::clone(&job) })?;
+    let requester = Requester { by: None, reason: "held for review by a restore".into() };
+    change.log_job(run.job, LoggedOperation::Suspended, requester)?;
+    let active = ActiveRun { despite_suspend: false, ..ActiveRun::clone(&active) };
+    if active.is_in_flight() {
+        control::store(change, run, active)
+    } else {
+        suspension::suspend_run(change, run, active)
+    }
+}

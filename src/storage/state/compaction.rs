@@ -1,0 +1,71 @@
+//! Returns the disk space of deleted rows on request, without waiting for writes to cause a compaction.
+//!
+//! The current snapshot has hard links to the files that a compaction drops, so it is replaced too. Until
+//! then, compacting only consumes space. On a nearly full disk the two steps therefore alternate.
+
+use std::io;
+use std::sync::Arc;
+
+use super::super::engine::StateEngine;
+use super::{StateError, StateStore};
+
+/// The free space that a compaction leaves for the log, which takes it in files of 8 MiB.
+const RESERVED_BYTES: u64 = 16 << 20;
+
+impl StateStore {
+    /// Writes all applied changes to the database. Unlike a flush, it leaves small buffers in the memtable.
+    ///
+    /// # Errors
+    /// If the disk fails, or the state is closed.
+    pub async fn drain_write_buffers(&self) -> io::Result<()> {
+        let shared = &self.inner.shared;
+        shared.wait_until(|| shared.seal(&mut shared.machine.write())).await?;
+        shared.wait_until(|| shared.machine.read().sealed_buffers() == 0).await
+    }
+
+    /// Compacts the database, which blocks for up to minutes. Deletions that are still in a write buffer have
+    /// no effect. Returns `false` if it was cancelled, or if a part was left out for lack of free space.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn compact(
+        &self,
+        free_bytes: &dyn Fn() -> io::Result<u64>,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<bool, StateError> {
+        let base = self.engine();
+        let mut ranges = base.compaction_ranges()?;
+        let mut is_snapshot_fresh = false;
+        while !ranges.is_empty() {
+            for range in std::mem::take(&mut ranges) {
+                if is_cancelled() {
+                    return Ok(false);
+                }
+                if base.compact(&range, free_bytes()?.saturating_sub(RESERVED_BYTES))? {
+                    is_snapshot_fresh = false;
+                } else {
+                    ranges.push(range);
+                }
+            }
+            if is_snapshot_fresh || !self.snapshot_fits(free_bytes()?) {
+                return Ok(false);
+            }
+            if self.current_snapshot().is_some() {
+                // Raft need not know: it accepts a current snapshot that is newer than the last one it built.
+                self.build_snapshot()?;
+            }
+            is_snapshot_fresh = true;
+        }
+        Ok(true)
+    }
+
+    /// A snapshot flushes the memtable. It may use half of the reserve, because it frees space at once.
+    pub(crate) fn snapshot_fits(&self, free_bytes: u64) -> bool {
+        free_bytes >= self.usage().memtable_bytes + RESERVED_BYTES / 2
+    }
+
+    /// Returns the database of the active generation.
+    pub(crate) fn engine(&self) -> Arc<dyn StateEngine> {
+        self.inner.shared.base()
+    }
+}

@@ -1,0 +1,134 @@
+//! A cluster of JobTracker processes that a test can stop, freeze, empty and move.
+
+use std::fs;
+use std::process::Command;
+
+use raftsman_test_kit::{Process, wait};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::support::{capture, raftsman, unused_address, words};
+
+/// The timers are long enough that a busy machine causes no elections.
+const CONFIG: &str = "raft.election_timeout_min = '1500ms'\nraft.election_timeout_max = '2s'\n\
+                      limits.disk_free_min_percent = 0\n";
+
+pub(super) struct Cluster {
+    pub(super) nodes: Vec<Node>,
+    directory: TempDir,
+}
+
+pub(super) struct Node {
+    pub(super) name: String,
+    pub(super) client: String,
+    pub(super) peer: String,
+    pub(super) process: Option<Process>,
+}
+
+impl Cluster {
+    /// Creates a cluster of the voters n0, n1 and so on.
+    pub(super) fn of(voters: usize) -> Cluster {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let mut cluster = Cluster { nodes: Vec::new(), directory };
+        cluster.write("node.toml", CONFIG);
+        for number in 0..voters {
+            cluster.start_new(&format!("n{number}"));
+        }
+        cluster.eventually(&format!("cluster init --join {}", cluster.peers()));
+        cluster
+    }
+
+    /// Starts a JobTracker outside the cluster, and returns its peer address.
+    pub(super) fn start_new(&mut self, name: &str) -> String {
+        let peer = unused_address();
+        self.nodes.push(Node {
+            name: name.into(),
+            client: unused_address(),
+            peer: peer.clone(),
+            process: None,
+        });
+        self.start(self.nodes.len() - 1);
+        peer
+    }
+
+    pub(super) fn start(&mut self, number: usize) {
+        let Node { name, client, peer, .. } = &self.nodes[number];
+        let line = format!(
+            "jobtracker --config node.toml --node-name {name} --data-dir data-{number} --listen-client {client} \
+             --listen-peer {peer} --join {}",
+            self.peers()
+        );
+        let mut process = Process::spawn(name, raftsman(&words(&line)).current_dir(&self.directory));
+        process.wait_for_line(" started ");
+        self.nodes[number].process = Some(process);
+    }
+
+    pub(super) fn kill(&mut self, number: usize) {
+        self.nodes[number].process = None;
+    }
+
+    /// Restarts a node with an empty data directory.
+    pub(super) fn empty(&mut self, number: usize) {
+        self.kill(number);
+        fs::remove_dir_all(self.directory.path().join(format!("data-{number}")))
+            .expect("the directory exists");
+        self.start(number);
+    }
+
+    /// Writes a private file into the working directory of the commands.
+    pub(super) fn write(&self, name: &str, text: &str) {
+        let file = tempfile::NamedTempFile::new_in(&self.directory).expect("the directory is writable");
+        fs::write(&file, text).expect("the file is writable");
+        file.persist(self.directory.path().join(name)).expect("the file can be renamed");
+    }
+
+    /// Returns a command that has the addresses of all nodes, in order.
+    pub(super) fn command(&self, line: &str) -> Command {
+        let addresses: Vec<&str> = self.nodes.iter().map(|node| &*node.client).collect();
+        let mut command = raftsman(&words(line));
+        command.current_dir(&self.directory).env("RAFTSMAN_ADDR", addresses.join(","));
+        if !line.contains("--request-timeout") {
+            command.args(["--request-timeout", "60s"]);
+        }
+        command
+    }
+
+    /// Runs a command once, and returns its exit code and all its output.
+    pub(super) fn run(&self, line: &str) -> (i32, String) {
+        let (code, stdout, stderr) = capture(&mut self.command(line));
+        (code, stdout + &stderr)
+    }
+
+    #[track_caller]
+    pub(super) fn check(&self, line: &str, code: i32, text: &str) {
+        let (actual, output) = self.run(line);
+        assert!(actual == code && output.contains(text), "`{line}` exited with {actual}: {output}");
+    }
+
+    /// Repeats a command of a test's setup until it succeeds, and returns its stdout.
+    #[track_caller]
+    pub(super) fn eventually(&self, line: &str) -> String {
+        wait::until(&format!("`{line}` to succeed"), || {
+            let (code, stdout, stderr) = capture(&mut self.command(line));
+            if code == 0 { Ok(stdout) } else { Err(stderr) }
+        })
+    }
+
+    /// Waits until the members are exactly the running voters with these numbers.
+    #[track_caller]
+    pub(super) fn wait_for_voters(&self, numbers: &[usize]) {
+        wait::until("the expected voters", || {
+            let members: Vec<Value> =
+                serde_json::from_str(&self.eventually("cluster status -o json")).expect("the output is JSON");
+            let votes = |number: &usize| {
+                let member = members.iter().find(|member| member["peer_address"] == self.nodes[*number].peer);
+                member.is_some_and(|member| member["health"] == "up" && member["role"] != "learner")
+            };
+            if members.len() == numbers.len() && numbers.iter().all(votes) { Ok(()) } else { Err(members) }
+        });
+    }
+
+    fn peers(&self) -> String {
+        self.nodes.iter().map(|node| &*node.peer).collect::<Vec<_>>().join(",")
+    }
+}

@@ -1,0 +1,6 @@
+//! Tests the operator's commands on clusters with failed members.
+
+mod commands;
+mod fixture;
+mod lost_majority;
+mod members;

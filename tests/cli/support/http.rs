@@ -1,0 +1,27 @@
+//! Reads a JobTracker's probes and metrics.
+
+use std::io::{self, Read as _, Write as _};
+use std::net::TcpStream;
+
+use raftsman_test_kit::wait;
+
+pub(crate) fn leads(node: &str) -> bool {
+    let metrics = get(node, "/metrics").expect("/metrics responds");
+    metrics.lines().any(|line| line == "raftsman_raft_is_leader 1")
+}
+
+pub(crate) fn status(node: &str, path: &str) -> u16 {
+    let response = get(node, path).unwrap_or_else(|error| panic!("{path} did not respond: {error}"));
+    response.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("the response has a status line")
+}
+
+/// Returns the whole response, including its status line.
+fn get(node: &str, path: &str) -> io::Result<String> {
+    let mut stream = TcpStream::connect(node)?;
+    stream.set_read_timeout(Some(wait::TIMEOUT))?;
+    stream
+        .write_all(format!("GET {path} HTTP/1.1\r\nhost: {node}\r\nconnection: close\r\n\r\n").as_bytes())?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok(response)
+}
