@@ -7,7 +7,7 @@ usage() {
     cat << 'EOF'
 Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFILE=dist|release|dev]
 
-  realistic       typical and batched jobs over HTTP, retention, large payloads, fleets, timers and slow networks
+  realistic       typical and batched jobs over HTTP, retention, large payloads, fleets, timers, slow networks and disks
   end_to_end      peak throughput, latency and CPU time per job with the Rust SDK
   steady_state    sustained throughput and latency during retention cleanup
   failover        the gap in processing when the leader is killed, frozen or shut down

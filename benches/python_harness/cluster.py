@@ -7,7 +7,6 @@ import contextlib
 import json
 import os
 import signal
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -15,7 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from python_kit import HOST, CommandError, Processes, reserve_port, run, wait_until
+from python_kit import HOST, CommandError, Process, Processes, reserve_port, run, wait_until
+
+from .sync_delay import SyncDelay
 
 #: Saving or restoring a snapshot of millions of jobs takes minutes.
 COMMAND_TIMEOUT_SECONDS = 1_800
@@ -28,6 +29,8 @@ class ClusterOptions:
     settings: Sequence[str] = ()
     #: The round trip between nodes. Unless it is 0, a proxy delays their traffic. Clients are not delayed.
     round_trip_ms: float = 0
+    #: Whether the nodes run with the library through which `Cluster.disks` delays their syncs.
+    delays_syncs: bool = False
 
 
 @dataclass(frozen=True)
@@ -54,11 +57,12 @@ class Cluster:
         self.nodes = [Node(f"n{n}", clients[n], peers[n], advertised[n]) for n in range(options.nodes)]
         self.processes = Processes(folder)
         #: The JobTrackers' processes, in the order of `nodes`.
-        self.jobtrackers: list[subprocess.Popen[bytes]] = []
+        self.jobtrackers: list[Process] = []
         self._environment = {name: value for name, value in os.environ.items() if not name.startswith("RAFTSMAN_")}
         self._config = folder / "empty.toml"
         folder.mkdir(exist_ok=True)
         self._config.touch()
+        self.disks = [SyncDelay(folder, node.name) for node in self.nodes if options.delays_syncs]
 
     @property
     def addresses(self) -> str:
@@ -72,9 +76,10 @@ class Cluster:
             proxy = Path(__file__).with_name("delay_proxy.py")
             self.processes.spawn("proxy", sys.executable, proxy, HOST, self.options.round_trip_ms, *routes)
         join = ",".join(f"{HOST}:{node.advertised_port}" for node in self.nodes)
-        for node in self.nodes:
+        for number, node in enumerate(self.nodes):
+            environment = self._environment | (self.disks[number].environment if self.disks else {})
             command = [self.binary, "jobtracker", *self.node_arguments(node), "--join", join]
-            self.jobtrackers.append(self.processes.spawn(node.name, *command, env=self._environment))
+            self.jobtrackers.append(self.processes.spawn(node.name, *command, env=environment))
 
     def initialize(self) -> None:
         """Waits for the started nodes, and forms a new cluster of them."""
@@ -87,6 +92,13 @@ class Cluster:
             tolerate=(CommandError,),
             check=self.processes.check_running,
         )
+
+    def start_tasktracker(self, *arguments: str) -> None:
+        self.processes.spawn("tasktracker", self.binary, "--addr", self.addresses, "tasktracker", "run", *arguments, env=self._environment)
+
+    def kill(self, node: int) -> None:
+        self.jobtrackers[node].kill()
+        self.processes.wait_for_exit(self.jobtrackers[node])
 
     def stop(self) -> None:
         # SIGKILL also ends a node that a benchmark has frozen.

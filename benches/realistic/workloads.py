@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, replace
 
+from .scenarios.availability import HangingDisk, KilledLeader, StoppedMember
 from .scenarios.backlog import Backlog
 from .scenarios.base import Scenario
 from .scenarios.cron_burst import CronBurst
@@ -141,6 +142,14 @@ NETWORKS = {
     ),
 }
 
+FAULTS = {
+    "hanging-disk": Workload("All syncs of the leader hang", HangingDisk(log_hangs=True, delays_syncs=True), "job_gap_ms"),
+    "hanging-state": Workload("Only the leader's state database hangs", HangingDisk(log_hangs=False, delays_syncs=True), "job_gap_ms"),
+    "killed-leader": Workload("The leader receives SIGKILL", KilledLeader(), "job_gap_ms"),
+    "slow-election": Workload("As killed-leader, with 1 s syncs on every node", KilledLeader(1000, delays_syncs=True), "new_leader_ms"),
+    "stopped-member": Workload("A follower of an idle cluster is down for a minute", StoppedMember(60), "log_lines_per_minute"),
+}
+
 LONG = {"overload": Workload("Small, typical and large jobs at full load for 30 minutes", Overload(1800), "elections")}
 
-WORKLOADS = MAIN | JOB_VARIANTS | FLEETS | BURSTS | NETWORKS | LONG
+WORKLOADS = MAIN | JOB_VARIANTS | FLEETS | BURSTS | NETWORKS | FAULTS | LONG

@@ -20,10 +20,11 @@ class Scenario(ABC):
     #: The cluster's limits, by name.
     limits: dict[str, int] = field(default_factory=dict)
     round_trip_ms: int = 0
+    delays_syncs: bool = False
 
     def measure(self, options: RunOptions) -> Figures:
         """Runs the scenario on a new cluster. It raises `RuntimeError` if a job is lost or the result is incomplete."""
-        cluster_options = ClusterOptions(settings=self.settings, round_trip_ms=self.round_trip_ms)
+        cluster_options = ClusterOptions(settings=self.settings, round_trip_ms=self.round_trip_ms, delays_syncs=self.delays_syncs)
         seconds = TIME_LIMIT_SECONDS * options.timeout_scale
         with running_cluster(options.binary, cluster_options) as cluster:
             try:
