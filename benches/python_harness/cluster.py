@@ -14,7 +14,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from python_kit import HOST, CommandError, Process, Processes, reserve_port, run, wait_until
+from python_kit import (
+    HOST,
+    CommandError,
+    Process,
+    Processes,
+    reserve_port,
+    run,
+    wait_until,
+)
 
 from .sync_delay import SyncDelay
 
