@@ -112,13 +112,15 @@ def start_prometheus(into, processes, jobtrackers, tasktracker, is_closed):
 
 def start(raftsman, into, processes, count, is_closed):
     """So many JobTrackers, a TaskTracker and a Prometheus. Returns the address of the last and one of the first."""
-    into.mkdir()
+    (into / "backups").mkdir(parents=True)
     tasktracker, nobody = reserve_address(), reserve_address()
     settings = [
         # An alarm that is raised at once, and a target that does not hear it.
         "alarms.evaluate_every=1s", "alarms.no_tasktracker_after=0ms", f"alarms.webhooks=ops=http://{nobody}/",
         # A full disk is no matter here.
         "limits.disk_free_min_percent=0",
+        # Only a node that writes backups exports their age.
+        f"backup.dir={into / 'backups'}",
     ]
     trust, secrets = [], []
     if is_closed:
