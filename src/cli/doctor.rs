@@ -232,7 +232,7 @@ fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
                 "node",
                 &node.name,
                 if node.note.is_empty() { "unreachable" } else { &node.note },
-                "start the node, or check its network and disk; if it is lost, run `raftsman cluster replace`",
+                "start the node, or check its network and disk; if it is lost and a majority works, run `raftsman cluster replace`",
             ),
         });
     }
@@ -304,14 +304,16 @@ fn check_node(name: &str, metrics: &str) -> Vec<Finding> {
     findings
 }
 
-/// Reports failed backups. The counters prove that the last attempt failed only if none has succeeded.
+/// Reports failed backups. Past failures need no action if the newest backup is recent.
 fn check_backups(name: &str, metrics: &str) -> Option<Finding> {
     let count = |outcome| max_sample(metrics, &format!("raftsman_backups_total{{outcome=\"{outcome}\"}}"));
     let failed = count("failed").filter(|failed| *failed > 0.0)?;
     let succeeded = count("success").unwrap_or_default();
     let found = format!("scheduled backups since it started: {failed} failed, {succeeded} succeeded");
     let fix = "check its backup.dir; its log gives the reason";
-    Some(Finding::subject(succeeded > 0.0, "backups", name, found, fix))
+    let is_stale = max_sample(metrics, "raftsman_backup_age_seconds")
+        > max_sample(metrics, "raftsman_backup_age_max_seconds");
+    Some(Finding::subject(succeeded > 0.0 && !is_stale, "backups", name, found, fix))
 }
 
 /// Returns the largest absolute value among the samples of a metric.
@@ -407,15 +409,19 @@ mod tests {
 
     #[test]
     fn failed_backups_are_reported() {
-        let is_wrong = |(failed, succeeded): (u32, u32)| {
+        let is_wrong = |(failed, succeeded, age): (u32, u32, u32)| {
             let metrics = format!(
                 "raftsman_backups_total{{outcome=\"failed\"}} {failed}\n\
-                 raftsman_backups_total{{outcome=\"success\"}} {succeeded}\n"
+                 raftsman_backups_total{{outcome=\"success\"}} {succeeded}\n\
+                 raftsman_backup_age_seconds {age}\nraftsman_backup_age_max_seconds 60\n"
             );
             let finding = check_node("n1", &metrics).into_iter().find(|finding| finding.check == "backups");
             finding.map(|finding| finding.fix.is_some())
         };
-        assert_eq!([(0, 0), (0, 3), (2, 0), (2, 3)].map(is_wrong), [None, None, Some(true), Some(false)]);
+        assert_eq!(
+            [(0, 0, 1), (0, 3, 1), (2, 0, 1), (2, 3, 1), (2, 3, 61)].map(is_wrong),
+            [None, None, Some(true), Some(false), Some(true)]
+        );
     }
 
     #[test]

@@ -65,6 +65,7 @@ impl Replace {
             ));
         }
         let status = confirmed_status(&client).await?;
+        check_no_other_promotion(&members, &status.nodes, &new_id)?;
         let mut voters: Vec<&str> =
             status.nodes.iter().filter(|node| votes(node)).map(|node| &*node.name).collect();
         voters.sort_unstable();
@@ -200,6 +201,24 @@ async fn remove(client: &JobClient, old: &pb::ClusterNode) -> CommandResult {
     }
 }
 
+/// Fails if another command added a voter meanwhile. Two replacements of one member would otherwise both report
+/// success and leave one voter too many. Pure.
+fn check_no_other_promotion(
+    before: &[pb::ClusterNode],
+    after: &[pb::ClusterNode],
+    new_id: &str,
+) -> CommandResult {
+    let is_expected = |id: &str| id == new_id || before.iter().any(|node| node.node_id == id && votes(node));
+    match after.iter().find(|node| votes(node) && !is_expected(&node.node_id)) {
+        None => Ok(()),
+        Some(other) => Err(Failure::Conflict(format!(
+            "the old member is removed, but another command also made {} a voter; check `raftsman cluster status`, \
+             and use `raftsman cluster remove` if there is one voter too many",
+            other.name
+        ))),
+    }
+}
+
 /// Returns the audit records of membership changes, newest first. A cluster without an audit log has none.
 async fn membership_changes(client: &JobClient) -> Result<Vec<pb::AuditRecord>, Failure> {
     let mut request = pb::ListAuditRequest { what: "cluster".into(), page_size: 1_000, ..Default::default() };
@@ -231,4 +250,23 @@ fn removes(record: &pb::AuditRecord, name_or_id: &str) -> bool {
 
 fn votes(node: &pb::ClusterNode) -> bool {
     node.role() != pb::NodeRole::Learner
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn voter_of_a_concurrent_replacement_is_reported() {
+        let voter =
+            |name: &str| pb::ClusterNode { node_id: name.into(), name: name.into(), ..Default::default() };
+        let learner = pb::ClusterNode { role: pb::NodeRole::Learner.into(), ..voter("n5") };
+        let before = [voter("n1"), voter("n2"), voter("n3"), learner.clone()];
+        let check =
+            |n5| check_no_other_promotion(&before, &[voter("n1"), voter("n2"), voter("n4"), n5], "n4");
+        assert!(check(learner).is_ok());
+        assert!(
+            matches!(check(voter("n5")), Err(Failure::Conflict(text)) if text.contains("made n5 a voter"))
+        );
+    }
 }

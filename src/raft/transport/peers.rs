@@ -75,6 +75,11 @@ impl CallError {
     pub fn describe_at(&self, address: &str) -> String {
         match self {
             CallError::Timeout { after, .. } => format!("{address} did not respond within {after:?}"),
+            CallError::Failed { reason, .. } if reason.starts_with(Code::Unimplemented.description()) => {
+                format!(
+                    "cannot use the node at {address}: this is not a peer port; use its peer address, not its client address"
+                )
+            }
             CallError::Unreachable { reason, .. } | CallError::Failed { reason, .. } => {
                 format!("cannot use the node at {address}: {reason}")
             }

@@ -31,6 +31,7 @@ fn replace_rejects_mistakes_and_swaps_an_emptied_member_in_place() {
     let [first, second] = [0, 1].map(|number| cluster.nodes[number].peer.clone());
     cluster.check(&format!("cluster replace n0 {second} --yes"), 6, "is already a voter");
     cluster.check(&format!("cluster replace n0 {} --yes", unused_address()), 3, "cannot use the node");
+    cluster.check(&format!("cluster replace n0 {} --yes", cluster.nodes[1].client), 3, "not a peer port");
     cluster.wait_for_voters(&[0, 1, 2]);
     cluster.empty(0);
     cluster.check(&format!("cluster replace n0 {first}"), 2, "--yes");
