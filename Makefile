@@ -214,9 +214,10 @@ fault-binaries: setup
 	mkdir -p $(FAULT_BINARIES)
 	cp "$(DEBUG)/raftsman" "$(DEBUG)/jst" $(FAULT_BINARIES)
 
-# It has its own target directory, because its RUSTFLAGS would invalidate everything in the shared one.
+# It has its own target directory, because its RUSTFLAGS would invalidate everything in the shared one. The simulation is
+# CPU-bound, so it does not follow the lower optimisation level of CI.
 simulation-binary:
-	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)/simulation" RUSTFLAGS="--cfg tokio_unstable" \
+	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)/simulation" RUSTFLAGS="--cfg tokio_unstable" CARGO_PROFILE_RELEASE_OPT_LEVEL=2 \
 		cargo build --release -p raftsman-simulation --features simulation
 
 # The former name of `fault-binaries`.

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::process;
 
 use fail::FailScenario;
-use raftsman_fault_injection::failpoint::FAILPOINTS;
+use raftsman_fault_injection::failpoint::{FAILPOINTS, set_handler};
 use serde_json::json;
 
 use super::common::failure::CommandResult;
@@ -16,6 +16,7 @@ pub(super) fn arm() -> FailScenario<'static> {
         print_stderr(format!("PANIC {panic}"));
         process::abort();
     }));
+    set_handler(|name| fail::fail_point!(name));
     FailScenario::setup()
 }
 

@@ -1,22 +1,30 @@
 //! Failpoints: named points at which a test can make the process panic or sleep. Each lies between two steps
 //! where a crash must not violate a guarantee.
 //!
-//! They exist only with the `failpoints` feature; otherwise [`failpoint`] does nothing. The
+//! Only a binary with the `failpoints` feature sets a handler; otherwise [`failpoint`] does nothing. The
 //! `FAILPOINTS` environment variable configures them in the syntax of the `fail` crate:
 //! `log::after_sync=1%panic;leader::before_push=20*off->panic`. With the feature, any panic ends the process
 //! like a crash, and `raftsman failpoints` lists the failpoints.
 
+use std::sync::OnceLock;
+
+/// A Cargo feature in this crate would compile every crate above it a second time.
+static HANDLER: OnceLock<fn(&str)> = OnceLock::new();
+
+/// Sets the function that every failpoint calls with its name. Only the first call has an effect.
+pub fn set_handler(handler: fn(&str)) {
+    HANDLER.get_or_init(|| handler);
+}
+
 /// Declares a failpoint. See the module documentation.
 #[inline]
 pub fn failpoint(name: &str) {
-    #[cfg(feature = "failpoints")]
-    fail::fail_point!(name);
-    #[cfg(not(feature = "failpoints"))]
-    let _ = name;
+    if let Some(handler) = HANDLER.get() {
+        handler(name);
+    }
 }
 
 /// The name of every failpoint, with a description of the state at that point.
-#[cfg(any(test, feature = "failpoints"))]
 pub const FAILPOINTS: &[(&str, &str)] = &[
     (
         "hand_over::before_take_over",

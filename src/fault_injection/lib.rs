@@ -1,3 +1,3 @@
-//! Failpoints, which exist only in test builds.
+//! Failpoints, which only test builds can enable.
 
 pub mod failpoint;

@@ -14,6 +14,7 @@ pub(crate) fn arm() -> InjectionGuard {
         eprintln!("PANIC {panic}");
         std::process::abort();
     }));
+    raftsman::fault_injection::failpoint::set_handler(|name| fail::fail_point!(name));
     InjectionGuard { _failpoints: fail::FailScenario::setup() }
 }
 

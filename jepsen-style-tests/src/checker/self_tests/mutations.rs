@@ -561,10 +561,10 @@ const MUTATIONS: &[Mutation] = &[
 #[ignore = "slow"]
 fn every_mutation_is_detected_by_its_rules() {
     let mut missed = Vec::new();
+    let valid = [0, 1].map(valid_evidence);
     for mutation in MUTATIONS.iter().chain(super::read_mutations::MUTATIONS) {
         let mut was_applied = false;
-        for seed in 0..2 {
-            let mut evidence = valid_evidence(seed);
+        for (seed, mut evidence) in valid.iter().cloned().enumerate() {
             if (mutation.mutate)(&mut evidence).is_none() {
                 continue;
             }
