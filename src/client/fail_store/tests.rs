@@ -10,9 +10,8 @@ use super::*;
 use crate::tests::{FakeJobs, FakeNode, InjectedFault};
 use crate::{ClientCounters, JobClient, JobHandle, SubmitOutcome};
 
-/// A short `save_after`, so that a stalled submit is saved quickly.
 /// Long enough for a healthy request on a busy host. Only the first submit of an outage waits this long.
-const SAVE_AFTER: Duration = Duration::from_millis(500);
+const SAVE_AFTER: Duration = Duration::from_millis(1500);
 
 async fn leader() -> (FakeNode, FakeJobs) {
     let jobs = FakeJobs::default();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use raftsman_domain::{Actor, Identity, SystemClock};
+use raftsman_domain::{Actor, Identity, Millis, SystemClock};
 use raftsman_net::listener::ConnectionLimiter;
 use raftsman_net::tls::Port;
 use raftsman_state_machine::schema::command::{ClientOpen, RequestKey};
@@ -33,6 +33,16 @@ use super::partition::{PartitionDial, TestNetwork};
 /// The timeout of every wait in these tests. It is far longer than any step needs, but still reports a hang
 /// quickly.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Returns the settings for a test that keeps using one leader. With the defaults, a stall of one second ends the
+/// leader's lease, so that it rejects proposals and may be replaced.
+pub(super) fn stable_leader() -> RaftConfig {
+    RaftConfig {
+        election_timeout_min: Millis::from_secs(5),
+        election_timeout_max: Millis::from_secs(6),
+        ..RaftConfig::default()
+    }
+}
 
 /// A Raft node with storage and a peer port, but without the rest of a JobTracker.
 pub(super) struct TestNode {
@@ -249,7 +259,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a cluster of `count` voters and waits for its first leader.
+    /// Starts a cluster of `count` voters and waits until all of them know its first leader.
     pub(super) async fn start(count: usize, config: RaftConfig) -> Cluster {
         let mut cluster = Cluster::empty(config, Dispatch::new(NoSubscriber::new()));
         for _ in 0..count {
@@ -257,6 +267,13 @@ impl Cluster {
         }
         cluster.initialize().await;
         cluster.leader().await;
+        // An election needs only a majority, and a follower learns the leader's address from the first entry.
+        let knows_leader = |node: &TestNode| {
+            let leader = node.node.leadership().borrow().leader.clone();
+            leader.is_some_and(|leader| !leader.node.peer_addr.is_empty())
+        };
+        wait::until_async("all nodes to know the leader", async || cluster.nodes.iter().all(knows_leader))
+            .await;
         cluster
     }
 

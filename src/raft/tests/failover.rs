@@ -7,7 +7,7 @@ use raftsman_state_machine::schema::command::RequestKey;
 use raftsman_state_machine::{Key, Reply};
 
 use super::super::{ProposeError, RaftConfig, ReadError, Role, pb};
-use super::cluster::{Cluster, TIMEOUT, command, entry, run_scenario};
+use super::cluster::{Cluster, TIMEOUT, command, entry, run_scenario, stable_leader};
 use super::invalid_requests::{client, peer_request};
 
 fn now() -> Instant {
@@ -17,7 +17,7 @@ fn now() -> Instant {
 #[test]
 fn nodes_converge_when_commands_are_sent_to_any_node() {
     run_scenario(async {
-        let cluster = Cluster::start(3, RaftConfig::default()).await;
+        let cluster = Cluster::start(3, stable_leader()).await;
         let leader = cluster.leader().await;
         let mut last = 0;
         for (at, target) in cluster.nodes.iter().enumerate() {
@@ -57,7 +57,7 @@ fn nodes_converge_when_commands_are_sent_to_any_node() {
 #[test]
 fn many_proposals_in_flight_are_applied_in_their_order() {
     run_scenario(async {
-        let cluster = Cluster::start(3, RaftConfig::default()).await;
+        let cluster = Cluster::start(3, stable_leader()).await;
         let leader = &cluster.nodes[cluster.leader().await];
         let proposed: Vec<_> =
             (0..200).map(|n| leader.node.propose(entry(leader, &format!("c{n}")))).collect();
@@ -74,7 +74,7 @@ fn many_proposals_in_flight_are_applied_in_their_order() {
 #[test]
 fn concurrent_reads_see_earlier_writes() {
     run_scenario(async {
-        let cluster = Cluster::start(3, RaftConfig::default()).await;
+        let cluster = Cluster::start(3, stable_leader()).await;
         let leader = &cluster.nodes[cluster.leader().await];
         let written = cluster.apply("writer").await;
         let reads = (0..1_000).map(|_| leader.node.read_index());
@@ -215,7 +215,7 @@ fn stopped_node_aborts_append_streams() {
 #[test]
 fn leadership_transfers_to_requested_node() {
     run_scenario(async {
-        let cluster = Cluster::start(3, RaftConfig::default()).await;
+        let cluster = Cluster::start(3, stable_leader()).await;
         let leader = cluster.leader().await;
         let to = cluster.nodes[(leader + 1) % 3].id();
         cluster.nodes[leader].node.transfer_leader(to).await.expect("the transfer must succeed");

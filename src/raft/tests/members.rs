@@ -6,7 +6,7 @@ use futures_util::FutureExt as _;
 use raftsman_storage::NodeId;
 
 use super::super::{CallError, MembershipError, RaftConfig, Role, pb};
-use super::cluster::{Cluster, TIMEOUT, TestNode, run_scenario};
+use super::cluster::{Cluster, TIMEOUT, TestNode, run_scenario, stable_leader};
 use super::invalid_requests::{client, peer_request};
 
 async fn cluster_with_learner(config: RaftConfig) -> (Cluster, usize, NodeId) {
@@ -28,7 +28,7 @@ fn ids(members: &[super::super::Member]) -> Vec<NodeId> {
 #[test]
 fn a_learner_catches_up_is_promoted_and_removed() {
     run_scenario(async {
-        let (mut cluster, leader, id) = cluster_with_learner(RaftConfig::default()).await;
+        let (mut cluster, leader, id) = cluster_with_learner(stable_leader()).await;
         let written = cluster.apply("with-learner").await;
         cluster.assert_converged(written).await;
         let leader_node = &cluster.nodes[leader].node;
@@ -53,7 +53,7 @@ fn a_learner_catches_up_is_promoted_and_removed() {
 #[test]
 fn lagging_learner_catches_up_from_snapshot() {
     run_scenario(async {
-        let config = RaftConfig { snapshot_entries: 1_000_000, keep_entries: 0, ..RaftConfig::default() };
+        let config = RaftConfig { snapshot_entries: 1_000_000, keep_entries: 0, ..stable_leader() };
         let mut cluster = Cluster::start(3, config).await;
         let leader = cluster.leader().await;
         let mut written = 0;
@@ -94,7 +94,7 @@ async fn wait_for_metrics(node: &TestNode, reached: impl Fn(&super::super::NodeM
 #[test]
 fn member_restarted_at_new_address_is_updated_in_membership() {
     run_scenario(async {
-        let mut cluster = Cluster::start(3, RaftConfig::default()).await;
+        let mut cluster = Cluster::start(3, stable_leader()).await;
         let index = cluster.apply("all members joined").await;
         cluster.assert_converged(index).await;
         let follower = (cluster.leader().await + 1) % 3;
@@ -143,7 +143,7 @@ fn a_follower_from_an_older_copy_of_its_directory_catches_up() {
 #[test]
 fn leader_completes_abandoned_voter_change() {
     run_scenario(async {
-        let mut cluster = Cluster::start(3, RaftConfig::default()).await;
+        let mut cluster = Cluster::start(3, stable_leader()).await;
         let leader = cluster.leader().await;
         let learner = cluster.add_node();
         let member = cluster.nodes[learner].member.clone();
@@ -162,7 +162,7 @@ fn leader_completes_abandoned_voter_change() {
 #[test]
 fn only_leader_changes_membership_and_cluster_is_initialized_once() {
     run_scenario(async {
-        let cluster = Cluster::start(3, RaftConfig::default()).await;
+        let cluster = Cluster::start(3, stable_leader()).await;
         let leader = cluster.leader().await;
         let follower = &cluster.nodes[(leader + 1) % 3];
         let known = Some(cluster.nodes[leader].member.clone());
@@ -201,7 +201,7 @@ fn handshake_identifies_node_and_rejects_wrong_id() {
 #[test]
 fn peer_status_reports_role_and_digest() {
     run_scenario(async {
-        let cluster = Cluster::start(3, RaftConfig::default()).await;
+        let cluster = Cluster::start(3, stable_leader()).await;
         let written = cluster.apply("something").await;
         cluster.assert_converged(written).await;
         let leader = cluster.leader().await;
@@ -220,7 +220,7 @@ fn peer_status_reports_role_and_digest() {
 #[test]
 fn follower_with_live_leader_rejects_votes_without_transfer() {
     run_scenario(async {
-        let cluster = Cluster::start(3, RaftConfig::default()).await;
+        let cluster = Cluster::start(3, stable_leader()).await;
         let written = cluster.apply("something").await;
         // Wait for all nodes, because the majority may not have included the follower that is queried below.
         cluster.assert_converged(written).await;

@@ -447,8 +447,10 @@ mod tests {
     #[tokio::test]
     #[cfg(target_os = "linux")]
     async fn background_processes_are_logged_and_can_be_stopped() {
+        // The child has the shell's command line until it has executed `sleep`.
+        let finish = "until grep -qa '^sleep' /proc/$!/cmdline; do sleep 0.01; done; echo done";
         let alive = LivenessLock::new();
-        let script = format!("{}; sleep 1007 >/dev/null 2>&1 & echo done", alive.lock());
+        let script = format!("{}; sleep 1007 >/dev/null 2>&1 & {finish}", alive.lock());
         let logged = lines(&script).await;
         let find_line = |message: &str| {
             logged.iter().find(|line| line.contains(message)).unwrap_or_else(|| panic!("{logged:?}"))
@@ -460,7 +462,7 @@ mod tests {
         let (context, journal, _) = context();
         let runner = ShellRunner::script_from_payload().background(Background::Stop);
         let alive = LivenessLock::new();
-        let script = format!("{}; sleep 1008 >/dev/null 2>&1 & echo done", alive.lock());
+        let script = format!("{}; sleep 1008 >/dev/null 2>&1 & {finish}", alive.lock());
         assert_eq!(runner.run(context, script.into()).await.expect("it succeeds"), "done\n");
         assert!(alive.is_released());
         let logged = Journal::fetch(&journal).lines.remove(0).1;
@@ -468,7 +470,7 @@ mod tests {
             logged.iter().any(|line| line.text.starts_with("stopped in the background: sleep 1008")),
             "{logged:?}"
         );
-        let logged = lines("sleep 1009 & echo done").await;
+        let logged = lines(&format!("sleep 1009 & {finish}")).await;
         assert!(logged.iter().any(|line| {
             line.starts_with("killed background processes that kept the output open: sleep 1009")
         }));

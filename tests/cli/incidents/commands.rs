@@ -171,7 +171,8 @@ fn run_all(fault: Fault) {
         let line = line.replace("SPARE", &spare).replace("UNUSED", &unused);
         cluster.check(&(line + flags), code, text);
     };
-    for_each_concurrently(&without_leader(fault), CONCURRENCY, |case| run(*case, ""));
+    // Several of these commands give each peer only a short time to respond, so fewer of them overlap.
+    for_each_concurrently(&without_leader(fault), 2, |case| run(*case, ""));
     if fault == Fault::NoMajority {
         let cases = [&WITH_LEADER.concat(), MEMBERSHIP].concat();
         // A command must hear from n2 before its timeout, even on a busy machine. It is idle for the rest of that

@@ -35,6 +35,10 @@ impl Cluster {
             cluster.start_new(&format!("n{number}"));
         }
         cluster.eventually(&format!("cluster init --join {}", cluster.peers()));
+        // `cluster init` needs only a majority, so a voter may not have received the membership yet.
+        for node in &cluster.nodes {
+            cluster.eventually(&format!("cluster digest --min-index 1 --addr {}", node.client));
+        }
         cluster
     }
 

@@ -19,8 +19,8 @@ fn leader_without_a_majority_logs_the_outage_once_and_is_not_exported_as_the_lea
     wait::until("n0 to report that it does not lead", || !http::leads(&address));
     let leader = cluster.nodes[0].process.as_mut().unwrap();
     leader.wait_for_line("for a majority of the voters");
+    leader.wait_for_line("calls to a member have been failing");
     let log = leader.log().text();
-    assert!(log.contains("calls to a member have been failing"), "{log}");
     assert!(log.lines().count() <= before + 10, "{log}");
     cluster.start(1);
     cluster.nodes[0].process.as_mut().unwrap().wait_for_line("responds again");

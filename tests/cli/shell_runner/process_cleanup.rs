@@ -84,7 +84,7 @@ fn no_process_outlives_its_run_under_any_stop_method() {
                 cluster.submit(&script)
             })
             .collect();
-        watcher.wait_until_running(submitted.len(), &|| cluster.executing(&submitted));
+        watcher.wait_until_started(submitted.len(), &|| cluster.executing(&submitted));
         // The random delay varies the point at which the scripts are stopped.
         std::thread::park_timeout(Duration::from_millis(rng.u64(..400)));
         let agent = rng.usize(..AGENTS);

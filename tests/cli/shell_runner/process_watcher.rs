@@ -49,11 +49,13 @@ impl ProcessWatcher {
         ProcessWatcher { mark: mark.to_owned(), lifetimes, stopped, scanner }
     }
 
-    /// Waits until `count` of the executions that `executing` returns have processes.
-    pub(crate) fn wait_until_running(&self, count: usize, executing: &dyn Fn() -> Vec<String>) {
+    /// Waits until `count` of the executions that `executing` returns have had processes. On a busy machine, the
+    /// first may time out before the last starts.
+    pub(crate) fn wait_until_started(&self, count: usize, executing: &dyn Fn() -> Vec<String>) {
         wait::until("the scripts to start", || {
-            let running = running_executions(&self.mark);
-            executing().iter().filter(|id| running.contains(id)).count() >= count
+            let executions = executing();
+            let started = self.lifetimes.lock().expect("the lock is not poisoned");
+            executions.iter().filter(|id| started.contains_key(*id)).count() >= count
         });
     }
 

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use crate::support::auth::{cluster_with_auth, cluster_with_auth_and, create_token};
 use crate::support::cluster::Cluster;
+use crate::support::dynamic_client::long_sessions;
 use crate::support::http_client::{http, json_body, send_json, url};
 use crate::support::raw_grpc::{hello, message};
 use crate::support::sdk::{Double, SdkTracker};
@@ -338,7 +339,8 @@ async fn token_scoped_to_a_node_group_reaches_only_that_group() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn token_scoped_to_a_kind_runs_and_sees_only_jobs_of_that_kind() {
-    let (cluster, admin) = cluster_with_auth(3).await;
+    // With long sessions, a poll returns only when it has something to deliver.
+    let (cluster, admin) = cluster_with_auth_and(3, long_sessions).await;
     for (number, kind) in ["payroll", "echo", "payroll"].into_iter().enumerate() {
         let job =
             json!({ "task_id": number.to_string(), "node_group": "trade", "kind": kind, "payload": kind });

@@ -101,7 +101,15 @@ async fn open_grpc(
         let call = tokio::spawn(async move { format!("{:?}", api.open(name, request).await.err()) });
         return Some(call.map(|ended| ended.expect("the task does not panic")).boxed());
     }
-    let mut responses = match api.open(name, request).await {
+    // A node saves one snapshot at a time, and it may still be aborting that of a token that expired too soon.
+    let opened = wait::until_async("the previous snapshot to end", async || {
+        match api.open(name, request.clone()).await {
+            Err(error) if name == "SaveSnapshot" && error.reason == Reason::Busy => None,
+            opened => Some(opened),
+        }
+    })
+    .await;
+    let mut responses = match opened {
         Err(error) if error.reason == Reason::Unauthenticated => return None,
         opened => opened.unwrap_or_else(|error| panic!("{name}: {error}")),
     };

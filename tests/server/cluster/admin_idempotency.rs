@@ -75,6 +75,7 @@ async fn retried_group_deletion_returns_the_original_response() {
             .is_empty()
     })
     .await;
+    tracker.wait_for_welcome().await;
     tracker.stop().await;
     let delete =
         |id: &str| pb::DeleteNodeGroupRequest { name: "trade".into(), idempotency: with_request_id(id) };

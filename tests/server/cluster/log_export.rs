@@ -125,16 +125,21 @@ async fn digests_match_at_the_same_index_and_a_rejection_has_a_log_index() {
         .get(raftsman::protocol::LOG_INDEX_TRAILER)
         .expect("the state machine rejected the command");
     let at_least_index: u64 = log_index.to_str().expect("a number").parse().expect("a number");
-    let mut seen = Vec::new();
-    for node in 0..3 {
-        let mut client = ClusterServiceClient::new(cluster.channel(node).await);
-        let response =
-            client.digest(pb::DigestRequest { at_least_index }).await.expect("the entry is applied");
-        let response = response.into_inner();
-        assert!(response.index >= at_least_index);
-        seen.push(response.digest);
-    }
-    // Only the clock advances meanwhile, which does not change the tables.
+    // The nodes write statistics at every full minute, so an entry may change the tables between two calls.
+    let seen = wait::until_async("all nodes to report the same index", async || {
+        let (mut indexes, mut seen) = (Vec::new(), Vec::new());
+        for node in 0..3 {
+            let mut client = ClusterServiceClient::new(cluster.channel(node).await);
+            let response =
+                client.digest(pb::DigestRequest { at_least_index }).await.expect("the entry is applied");
+            let response = response.into_inner();
+            assert!(response.index >= at_least_index);
+            indexes.push(response.index);
+            seen.push(response.digest);
+        }
+        indexes.iter().all(|index| *index == indexes[0]).then_some(seen)
+    })
+    .await;
     assert_eq!(seen, vec![seen[0].clone(); 3]);
     cluster.stop().await;
 }

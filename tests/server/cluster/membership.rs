@@ -19,6 +19,12 @@ async fn retried_leadership_transfer_happens_once() {
     let moved =
         client.transfer_leader(request.clone()).await.expect("the leadership is transferred").into_inner();
     assert!(moved.term > term);
+    // The transfer needs only a majority, so this node may still forward calls to the previous leader.
+    let raft = cluster.nodes[(first + 1) % 3].raft();
+    wait::until_async("the node to learn of the new leader", async || {
+        raft.live_leader().is_some_and(|leader| leader.term >= moved.term)
+    })
+    .await;
     let repeated = client.transfer_leader(request).await.expect("the node responds").into_inner();
     assert_eq!((repeated.term, repeated.leader), (moved.term, moved.leader), "the retry transfers nothing");
     let outdated = pb::TransferLeaderRequest { node: cluster.nodes[first].name().into(), term };

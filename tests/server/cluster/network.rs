@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raftsman::client::JobClient;
+use raftsman::jobtracker::NodeOptions;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::raft::RaftConfig;
@@ -83,7 +84,7 @@ async fn delay(mut source: OwnedReadHalf, mut sink: OwnedWriteHalf) {
 }
 
 /// Starts three nodes that are [`ROUND_TRIP`] apart, and returns them with the request that makes them a cluster.
-async fn distant_nodes(tokens: bool) -> (Cluster, pb::InitRequest) {
+async fn distant_nodes(change: impl Fn(&mut NodeOptions)) -> (Cluster, pb::InitRequest) {
     let mut proxies = Vec::new();
     for _ in 0..3 {
         proxies.push(TcpListener::bind("127.0.0.1:0").await.expect("a free port"));
@@ -92,8 +93,7 @@ async fn distant_nodes(tokens: bool) -> (Cluster, pb::InitRequest) {
         proxies.iter().map(|proxy| proxy.local_addr().expect("the listener is bound").to_string()).collect();
     let cluster = Cluster::uninitialised_with(3, |n, mut options| {
         options.advertise_peer = Some(addresses[n].clone());
-        options.tokens = tokens;
-        options.raft = RaftConfig::default();
+        change(&mut options);
         options
     })
     .await;
@@ -105,7 +105,7 @@ async fn distant_nodes(tokens: bool) -> (Cluster, pb::InitRequest) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_token_works_at_once_on_distant_followers() {
-    let (cluster, init) = distant_nodes(true).await;
+    let (cluster, init) = distant_nodes(|options| options.tokens = true).await;
     let founder = (0..3).min_by_key(|node| cluster.nodes[*node].raft().id()).expect("there are nodes");
     let created = ClusterServiceClient::new(cluster.channel(founder).await).init(init).await;
     let first = created.expect("the cluster is created").into_inner().token;
@@ -122,7 +122,7 @@ async fn a_new_token_works_at_once_on_distant_followers() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_default_timers_work_between_distant_peers() {
-    let (cluster, init) = distant_nodes(false).await;
+    let (cluster, init) = distant_nodes(|options| options.raft = RaftConfig::default()).await;
     let mut admin = ClusterServiceClient::new(cluster.channel(0).await);
     admin.init(init).await.expect("the cluster is created");
 

@@ -62,6 +62,7 @@ impl FeedbackListener {
     async fn of(
         cluster: &Cluster,
         group: &'static str,
+        concurrency: u32,
         fails: impl Fn(&Feedback) -> bool + Send + Sync + 'static,
     ) -> FeedbackListener {
         let client = client(cluster, &format!("listener-of-{group}")).await;
@@ -74,7 +75,7 @@ impl FeedbackListener {
         let stop = CancellationToken::new();
         let until = stop.clone();
         let task = tokio::spawn(async move {
-            let listen = client.listen(group, handler);
+            let listen = client.listen(group, handler).concurrency(concurrency);
             listen.run_until(until.cancelled_owned()).await.expect("the listener runs until it is stopped");
         });
         FeedbackListener { received, stop, task }
@@ -111,7 +112,7 @@ async fn feedback_waits_for_a_client_of_its_group_and_survives_a_leader_change()
     let cluster = Cluster::of(3).await;
     let stop = CancellationToken::new();
     let (tracker, submitter) = (tracker(&cluster, &stop), client(&cluster, "submitter").await);
-    let other = FeedbackListener::of(&cluster, "mall", |_| false).await;
+    let other = FeedbackListener::of(&cluster, "mall", 16, |_| false).await;
     let mut runs = BTreeMap::new();
     for number in [1, 2, 100] {
         let submit =
@@ -128,7 +129,7 @@ async fn feedback_waits_for_a_client_of_its_group_and_survives_a_leader_change()
     assert_eq!(stored.len(), 3, "feedback is retained without a listener: {stored:?}");
     cluster.nodes[leader].shutdown().await;
 
-    let mut listener = FeedbackListener::of(&cluster, "shop", |_| false).await;
+    let mut listener = FeedbackListener::of(&cluster, "shop", 16, |_| false).await;
     let mut received = BTreeMap::new();
     for _ in 0..3 {
         let feedback = listener.next().await;
@@ -180,13 +181,17 @@ async fn feedback_is_redelivered_after_a_handler_error_and_then_becomes_a_dead_l
     let fails = move |feedback: &Feedback| {
         feedback.task_id() == "bad" && !*is_repaired.lock().expect("the lock is not poisoned")
     };
-    let mut listener = FeedbackListener::of(&cluster, "shop", fails).await;
     let bad = submitter.submit(Double { number: 1 }).task_id("bad").feedback_to("shop");
     let bad = bad.await.expect("the job is accepted");
+    wait::within("the job to finish", bad.wait(None)).await.expect("the job ends");
+    let good = submitter.submit(Double { number: 2 }).task_id("good").feedback_to("shop");
+    let good = good.await.expect("the job is accepted");
+    wait::within("the job to finish", good.wait(None)).await.expect("the job ends");
+    // Both items are already waiting, so "good" does not race with the redelivery of "bad". The listener takes one
+    // item at a time, so "good" is sent only after "bad" has failed.
+    let mut listener = FeedbackListener::of(&cluster, "shop", 1, fails).await;
     let first = listener.next().await;
     assert_eq!((first.job_id(), first.attempt()), (bad.id(), 1));
-    let good = submitter.submit(Double { number: 2 }).task_id("good").feedback_to("shop");
-    good.await.expect("the job is accepted");
     let second = listener.next().await;
     assert_eq!((second.task_id(), second.attempt()), ("good", 1), "the failed item blocks no other");
     let again = listener.next().await;

@@ -102,6 +102,7 @@ async fn node_history_records_connections_and_a_group_in_use_cannot_be_deleted()
     let group = groups.into_inner().node_groups.remove(0);
     assert_eq!((group.name.as_str(), group.tasktrackers_online, group.slots), ("trade", 1, 16));
 
+    tracker.wait_for_welcome().await;
     tracker.stop().await;
     wait::until_async("the TaskTracker to disconnect", async || {
         !nodes

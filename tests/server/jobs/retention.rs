@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
 use raftsman::JobClient;
 use raftsman::domain::{JobId, NodeGroup, Position, TaskId};
 use raftsman::jobtracker::leader::AdmissionQueue;
@@ -22,13 +23,15 @@ use crate::support::sdk::{Double, SdkTracker, client};
 
 const JOBS: u64 = 600;
 const RETAINED: u64 = 100;
+/// With many more concurrent calls, an unoptimised node on a busy machine misses the client's deadlines.
+const IN_FLIGHT: usize = 50;
 
 async fn run(jobs: &JobClient, count: u64) {
     let run = async |number| {
         let job = jobs.submit(Double { number }).await.expect("the job is accepted");
         wait::within("the result", job.result::<u64>()).await.expect("the job succeeds")
     };
-    join_all((0..count).map(run)).await;
+    stream::iter(0..count).map(run).buffered(IN_FLIGHT).count().await;
 }
 
 async fn set_finished_runs_max(cluster: &Cluster, runs: u64) {
@@ -187,7 +190,7 @@ async fn stale_purge_has_the_same_result_whether_a_replica_trusts_or_rereads_it(
         let job = jobs.submit(Double { number: 1 }).task_id(format!("old-{number}")).await;
         job.expect("the job is accepted").result::<u64>().await.expect("the job succeeds")
     };
-    join_all((0..OLD).map(old)).await;
+    stream::iter(0..OLD).map(old).buffered(IN_FLIGHT).count().await;
     let as_of_index = cluster
         .nodes
         .iter()

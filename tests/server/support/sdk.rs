@@ -1,7 +1,7 @@
 //! A JobClient, a TaskTracker and sample jobs that are built with the Rust SDK.
 
 use raftsman::client::JobClient;
-use raftsman::tasktracker::TaskTracker;
+use raftsman::tasktracker::{TaskTracker, TaskTrackerHandle};
 use raftsman::{Access, JobContext, JobError, JobResult, Payload};
 use raftsman_test_kit::wait;
 use serde::{Deserialize, Serialize};
@@ -52,6 +52,7 @@ async fn endless(ctx: JobContext, _job: EndlessJob) -> JobResult<()> {
 
 /// A TaskTracker that is built with the SDK and runs in a background task.
 pub(crate) struct SdkTracker {
+    handle: TaskTrackerHandle,
     stop: CancellationToken,
     task: tokio::task::JoinHandle<()>,
 }
@@ -71,6 +72,7 @@ impl SdkTracker {
             .register(double)
             .register(flaky)
             .register(endless);
+        let handle = tracker.handle();
         let until = stop.clone();
         let task = tokio::spawn(async move {
             tracker
@@ -78,7 +80,13 @@ impl SdkTracker {
                 .await
                 .expect("the TaskTracker runs until it is stopped");
         });
-        SdkTracker { stop, task }
+        SdkTracker { handle, stop, task }
+    }
+
+    /// Waits until the TaskTracker has received its welcome. The cluster lists it earlier, and a TaskTracker that
+    /// stops in between sends no `Leave`, so it stays online until its session times out.
+    pub(crate) async fn wait_for_welcome(&self) {
+        wait::until_async("the TaskTracker's welcome", async || self.handle.is_healthy().await).await;
     }
 
     pub(crate) async fn stop(self) {

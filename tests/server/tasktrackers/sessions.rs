@@ -65,12 +65,22 @@ async fn stream_that_is_not_read_is_closed() {
     let action = pb::Action::ExecuteSuccess.into();
     let result = pb::ExecutionResult { execution: 1, action, ..pb::ExecutionResult::default() };
     let completed = pb::Completed { results: vec![result; 16], free_slots: 4 };
-    // These requests cause more unread responses than the windows and the JobTracker's queue can hold.
-    for _ in 0..4_000 {
-        if tracker.requests.send(message(ClientMessage::Completed(completed.clone()))).await.is_err() {
-            break;
+    // A request that was sent may still wait in a buffer, so no number of requests proves that the JobTracker's queue has
+    // overflowed. Another process can take the identity only after the leader has dropped the stream.
+    wait::until_async("the leader to drop the stream", async || {
+        for _ in 0..500 {
+            if tracker.requests.send(message(ClientMessage::Completed(completed.clone()))).await.is_err() {
+                break;
+            }
         }
-    }
+        let other_process = pb::Hello { start_number: 8, ..hello("trade", 4) };
+        match RawTracker::open_silent(cluster.channel(0).await, other_process).await.next().await {
+            ServerMessage::Welcome(_) => true,
+            ServerMessage::Refused(rejected) if rejected.reason == "IDENTITY_IN_USE" => false,
+            other => panic!("unexpected response to a hello: {other:?}"),
+        }
+    })
+    .await;
     // The responses in flight can still be read. Then the response stream ends, although the request stream
     // is open.
     let until_the_end = async { while let Ok(Some(_)) = tracker.responses.message().await {} };

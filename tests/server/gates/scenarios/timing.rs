@@ -77,5 +77,9 @@ pub(super) async fn debounce_neither_starves_nor_loses_the_last_event(scenario: 
     // An execution may repeat after a fault.
     let mut payloads: Vec<Bytes> = scenario.starts("").into_iter().map(|start| start.payload).collect();
     payloads.dedup();
-    assert!(payloads.len() == 2 && has_newest(&payloads[1]), "{payloads:?}");
+    assert!(payloads.last().is_some_and(has_newest), "{payloads:?}");
+    // If a stall ended the held execution early, the last two submits were not made during it.
+    if first.state() == pb::RunState::Succeeded && first.attempts.len() == 1 {
+        assert_eq!(payloads.len(), 2, "{payloads:?}");
+    }
 }
