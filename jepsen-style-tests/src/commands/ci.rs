@@ -20,7 +20,7 @@ use crate::workload::Workload;
 
 /// The duration of fault injection. Startup, draining and the final reads take about as long again.
 const TIME: Duration = Duration::from_secs(25);
-/// A test run starts only if this much of the time budget remains.
+/// A further test run starts only if this much of the time budget remains.
 const RUN_DURATION_MAX: Duration = Duration::from_secs(80);
 /// With syncs of this duration on all disks, an election and the first jobs fit well within [`TIME`].
 const SLOW_SYNC_MS: u32 = 300;
@@ -34,7 +34,7 @@ const WORKFLOW_ARGUMENTS: &str = "workflows --time 12 --nemesis snapshot --fault
 /// The arguments of `jst ci`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct CiArgs {
-    /// Time budget in seconds. A cluster test starts only if it can finish within it.
+    /// Time budget in seconds. One sampled cluster test always runs; others start only if they can finish in time.
     #[arg(long, default_value_t = 480)]
     seconds: u64,
     /// Seed for all random choices.
@@ -114,7 +114,8 @@ impl CiArgs {
         Rng::with_seed(self.seed).shuffle(&mut workloads);
         let mut deck = NemesisDeck::of(self.seed, allowed.to_vec());
         for (number, workload) in workloads.into_iter().cycle().enumerate() {
-            if started.elapsed() + RUN_DURATION_MAX > budget {
+            // On a slow host, the tests above use up the budget.
+            if number > 0 && started.elapsed() + RUN_DURATION_MAX > budget {
                 break;
             }
             let seed = self.seed.wrapping_add(number as u64);
