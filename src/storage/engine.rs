@@ -206,6 +206,9 @@ pub trait StateEngine: BaseStore {
         Ok(true)
     }
 
+    /// Pauses or resumes the compactions that the engine starts by itself.
+    fn pause_automatic_compactions(&self, _paused: bool) {}
+
     /// Returns a future that takes as long as a write or flush would block, if the disk runs on simulated
     /// time. The flusher task awaits it before each of them.
     fn simulated_delay(&self) -> Option<BoxFuture<'static, ()>> {

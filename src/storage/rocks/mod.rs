@@ -316,6 +316,13 @@ impl StateEngine for RocksBase {
         Ok(true)
     }
 
+    fn pause_automatic_compactions(&self, paused: bool) {
+        // RocksDB applies the option even if it cannot record it in its options file, which we never read.
+        if let Err(error) = self.db.set_options(&[("disable_auto_compactions", &paused.to_string())]) {
+            raftsman_log::warn!(%error, paused, "cannot record the compaction setting of the state");
+        }
+    }
+
     fn mark_obsolete(&self) {
         self.dir.delete_on_drop();
     }

@@ -34,6 +34,25 @@ impl StateStore {
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<bool, StateError> {
         let base = self.engine();
+        // The first step flushes the tombstones. The engine would then rewrite all files below them by itself,
+        // however little space is left.
+        let is_tight = (RESERVED_BYTES..RESERVED_BYTES + self.usage().sst_bytes).contains(&free_bytes()?);
+        if is_tight {
+            base.pause_automatic_compactions(true);
+        }
+        let result = self.compact_in_steps(&*base, free_bytes, is_cancelled);
+        if is_tight {
+            base.pause_automatic_compactions(false);
+        }
+        result
+    }
+
+    fn compact_in_steps(
+        &self,
+        base: &dyn StateEngine,
+        free_bytes: &dyn Fn() -> io::Result<u64>,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<bool, StateError> {
         let mut ranges = base.compaction_ranges()?;
         let mut is_snapshot_fresh = false;
         while !ranges.is_empty() {

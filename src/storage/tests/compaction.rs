@@ -1,5 +1,6 @@
 //! Tests that a requested compaction frees deleted rows without needing more space than the disk has.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -54,11 +55,18 @@ fn compaction_frees_a_nearly_full_disk_in_steps() {
 
     // Besides the reserve of 16 MiB, the disk has room for only 70 of the remaining 80 MiB.
     let disk_bytes = used() + (16 + 70) * MIB;
+    let readings = RefCell::new(Vec::new());
     let free_bytes = || {
         let free_bytes = disk_bytes - used();
         assert!(free_bytes >= 15 * MIB, "only {free_bytes} bytes are left for the log");
+        readings.borrow_mut().push(free_bytes);
         Ok(free_bytes)
     };
+    state.compact(&free_bytes, &|| false).unwrap();
+    // No step fits into 66 MiB, so only an automatic compaction could consume space then.
+    for pair in readings.take().windows(2).filter(|pair| pair[0] < 66 * MIB) {
+        assert!(pair[1] + MIB / 2 > pair[0], "the free space fell between two steps: {pair:?}");
+    }
     // RocksDB deletes files in the background, so their space can arrive too late for one call.
     raftsman_test_kit::wait::until("the compaction", || state.compact(&free_bytes, &|| false).unwrap());
     raftsman_test_kit::wait::until("the space to return", || used() / MIB == FILES * FILE_MIB / 2);
