@@ -35,6 +35,8 @@ async fn member_with_snapshot() -> (TempDir, Store) {
     let (dir, mut store) = member().await;
     apply(&store.state, (0..ENTRIES).map(entry)).await.unwrap();
     store.state.state_machine().get_snapshot_builder().await.build_snapshot().await.unwrap();
+    // A pending background compaction would replace the files that the database shares with the snapshot.
+    assert!(store.state.compact(&|| Ok(u64::MAX), &|| false).unwrap());
     store.log.purge(log_id(1, ENTRIES / 2)).await.unwrap();
     (dir, store)
 }
@@ -192,7 +194,8 @@ fn damage_found_at_runtime_stops_node() {
     let fatal = CallbackRecorder::default();
     let store =
         Store::open(dir.path(), StateOptions { on_fatal: fatal.on_fatal(), ..options(EAGER) }).unwrap();
-    flip_early_bit(&find(&find(&dir.path().join("state"), "db-"), ".sst"));
+    // A table starts with its rows, which are not read when the database opens.
+    change(&find(&find(&dir.path().join("state"), "db-"), ".sst"), |bytes| bytes[0] ^= 1);
     let sent: Result<Vec<_>, _> = store.state.current_snapshot().unwrap().reader().unwrap().collect();
     assert!(sent.is_err() && fatal.all()[0].contains("is damaged"), "{:?}", fatal.all());
 
