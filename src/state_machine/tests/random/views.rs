@@ -15,7 +15,8 @@ use crate::{Key, StateMachine};
 /// Returns the lines that occur in only one of the two texts.
 pub(super) fn differing_lines(machine: &str, model: &str) -> String {
     let only = |a: &str, b: &str, source| {
-        let lines = a.lines().filter(|line| !b.lines().any(|other| other == *line));
+        let others: BTreeSet<&str> = b.lines().collect();
+        let lines = a.lines().filter(|line| !others.contains(line));
         lines.fold(String::new(), |text, line| text + &format!("{source}: {line}\n"))
     };
     only(machine, model, "machine") + &only(model, machine, "model")
