@@ -1,9 +1,9 @@
 //! Replays logs that earlier releases recorded. Until the feature level is raised, every later release must
 //! produce the same digests, because nodes of both releases run side by side and compare them.
 //!
-//! `testdata/released_*.log` are logs of the `random` test, recorded by the release itself. Each record has
-//! the entry's index, its encoded bytes, and the digest after applying it. These files must never be
-//! regenerated.
+//! `testdata/released_*.log` are logs of tests, recorded by the release itself. Each record has the entry's index, its
+//! encoded bytes, and the digest after applying it. An index that does not increase begins another log. These files must
+//! never be regenerated.
 
 use std::sync::Arc;
 
@@ -12,7 +12,11 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::schema::codec;
 use crate::{EmptyBaseStore, LogEntry, StateMachine};
 
-const RELEASED: &[(&str, &[u8])] = &[("format 1", include_bytes!("../../testdata/released_1.log"))];
+const RELEASED: &[(&str, &[u8])] = &[
+    ("format 1", include_bytes!("../../testdata/released_1.log")),
+    // It covers workflows, routes, gates, calendars and job sets.
+    ("format 11", include_bytes!("../../testdata/released_11.log")),
+];
 
 /// Applies a log with this release and returns it in the recorded format.
 pub(crate) fn record(log: &[(u64, LogEntry)]) -> Bytes {
@@ -36,6 +40,9 @@ fn released_log_produces_its_released_digests() {
         let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
         while rest.has_remaining() {
             let index = rest.get_u64_le();
+            if index <= machine.applied_index() {
+                machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
+            }
             let length = rest.get_u32_le() as usize;
             let bytes = rest.split_to(length);
             let entry = codec::decode_entry(bytes.clone()).unwrap();
