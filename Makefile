@@ -33,7 +33,7 @@ unexport MAKEFLAGS
 .PHONY: help
 .PHONY: dev demo build test lint fix install setup
 .PHONY: proto package release
-.PHONY: test-slow test-upgrade-all test-console test-sdk test-examples test-upgrade test-package test-containers test-monitoring test-git long
+.PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-examples test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
 .PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner jst fault-binaries simulation-binary hurt
@@ -103,6 +103,9 @@ release: $(if $(RELEASE),build,dist) ## build those, the SDK packages and a whee
 
 test-slow: test-runner ## run the Rust tests that `make test` skips because they are slow (ONLY=, JOBS=2)
 	"$(DEBUG)/run-tests" --slow --jobs $(or $(JOBS),2) $(ONLY) -- --tests
+
+test-combinations: setup ## run the generated tests of feature combinations on many more cases; 20 min (SEEDS=10000)
+	RAFTSMAN_SEEDS=$(or $(SEEDS),10000) cargo test --lib combinations::
 
 test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 10 min (BINARY=, PARTS="common-tasks pages")
 	scripts/test/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)

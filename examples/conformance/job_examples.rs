@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raftsman::client::{GateLimits, Step, Submit};
+use raftsman::client::{Condition, GateLimits, Step, Submit};
 use raftsman::domain::{
     Backoff, CronSchedule, DstRule, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
     RepeatSchedule, RetryPolicy, Schedule, Timestamp, When,
@@ -65,6 +65,7 @@ pub(crate) fn all(client: &JobClient, node_group: &str) -> Vec<Submit> {
         job().shards(2).parallel(1).tolerate(1),
         job().auto_shards(),
         job().broadcast(),
+        job().on_demand(),
         job().task_id("debounced").debounce(HOUR).debounce_at_most(2 * HOUR),
         job().gate("a").gate_key("acme").gate_limits(limits.total_rate("50/s").total_burst(7).hold_per_run()),
         job().gate("b").gate_limits(GateLimits::new().ordered().halt_on_failure()),
@@ -93,6 +94,8 @@ fn steps() -> Vec<Step> {
         step("third").payload_from("first").label("gpu", "a100").sticky().may_spawn("resize").need_feedback(),
         Step::wait_for_approval("review").after("first").when(When::Always),
         gated.items_from("first").parallel(2).tolerate(1),
+        step("announce").after("first").only_if(!Condition::param("env", "test")).optional(),
+        step("migrate").only_if(Condition::field("first", "changed", "true")).secrets(&["key"]),
         step("shards").after("first").shards(2),
         step("auto").after("first").auto_shards(),
         step("everywhere").after("first").broadcast(),

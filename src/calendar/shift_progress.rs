@@ -22,6 +22,11 @@ impl PreparedCron {
         self
     }
 
+    /// Returns the progress of a job whose dates ran without a calendar until `since`.
+    pub fn unshifted_progress(&self, since: Timestamp) -> Option<ShiftProgress> {
+        Some(ShiftProgress { since, first_pending: Day::new(self.last_begun_date(since)?.tomorrow().ok()?)? })
+    }
+
     /// Returns the time of a pending occurrence that now lies at or before `after`, unless it has merged with one that ran.
     pub fn moved_into_past(&self, after: Timestamp) -> Option<Timestamp> {
         let (pattern, days) = self.calendar_rule()?;
@@ -30,6 +35,14 @@ impl PreparedCron {
         let is_merged = pattern.next_day(days.first_source(date)?)? < pending;
         let (time, _) = self.occurrences_on(date)?;
         (time <= after && !is_merged).then_some(time)
+    }
+
+    /// Whether the first pending date has had no occurrence by `time`. It is false if the progress is unknown.
+    pub fn is_still_pending(&self, time: Timestamp) -> bool {
+        let date = self
+            .calendar_rule()
+            .and_then(|(pattern, days)| days.destination(pattern.next_day(days.completed?.first_pending)?));
+        date.is_some_and(|date| self.occurrences_on(date).is_none_or(|(first, _)| first > time))
     }
 
     /// Returns each step by which the job progresses as it passes these ascending times. It has none without a shift.

@@ -26,6 +26,7 @@ use super::common::logging::{self, LogStyle};
 use super::common::output::print_stdout;
 use super::common::shutdown::register_shutdown_signal;
 use super::job::NODE_GROUP_DEFAULT;
+use super::job_files::parse_steps;
 use super::jobtracker::RunningNode;
 
 /// More nodes in one process would demonstrate nothing more.
@@ -146,7 +147,7 @@ impl Dev {
             .concurrency(CONCURRENCY)
             .drain_timeout(DRAIN_TIMEOUT)
             .register_raw("echo", ShellRunner::command("cat").supervised())
-            .register_raw("sh", ShellRunner::script_from_payload().supervised())
+            .register_raw("sh", ShellRunner::script_from_payload().supervised().step_parser(parse_steps))
             .run_until(stop_tasktracker.clone().cancelled_owned());
         let tasktracker = tokio::spawn(tasktracker);
         Ok(DevCluster { tasktracker, stop_tasktracker, nodes, data })

@@ -11,6 +11,9 @@ fn calendars(via: CallChannel) -> CalendarServiceClient<CallChannel> {
     CalendarServiceClient::new(via).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
+/// The feature level from which a job set can own a calendar.
+const JOB_SET_LEVEL: u32 = 13;
+
 impl JobClient {
     /// Lists the calendars, without their days.
     ///
@@ -54,6 +57,9 @@ impl JobClient {
     /// below feature level 10.
     pub async fn set_calendar(&self, request: pb::SetCalendarRequest) -> Result<bool, ClientError> {
         self.require_feature_level(GATES, "calendars").await?;
+        if !request.job_set.is_empty() {
+            self.require_feature_level(JOB_SET_LEVEL, "calendars of job sets").await?;
+        }
         let call = |via, idempotency| {
             let request = pb::SetCalendarRequest { idempotency, ..request.clone() };
             async move { calendars(via).set_calendar(request).await }
@@ -68,7 +74,7 @@ impl JobClient {
     pub async fn delete_calendar(&self, name: &str) -> Result<(), ClientError> {
         self.require_feature_level(GATES, "calendars").await?;
         let call = |via, idempotency| {
-            let request = pb::DeleteCalendarRequest { name: name.into(), idempotency };
+            let request = pb::DeleteCalendarRequest { name: name.into(), idempotency, ..Default::default() };
             async move { calendars(via).delete_calendar(request).await }
         };
         self.mutate(call).await.map(drop)

@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman_protocol::pb::schedule_service_client::ScheduleServiceClient;
-use raftsman_protocol::workflow::uses_workflow_fields;
+use raftsman_protocol::workflow::{
+    STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_step_options, uses_workflow_fields,
+};
 use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::time::Instant;
 
@@ -18,6 +20,8 @@ const JOB_SETS: u32 = 8;
 pub(super) const WORKFLOWS: u32 = 9;
 /// The feature level of gates, debouncing, calendars, start and end times, and spread.
 pub(super) const GATES: u32 = 10;
+/// The feature level of on-demand jobs, of stopping a workflow with its cleanup steps, and of the options of a step.
+pub(super) const COMPOSITION: u32 = STEP_OPTIONS_LEVEL;
 
 /// What a client has learned about its cluster's feature level.
 #[derive(Debug, Default)]
@@ -30,6 +34,9 @@ pub(super) struct KnownLevel {
 
 /// Returns the level that the job needs, if it is [`WORKFLOWS`] or a later one. A client session reports those levels.
 pub(super) fn level_of_job(job: &pb::Job) -> Option<u32> {
+    if job.on_demand() || uses_step_options(&job.steps) {
+        return Some(COMPOSITION);
+    }
     if uses_gate_fields(job) { Some(GATES) } else { uses_workflow_fields(job).then_some(WORKFLOWS) }
 }
 
@@ -40,7 +47,11 @@ pub(super) fn level_of_jobs(jobs: &[pb::Job]) -> Option<u32> {
 
 /// Returns the error for a request that needs a level that [`level_of_job`] returned.
 pub(super) fn unsupported(needed: u32) -> RpcError {
-    level_too_low(if needed >= GATES { GATE_FIELDS } else { "workflows, shards, labels and sticky keys" })
+    match needed {
+        COMPOSITION.. => level_too_low(&format!("on-demand jobs and {STEP_OPTIONS}")),
+        GATES.. => level_too_low(GATE_FIELDS),
+        _ => level_too_low("workflows, shards, labels and sticky keys"),
+    }
 }
 
 fn level_too_low(feature: &str) -> RpcError {
@@ -71,8 +82,11 @@ impl JobClient {
     }
 
     /// An older JobTracker rejects the paths that it does not know, but it would drop a calendar under the path `cron`
-    /// and a gate under the path `steps`.
+    /// and a gate or a condition under the path `steps`.
     pub(super) async fn require_update_support(&self, values: &pb::Job) -> Result<(), ClientError> {
+        if uses_step_options(&values.steps) {
+            return self.require_feature_level(COMPOSITION, STEP_OPTIONS).await;
+        }
         if !uses_gate_fields(values) {
             return Ok(());
         }

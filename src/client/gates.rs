@@ -171,8 +171,7 @@ impl JobClient {
         self.require_gate_support().await?;
         let call = |via, idempotency| {
             let (node_group, name, limits) = (node_group.into(), name.into(), Some(limits.0.clone()));
-            let request =
-                pb::SetGateRequest { node_group, name, limits, expected_revision: None, idempotency };
+            let request = pb::SetGateRequest { node_group, name, limits, idempotency, ..Default::default() };
             async move { gates(via).set_gate(request).await }
         };
         Ok(self.mutate(call).await?.changed)
@@ -225,8 +224,12 @@ impl JobClient {
     pub async fn delete_gate(&self, node_group: &str, name: &str) -> Result<(), ClientError> {
         self.require_gate_support().await?;
         let call = |via, idempotency| {
-            let request =
-                pb::DeleteGateRequest { node_group: node_group.into(), name: name.into(), idempotency };
+            let request = pb::DeleteGateRequest {
+                node_group: node_group.into(),
+                name: name.into(),
+                idempotency,
+                ..Default::default()
+            };
             async move { gates(via).delete_gate(request).await }
         };
         self.mutate(call).await.map(drop)

@@ -74,7 +74,7 @@ pub use listen::{Feedback, Listen};
 pub use log_tail::LogTail;
 pub use middleware::NextSubmit;
 pub use retry::{CallChannel, DeadlineInterceptor};
-pub use step::Step;
+pub use step::{Condition, Step};
 pub use submit::{Retry, Submit};
 pub use update::{JobUpdate, UpdateResult};
 pub use workflows::RetrySteps;
@@ -319,7 +319,12 @@ impl JobClient {
     /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     pub async fn terminate(&self, run_id: &str, reason: &str) -> Result<pb::TerminateResponse, ClientError> {
         let call = |via, idempotency| {
-            let request = pb::TerminateRequest { run_id: run_id.into(), reason: reason.into(), idempotency };
+            let request = pb::TerminateRequest {
+                run_id: run_id.into(),
+                reason: reason.into(),
+                idempotency,
+                cleanup: false,
+            };
             async move { jobs(via).terminate(request).await }
         };
         self.mutate(call).await

@@ -4,12 +4,55 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pb::step::FanOut;
+use pb::step_condition::{Comparison, Operand};
 use raftsman_domain::{FieldError, OnFailure, RetryPolicy, When};
 use raftsman_protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
 use raftsman_protocol::{JSON, Payload, duration, pb};
 use serde::Serialize;
 
 use super::GateLimits;
+
+/// Compares a param or a result with a fixed text, for [`Step::only_if`]. `!` negates it.
+#[derive(Clone, Debug, PartialEq)]
+#[must_use = "pass the condition to Step::only_if"]
+pub struct Condition(pb::StepCondition);
+
+impl Condition {
+    /// Holds if the param has this value. A param that is not set counts as empty.
+    pub fn param(name: impl Into<String>, equals: impl Into<String>) -> Condition {
+        Condition::new(Operand::Param(name.into()), String::new(), equals.into())
+    }
+
+    /// Holds if the whole result of `step` is this text.
+    pub fn result(step: impl Into<String>, equals: impl Into<String>) -> Condition {
+        Condition::field(step, "", equals)
+    }
+
+    /// Holds if the JSON result of `step` has this value at `path`, such as `checks.0.state`.
+    pub fn field(step: impl Into<String>, path: impl Into<String>, equals: impl Into<String>) -> Condition {
+        Condition::new(Operand::ResultOf(step.into()), path.into(), equals.into())
+    }
+
+    fn new(operand: Operand, field: String, equals: String) -> Condition {
+        Condition(pb::StepCondition {
+            operand: Some(operand),
+            field,
+            comparison: Some(Comparison::Equals(equals)),
+        })
+    }
+}
+
+impl std::ops::Not for Condition {
+    type Output = Condition;
+
+    fn not(mut self) -> Condition {
+        self.0.comparison = self.0.comparison.map(|comparison| match comparison {
+            Comparison::Equals(text) => Comparison::NotEquals(text),
+            Comparison::NotEquals(text) => Comparison::Equals(text),
+        });
+        self
+    }
+}
 
 /// A step of a workflow: a template for one or more child jobs. The node group, payload, params and priority default
 /// to those of the workflow.
@@ -140,6 +183,24 @@ impl Step {
     /// Creates each child suspended. Resuming the child approves it, and cancelling the child rejects it.
     pub fn approval(mut self) -> Step {
         self.0.approval = true;
+        self
+    }
+
+    /// Skips the step unless the condition holds. Later steps still run, except those that need its result or its items.
+    pub fn only_if(mut self, condition: Condition) -> Step {
+        self.0.only_if = Some(condition.0);
+        self
+    }
+
+    /// Makes later steps and the workflow treat a failure of this step as a success.
+    pub fn optional(mut self) -> Step {
+        self.0.optional = Some(true);
+        self
+    }
+
+    /// Gives the children only these secret params of the workflow. By default, they receive all of them.
+    pub fn secrets(mut self, names: &[&str]) -> Step {
+        self.0.secrets = Some(pb::StepSecrets { names: names.iter().map(ToString::to_string).collect() });
         self
     }
 

@@ -204,6 +204,12 @@ impl Submit {
         self
     }
 
+    /// Stores the job without a schedule. Each [`JobClient::trigger`] starts a run, and runs may overlap.
+    pub fn on_demand(mut self) -> Submit {
+        self.job.on_demand = Some(true);
+        self
+    }
+
     /// Delays every occurrence of a cron or repeat job by a fixed offset below `spread`, which is derived from the job id.
     pub fn spread(mut self, spread: Duration) -> Submit {
         self.job.spread = Some(duration(spread.into()));

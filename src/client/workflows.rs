@@ -4,9 +4,9 @@ use pb::workflow_service_client::WorkflowServiceClient;
 use raftsman_connection::MESSAGE_BYTES_MAX;
 use raftsman_protocol::pb;
 
-use super::feature_level::WORKFLOWS;
+use super::feature_level::{COMPOSITION, WORKFLOWS};
 use super::retry::Route;
-use super::{CallChannel, ClientError, JobClient, JobRef, Step, Submit};
+use super::{CallChannel, ClientError, JobClient, JobRef, Step, Submit, jobs};
 
 /// The changes to a workflow's steps in [`JobClient::retry_steps`]. Both kinds of change name top-level steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -111,6 +111,29 @@ impl JobClient {
         let call = |via, idempotency| {
             let request = pb::BackfillRequest { idempotency, ..request.clone() };
             async move { workflows(via).backfill(request).await }
+        };
+        self.mutate(call).await
+    }
+
+    /// Stops a run of a workflow. Unlike [`JobClient::terminate`], it lets the steps run that run always or on failure.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] if the cluster is below feature level 13. [`ClientError::NotDone`] or
+    /// [`ClientError::Unknown`] if the request times out.
+    pub async fn terminate_with_cleanup(
+        &self,
+        run_id: &str,
+        reason: &str,
+    ) -> Result<pb::TerminateResponse, ClientError> {
+        self.require_feature_level(COMPOSITION, "stopping a workflow with its cleanup steps").await?;
+        let call = |via, idempotency| {
+            let request = pb::TerminateRequest {
+                run_id: run_id.into(),
+                reason: reason.into(),
+                idempotency,
+                cleanup: true,
+            };
+            async move { jobs(via).terminate(request).await }
         };
         self.mutate(call).await
     }

@@ -9,6 +9,7 @@ use raftsman_domain::{JobId, Millis, MisfirePolicy, Schedule, Timestamp};
 use raftsman_state_machine::schema::calendar::CalendarRow;
 use raftsman_state_machine::schema::command::{JobPlan, SkippedRange};
 use raftsman_state_machine::schema::extension::PlanExtension;
+use raftsman_state_machine::schema::level::COMPOSITION;
 use raftsman_state_machine::schema::limits::PLAN_AHEAD_MIN;
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
 use raftsman_state_machine::{BaseError, Tables};
@@ -29,6 +30,7 @@ pub struct UnplannedJob {
     /// The row at the revision of `calendar`.
     pub row: Arc<PeriodicRow>,
     pub calendar: Option<Arc<CalendarRow>>,
+    pub feature_level: u32,
 }
 
 impl UnplannedJob {
@@ -44,7 +46,7 @@ impl UnplannedJob {
         if let Some(calendar) = &calendar {
             Arc::make_mut(&mut row).follow(calendar);
         }
-        Ok(Some(UnplannedJob { id, job, row, calendar }))
+        Ok(Some(UnplannedJob { id, job, row, calendar, feature_level: tables.meta().feature_level }))
     }
 }
 
@@ -59,7 +61,7 @@ pub fn plan_catching_panics(unplanned: &UnplannedJob, now: Timestamp) -> Option<
 
 /// Plans the next occurrences of one job. Returns `None` if it is not a cron job.
 pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
-    let UnplannedJob { id, job, row, calendar } = unplanned;
+    let UnplannedJob { id, job, row, calendar, feature_level } = unplanned;
     let Schedule::Cron(cron) = &job.spec.schedule else { return None };
     let working_days = calendar.as_ref().map(|row| Arc::clone(&row.calendar));
     let Ok(calendar) = PreparedCron::of_job(cron, &job.spec, working_days) else {
@@ -68,7 +70,9 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
         raftsman_log::error!(target: LOG_TARGET, job = %id, expression = cron.expression, "this release cannot parse the cron expression; the job will not fire again");
         return Some(JobPlan { ended: true, ..empty_plan(*id, row) });
     };
-    let calendar = calendar.anchored_at(job.schedule_since).continuing(row.shift_progress());
+    let reached =
+        row.shift_progress().or_else(|| calendar.unshifted_progress(row.extension.unshifted_until?));
+    let calendar = calendar.anchored_at(job.schedule_since).continuing(reached);
     let after = row.planned_until();
     let suspended = row.resumed.and_then(|resumed| all_between(&calendar, after, resumed));
     let after = row.resumed.map_or(after, |resumed| resumed.max(after));
@@ -83,7 +87,13 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
     };
     // An occurrence that a change of the calendar has moved into the past runs at once, unless it counts as a misfire.
     let may_run_late = |moved: &Timestamp| job.spec.misfire != MisfirePolicy::Skip || *moved > missed_until;
-    let moved = calendar.moved_into_past(from).filter(|_| from == row.planned_until()).filter(may_run_late);
+    let overdue = calendar.moved_into_past(row.planned_until());
+    let moved = overdue.filter(|_| from == row.planned_until()).filter(may_run_late);
+    let (suspended, skipped) = match overdue {
+        Some(_) if moved.is_none() && *feature_level >= COMPOSITION => skip_moved(row, (suspended, skipped)),
+        Some(_) | None => (suspended, skipped),
+    };
+    let from = skipped.map_or(from, |range| range.last);
     let mut scheduled_times = Vec::from_iter(moved.map(|_| from + Millis::new(1)));
     let from = scheduled_times.first().copied().unwrap_or(from);
     let mut ended = true;
@@ -97,7 +107,12 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
         scheduled_times.push(time);
     }
     let mut plan = JobPlan { suspended, skipped, scheduled_times, ended, ..empty_plan(*id, row) };
-    let progress = calendar.shift_progress([from].into_iter().chain(plan.scheduled_times.iter().copied()));
+    // Only an occurrence makes progress. Otherwise the time of an edit would decide which dates have had their turn.
+    let has_progressed =
+        *feature_level < COMPOSITION || skipped.is_some() || !calendar.is_still_pending(from);
+    // Another suspension takes the plan back to the last skipped time, so the progress must be known there too.
+    let passed = suspended.map(|range| range.last).into_iter().chain(has_progressed.then_some(from));
+    let progress = calendar.shift_progress(passed.chain(plan.scheduled_times.iter().copied()));
     if !progress.is_empty() {
         plan.extension.shift_progress = progress;
     }
@@ -107,6 +122,27 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
         (plan.ended, plan.extension.idle_until) = (false, Some(calendar.last_match(last)));
     }
     Some(plan)
+}
+
+/// The occurrences that a plan skips because of a suspension, and as misfires.
+type Skips = (Option<SkippedRange>, Option<SkippedRange>);
+
+/// Adds an occurrence that a calendar has moved into the past and that does not run. It is recorded at the first time
+/// that is not planned yet.
+fn skip_moved(row: &PeriodicRow, (suspended, misfired): Skips) -> Skips {
+    let first = row.planned_until() + Millis::new(1);
+    let extended = |range: Option<SkippedRange>| {
+        let (last, count) = range.map_or((first, 0), |range| (range.last, range.count));
+        Some(SkippedRange { first, last, count: count + 1 })
+    };
+    if row.resumed.is_some_and(|resumed| resumed >= first) {
+        (extended(suspended), misfired)
+    } else if misfired.is_some() || row.next_scheduled_time().is_none() {
+        (suspended, extended(misfired))
+    } else {
+        // A misfired range would also skip the occurrences that a spread is still delaying.
+        (suspended, misfired)
+    }
 }
 
 fn empty_plan(job: JobId, row: &PeriodicRow) -> JobPlan {
@@ -196,7 +232,13 @@ mod tests {
             resumed: None,
             extension: Sparse::default(),
         };
-        UnplannedJob { id: JobId::default(), job: Arc::new(job), row: Arc::new(row), calendar: None }
+        UnplannedJob {
+            id: JobId::default(),
+            job: Arc::new(job),
+            row: Arc::new(row),
+            calendar: None,
+            feature_level: COMPOSITION,
+        }
     }
 
     fn at(secs: u64) -> Timestamp {

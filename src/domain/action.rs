@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::Millis;
+use super::limits::RESULT_BYTES_MAX;
 
 /// How an execution ended, as in LTS. Variants are stored by position, so only append new ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -55,4 +56,34 @@ pub struct Outcome {
     /// The retry delay that the runner requests with `ExecuteLater` or `ExecuteException`. `None` uses the
     /// job's retry policy.
     pub retry_after: Option<Millis>,
+}
+
+/// The end of the marker `[... 1234 bytes cut ...]`, which replaces the removed part of a result.
+const CUT_MARKER_END: &str = " bytes cut ...]";
+/// The SDKs reserve different amounts of space for the marker, so its position varies by less than this many bytes.
+const CUT_TOLERANCE_BYTES: usize = 64;
+
+impl Outcome {
+    /// Whether a part of this result was removed because it was too large. Such a result nearly fills the limit, and has
+    /// a marker in its middle if a TaskTracker cut it, or at its end if a JobTracker did.
+    // The state machine depends on this rule, so a change needs a feature level.
+    pub fn is_cut(result: &[u8]) -> bool {
+        if result.len() < RESULT_BYTES_MAX - CUT_TOLERANCE_BYTES {
+            return false;
+        }
+        let marker = CUT_MARKER_END.as_bytes();
+        let middle = &result[RESULT_BYTES_MAX / 2 - CUT_TOLERANCE_BYTES..][..2 * CUT_TOLERANCE_BYTES];
+        result.ends_with(marker) || middle.windows(marker.len()).any(|window| window == marker)
+    }
+
+    /// Shortens a result that exceeds the limit, and ends it with a marker.
+    #[doc(hidden)]
+    pub fn cut_to_limit(result: bytes::Bytes) -> bytes::Bytes {
+        if result.len() <= RESULT_BYTES_MAX {
+            return result;
+        }
+        let kept = RESULT_BYTES_MAX - CUT_TOLERANCE_BYTES;
+        let marker = format!("[... {}{CUT_MARKER_END}", result.len() - kept);
+        [&result[..kept], format!("{marker:>CUT_TOLERANCE_BYTES$}").as_bytes()].concat().into()
+    }
 }

@@ -451,4 +451,8 @@ job_fields! {
     /// The bound of the fixed offset by which the occurrences of a periodic job are delayed.
     [tag 17, level 10, patch 15, inherit None, metadata false]
     spread: Option<Millis> = None,
+
+    /// Whether the job runs only when it is triggered. Its schedule is then a placeholder that is never due.
+    [tag 30, level 13, patch none, inherit None, metadata false]
+    on_demand: bool = false,
 }

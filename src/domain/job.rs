@@ -260,6 +260,7 @@ impl JobSpec {
         self.check_notify_policy(&mut errors);
         self.check_workflow_fields(&mut errors);
         self.check_flow_control(&mut errors);
+        self.check_on_demand(&mut errors);
         if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 

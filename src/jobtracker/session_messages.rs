@@ -65,6 +65,8 @@ pub enum FromTracker {
     Resize(u32),
     /// The TaskTracker's per-minute statistics.
     Samples(Vec<Sample>),
+    /// The TaskTracker is shutting down: it finishes its executions and accepts no others.
+    Stopping,
     /// The TaskTracker has finished all its work and is leaving.
     Left,
 }

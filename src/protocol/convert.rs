@@ -120,8 +120,7 @@ pub fn parse_result(result: pb::ExecutionResult) -> Result<(ExecutionId, Outcome
     let retry_after = retry_after.map_err(|problem| FieldError::new("retry_after", problem));
     match (action, retry_after) {
         (Ok(action), Ok(retry_after)) => {
-            let mut bytes = result.result;
-            bytes.truncate(limits::RESULT_BYTES_MAX);
+            let bytes = Outcome::cut_to_limit(result.result);
             let error = truncate_utf8(result.error, limits::ERROR_BYTES_MAX);
             return Ok((
                 ExecutionId::from_u64(result.execution),
@@ -186,6 +185,7 @@ mod tests {
             (result.result.len(), result.error.len()),
             (limits::RESULT_BYTES_MAX, limits::ERROR_BYTES_MAX)
         );
+        assert!(Outcome::is_cut(&result.result));
     }
 
     #[test]

@@ -6,7 +6,8 @@
 use raftsman_domain::extension::JobExtension;
 use raftsman_domain::gate::limits::{COUNT_MAX, WEIGHT_MAX};
 use raftsman_domain::{
-    CalendarName, Debounce, FieldError, GateHold, GateKey, GateLimits, GateName, JobGate, KeyLimits, Rate,
+    CalendarName, Debounce, FieldError, GateHold, GateKey, GateLimits, GateName, JobGate, KeyLimits,
+    NodeGroup, Rate,
 };
 
 use super::convert::read_enum;
@@ -36,6 +37,25 @@ pub fn gate_limits_from_pb(wire: &pb::GateLimits) -> Result<GateLimits, Vec<Fiel
     let limits = gate_limits(wire, &mut violations);
     violations.0.extend(limits.check().err().unwrap_or_default());
     if violations.0.is_empty() { Ok(limits) } else { Err(violations.0) }
+}
+
+/// Validates and converts a gate with its limits.
+///
+/// # Errors
+/// One violation for each invalid field.
+#[doc(hidden)]
+pub fn parse_gate_definition(
+    wire: &pb::GateDefinition,
+) -> Result<(NodeGroup, GateName, GateLimits), Vec<FieldError>> {
+    let name = GateName::new(&wire.name).map_err(|error| FieldError::new("name", error.problem));
+    let limits = gate_limits_from_pb(&wire.limits.clone().unwrap_or_default());
+    match (NodeGroup::new(&wire.node_group), name, limits) {
+        (Ok(group), Ok(name), Ok(limits)) => Ok((group, name, limits)),
+        (group, name, limits) => {
+            let of_limits = limits.err().into_iter().flatten().map(|error| error.under("limits"));
+            Err(group.err().into_iter().chain(name.err()).chain(of_limits).collect())
+        }
+    }
 }
 
 /// Converts the limits of a gate to their wire form. `hold` is set only if it differs from its default.

@@ -64,6 +64,7 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         tags,
         notify,
         schedule,
+        on_demand,
         // `take_extension` and `gate::read_fields` have read the remaining fields.
         steps: _,
         on_failure: _,
@@ -90,7 +91,8 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
             NodeGroup::new(placeholder).expect("the placeholder is a valid name")
         })
     });
-    let spec = JobSpec {
+    let has_schedule = schedule.is_some();
+    let mut spec = JobSpec {
         task_id: violations.unwrap_or_record(TaskId::new(task_id), || {
             TaskId::new(placeholder).expect("the placeholder is a valid name")
         }),
@@ -130,6 +132,13 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         need_feedback,
         trace: trace.map(|t| TraceContext { traceparent: t.traceparent, tracestate: t.tracestate }),
     };
+    // An older client that reads an on-demand job and sends it back drops the flag, but keeps the placeholder.
+    if on_demand.unwrap_or_else(|| spec.schedule == Schedule::NEVER_DUE) {
+        spec.extension.on_demand = true;
+        if !has_schedule {
+            spec.schedule = Schedule::NEVER_DUE;
+        }
+    }
     violations.0.extend(spec.check().err().unwrap_or_default().into_iter().map(with_protocol_path));
     if violations.0.is_empty() { Ok(spec) } else { Err(violations.0) }
 }
@@ -334,6 +343,7 @@ impl From<JobSpec> for pb::Job {
             owner,
             tags,
             notify,
+            on_demand,
             // `extension_to_pb` and `gate::write_fields` convert these fields.
             workflow: _,
             sharding: _,
@@ -375,6 +385,7 @@ impl From<JobSpec> for pb::Job {
             owner: owner.as_ref().map_or(String::new(), |owner| owner.as_str().into()),
             tags: tags.iter().map(ToString::to_string).collect(),
             notify: (*notify != NotifyPolicy::default()).then(|| (*notify).into()),
+            on_demand: on_demand.then_some(true),
             ..workflow_fields
         };
         if let Some(extension) = spec.extension.allocated() {
@@ -510,6 +521,7 @@ mod tests {
             JobSpec { schedule: Schedule::Cron(cron), misfire: MisfirePolicy::CatchUp(3), ..base.clone() },
             JobSpec { schedule: Schedule::Repeat(repeat), ..base.clone() },
             JobSpec { schedule: Schedule::Repeat(endless), ..base.clone() },
+            base.clone().into_on_demand(),
             JobSpec { retry: RetryPolicy { retries_max: 5, backoff: exponential }, ..base },
         ] {
             assert_eq!(parse_job(spec.clone().into(), NOW), Ok(spec));

@@ -5,6 +5,8 @@
 //! `proto/generator`.
 //! Sockets and streams are in `connection` and `api`.
 
+#[doc(hidden)]
+pub mod calendar;
 mod convert;
 #[cfg(feature = "cli")]
 mod display_texts;

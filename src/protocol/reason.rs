@@ -133,7 +133,8 @@ reasons! {
         fix "Wait until some of its runs have finished, or cancel the job."
     WorkflowRejected "WORKFLOW_REJECTED" FailedPrecondition 409 Never exit 6:
         "The operation does not fit the workflow. For example, it retries a child on its own, names \
-         an unknown step, or returns steps that the job may not spawn."
+         an unknown step, or returns steps that the job may not spawn. Triggering a cancelled or pruned \
+         on-demand job also has this reason."
         fix "Follow the advice in the error message. `raftsman job steps` shows the workflow's steps."
     ExecutionUnknown "EXECUTION_UNKNOWN" FailedPrecondition 412 Never exit 6:
         "The execution has ended, was reclaimed, or belongs to another TaskTracker."

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use raftsman_domain::extension::JobExtension;
 use raftsman_domain::workflow::limits::{CHILDREN_MAX, DEPTH_MAX, PARALLEL_DEFAULT, PARALLEL_MAX, STEPS_MAX};
+use raftsman_domain::workflow::{Comparison, Condition, Operand};
 use raftsman_domain::{
     Children, ContentType, FanOut, FieldError, Item, Kind, NodeGroup, OnFailure, Parent, RetryPolicy, Route,
     SpawnTarget, Step, StepName, Timestamp, When, Workflow,
@@ -33,6 +34,18 @@ pub fn uses_workflow_fields(job: &pb::Job) -> bool {
         || !job.labels.is_empty()
         || !job.sticky_key.is_empty()
         || !job.may_spawn.is_empty()
+}
+
+/// The feature level of the fields that [`uses_step_options`] looks for.
+pub const STEP_OPTIONS_LEVEL: u32 = 13;
+/// Names the fields that [`uses_step_options`] looks for, in error messages.
+pub const STEP_OPTIONS: &str = "steps with only_if, optional or secrets";
+
+/// Returns whether any step, including nested ones, sets a field that needs feature level 13.
+pub fn uses_step_options(steps: &[pb::Step]) -> bool {
+    steps.iter().any(|step| {
+        step.only_if.is_some() || step.optional() || step.secrets.is_some() || uses_step_options(&step.steps)
+    })
 }
 
 /// Converts a list of steps without checking their dependencies. Returns `None` if the list is empty.
@@ -201,6 +214,33 @@ fn step(wire: pb::Step, violations: &mut Violations) -> Step {
         need_feedback: wire.need_feedback,
         workflow: workflow(wire.steps, wire.on_failure, violations).map(Arc::new),
         gate: wire.gate.and_then(|gate| job_gate(&gate, violations)),
+        only_if: violations.unwrap_or_record(wire.only_if.map(condition).transpose(), || None).map(Box::new),
+        optional: wire.optional.unwrap_or(false),
+        secrets: wire.secrets.map(|secrets| BTreeSet::from_iter(secrets.names).into_iter().collect()),
+    }
+}
+
+fn condition(wire: pb::StepCondition) -> Result<Condition, FieldError> {
+    use pb::step_condition::Comparison::{Equals, NotEquals};
+    use pb::step_condition::Operand::{Param, ResultOf};
+    let operand = match wire.operand {
+        Some(ResultOf(name)) => Operand::Result {
+            step: StepName::new(&name)
+                .map_err(|error| FieldError::new("only_if.result_of", error.problem))?,
+            field: wire.field,
+        },
+        _ if !wire.field.is_empty() => {
+            return Err(FieldError::new("only_if.field", "applies only with result_of; name a step there"));
+        }
+        Some(Param(name)) if !name.is_empty() => Operand::Param(name),
+        Some(Param(_)) | None => {
+            return Err(FieldError::new("only_if", "reads nothing; give param or result_of"));
+        }
+    };
+    match wire.comparison {
+        Some(Equals(value)) => Ok(Condition { operand, comparison: Comparison::Equals, value }),
+        Some(NotEquals(value)) => Ok(Condition { operand, comparison: Comparison::NotEquals, value }),
+        None => Err(FieldError::new("only_if", "has no value to compare with; give equals or not_equals")),
     }
 }
 
@@ -323,7 +363,26 @@ impl From<&Step> for pb::Step {
             steps,
             on_failure,
             gate: step.gate.as_deref().map(pb::JobGate::from),
+            only_if: step.only_if.as_deref().map(pb::StepCondition::from),
+            optional: step.optional.then_some(true),
+            secrets: step.secrets.clone().map(|names| pb::StepSecrets { names }),
         }
+    }
+}
+
+impl From<&Condition> for pb::StepCondition {
+    fn from(condition: &Condition) -> pb::StepCondition {
+        use pb::step_condition::Comparison::{Equals, NotEquals};
+        use pb::step_condition::Operand::{Param, ResultOf};
+        let (operand, field) = match &condition.operand {
+            Operand::Param(name) => (Param(name.clone()), String::new()),
+            Operand::Result { step, field } => (ResultOf(step.to_string()), field.clone()),
+        };
+        let comparison = match condition.comparison {
+            Comparison::Equals => Equals(condition.value.clone()),
+            Comparison::NotEquals => NotEquals(condition.value.clone()),
+        };
+        pb::StepCondition { operand: Some(operand), field, comparison: Some(comparison) }
     }
 }
 
@@ -442,6 +501,13 @@ mod tests {
         let nested = pb::Step {
             kind: String::new(),
             payload_from: "list".into(),
+            only_if: Some(pb::StepCondition {
+                operand: Some(pb::step_condition::Operand::ResultOf("list".into())),
+                field: "a.b".into(),
+                comparison: Some(pb::step_condition::Comparison::NotEquals(String::new())),
+            }),
+            optional: Some(true),
+            secrets: Some(pb::StepSecrets::default()),
             after: vec!["each".into()],
             when: pb::When::Always.into(),
             steps: vec![pb::Step { payload: Some(Bytes::from_static(b"abc")), ..named("inner") }],

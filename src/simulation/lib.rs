@@ -20,6 +20,8 @@
 mod calls;
 #[cfg(test)]
 mod cluster;
+#[cfg(test)]
+mod combinations;
 #[cfg_attr(
     not(test),
     expect(

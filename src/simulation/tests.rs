@@ -6,6 +6,8 @@ use std::thread;
 
 use parking_lot::Mutex;
 use raftsman_domain::{Clock, SystemClock};
+use raftsman_state_machine::schema::command::{Command, RaiseLevel};
+use raftsman_state_machine::schema::level::NEWEST;
 
 use super::coverage::{EventCounts, RareEvent};
 use super::world::World;
@@ -37,6 +39,10 @@ fn simulate(seed: u64, check_every: u64) -> Result<SeedResult, String> {
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         world.prepare();
         while step < STEPS {
+            // Workflows and gates begin under the rules of their own feature level, and continue under the newest ones.
+            if seed >= workflows::FIRST_SEED && step == STEPS / 4 * (seed % 4) as usize {
+                world.schedule_call(1, Command::RaiseLevel(RaiseLevel { to: NEWEST }), false);
+            }
             world.step()?;
             step += 1;
         }

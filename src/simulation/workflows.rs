@@ -149,8 +149,11 @@ fn steps(rng: &mut Rng, may_nest: bool) -> Vec<Step> {
 /// Returns the first violated guarantee.
 pub(super) fn check(history: &mut History, machine: &StateMachine) -> Result<(), CheckFailure> {
     let mut rare = Vec::new();
-    for child in history.children.keys() {
+    for (child, place) in &history.children {
         let runs = guarantees::ended_runs(machine, child.job)?;
+        if runs.is_empty() && history.deleted.contains(&place.root.job) {
+            continue;
+        }
         let row = runs.get(&0).ok_or_else(|| format!("child {child} has no final state"))?;
         let output = history.published(*child);
         if output.has_steps {

@@ -4,6 +4,8 @@
 //! All runners use this rule for results, errors and job log lines, because the name of a failure is usually
 //! at the beginning of the output and its cause at the end. UTF-8 characters are never split. Oversized
 //! results of typed JobRunners are rejected instead, because truncated JSON is invalid.
+//!
+//! The cluster recognises a cut result by the text and position of the marker, so neither may change.
 
 /// The length of the marker with the largest possible count.
 const MARKER_BYTES_MAX: usize = "[... 18446744073709551615 bytes cut ...]".len();
@@ -124,6 +126,20 @@ mod tests {
                 assert_eq!(beginning.len() + count.parse::<usize>().unwrap() + end.len(), text.len());
             }
         }
+    }
+
+    #[test]
+    fn cluster_recognises_exactly_the_results_that_were_cut() {
+        use raftsman_domain::Outcome;
+        use raftsman_domain::limits::RESULT_BYTES_MAX;
+        for unit in ["x", "订", "x🦀"] {
+            let fitting = RESULT_BYTES_MAX / unit.len();
+            for count in [0, fitting, fitting + 1, 20 * fitting] {
+                let result = excerpt(unit.repeat(count), RESULT_BYTES_MAX);
+                assert_eq!(Outcome::is_cut(result.as_bytes()), count > fitting, "{count} times {unit}");
+            }
+        }
+        assert!(!Outcome::is_cut(b"a quoted log line [... 12 bytes cut ...]"));
     }
 
     #[test]

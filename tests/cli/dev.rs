@@ -14,6 +14,21 @@ fn dev_once_runs_a_job_and_exits() {
 }
 
 #[test]
+fn dev_tasktracker_accepts_steps_in_yaml() {
+    let script = r#"echo "- {name: next, kind: echo}" > "$RAFTSMAN_STEPS""#;
+    DevCluster::start().succeed(&[
+        "job",
+        "submit",
+        "sh",
+        "--may-spawn",
+        "echo",
+        "--wait",
+        "--payload",
+        script,
+    ]);
+}
+
+#[test]
 fn ctrl_c_ends_a_wait_with_130_and_dev_with_0() {
     let mut dev = DevCluster::start();
     let stderr = Log::temporary("job submit");

@@ -30,6 +30,7 @@ fn workflows_are_submitted_followed_and_repaired() {
     approved_workflow_succeeds(&dev, file);
     rejected_workflow_fails_until_its_step_is_skipped(&dev, file);
     bulk_actions_grant_no_approval(&dev, directory.path());
+    changed_workflow_is_stopped_corrected_and_resumed(&dev, directory.path());
     failed_shards_are_listed(&dev);
     sharding_and_labels_are_updated(&dev);
     backfill_covers_whole_days_in_the_zone_of_the_job(&dev);
@@ -90,6 +91,38 @@ fn bulk_actions_grant_no_approval(dev: &DevCluster, directory: &Path) {
     }
     dev.ok(&format!("job approve {job} sign"));
     dev.ok(&format!("job wait {job} --timeout 60s"));
+}
+
+fn changed_workflow_is_stopped_corrected_and_resumed(dev: &DevCluster, directory: &Path) {
+    let file = directory.join("pay.yaml");
+    let steps = "[{name: sign, approval: true}, {name: unlock, kind: echo, after: sign, when: always}]";
+    std::fs::write(&file, format!("{{task_id: pay, node_group: default, steps: {steps}}}"))
+        .expect("the directory is writable");
+    let job = dev.ok(&format!("job submit -f {} --param amount=90000 -o id", file.display()));
+    dev.ok(&format!("job update {job} --param amount=9000"));
+    let (code, _, stderr) = dev.run_line(&format!("job approve {job} sign"));
+    assert!(code == 6 && stderr.contains("changed the job's params"), "{stderr}");
+
+    dev.ok(&format!("job terminate {job} --cleanup"));
+    assert_eq!(dev.run_line(&format!("job wait {job} --timeout 60s")).0, 7);
+    assert_eq!(dev.json(&format!("job steps {job}"))["steps"][1]["state"], "SUCCEEDED");
+    dev.ok(&format!("job update {job} --param amount=900"));
+    dev.ok(&format!("job retry {job}"));
+    dev.ok(&format!("job update {job} --priority 1"));
+    dev.ok(&format!("job approve {job} sign"));
+    dev.ok(&format!("job wait {job} --timeout 60s"));
+    assert!(dev.run_line(&format!("job retry {job}/9")).2.contains("finished_retention"));
+
+    std::fs::write(&file, format!("{{task_id: pay, node_group: default, on_demand: true, steps: {steps}}}"))
+        .expect("the directory is writable");
+    let job = dev.ok(&format!("job submit -f {} -o id", file.display()));
+    for amount in [1, 2, 3] {
+        dev.ok(&format!("job trigger {job} --param amount={amount}"));
+    }
+    let (code, _, stderr) = dev.run_line(&format!("job approve {job} sign"));
+    assert!(code == 6 && stderr.contains("different input"), "{stderr}");
+    assert!(stderr.contains(&format!("{job}/0, {job}/1 and {job}/2")), "{stderr}");
+    dev.ok(&format!("job approve {job}/0 sign"));
 }
 
 fn failed_shards_are_listed(dev: &DevCluster) {

@@ -45,6 +45,8 @@ pub(crate) enum Command {
     TrackerOffline {
         session: Id,
     },
+    /// Affects only sticky keys and broadcasts, which the model does not have.
+    TrackerStopping {},
     Dispatch {
         session: Id,
         want: u64,

@@ -215,8 +215,12 @@ impl Client {
             )
         };
         self.call(op, encode, |channel, idempotency| {
-            let request =
-                pb::TerminateRequest { run_id: run_id.into(), reason: "the harness".into(), idempotency };
+            let request = pb::TerminateRequest {
+                run_id: run_id.into(),
+                reason: "the harness".into(),
+                idempotency,
+                cleanup: false,
+            };
             async move { jobs(channel).terminate(timed(request)).await }
         })
         .await

@@ -126,7 +126,10 @@ impl WorkloadDriver {
         if self.client.rng.u8(..100) < 6
             && let Some(taken) = self.known.recent(&mut self.client.rng)
         {
-            job.task_id = taken.task_id;
+            // A replacement that changes only the priority or timeout acts as an update. The checker could not recognise
+            // one, because the log export has no payloads.
+            let fresh_name = std::mem::replace(&mut job.task_id, taken.task_id);
+            job.params.insert("submission".into(), fresh_name);
             let all = [pb::OnConflict::Ignore, pb::OnConflict::Reject, pb::OnConflict::Replace];
             job.on_conflict = all[self.client.rng.usize(..all.len())].into();
         }

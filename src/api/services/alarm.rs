@@ -15,6 +15,7 @@ use raftsman_state_machine::schema::target::{SetTarget, TargetRow};
 use raftsman_state_machine::{Command, Reply};
 use tonic::{Request, Response, Status};
 
+use crate::auth::author::author;
 use crate::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, read_rows, rejection_status, require_level,
 };
@@ -164,7 +165,8 @@ fn silence_command(
     let rule = rule.parse::<AlarmRule>().map_err(|error| violations.push(error)).ok();
     let subject = Some(subject).filter(|subject| !subject.is_empty());
     let subject = subject.map(AlarmSubject::new).transpose().map_err(|error| violations.push(error)).ok();
-    let by = Identity::new(by).map_err(|error| violations.push(FieldError::new("by", error.problem))).ok();
+    let by =
+        Identity::new(author(by)).map_err(|error| violations.push(FieldError::new("by", error.problem))).ok();
     let until = until.map_err(|error| violations.push(error)).ok();
     match (rule, subject, by, until) {
         (Some(rule), Some(subject), Some(by), Some(until)) => {

@@ -100,6 +100,9 @@ fn outcome(event: &AuditEvent) -> String {
             | JobAuditEvent::Resumed
             | JobAuditEvent::Deleted
             | JobAuditEvent::Dismissed(_) => String::new(),
+            JobAuditEvent::Stopped(_) => {
+                "running executions were asked to stop; cleanup steps still run".into()
+            }
             JobAuditEvent::CancelRequested | JobAuditEvent::Terminated(_) => {
                 "running executions were asked to stop".into()
             }
@@ -137,6 +140,10 @@ fn outcome(event: &AuditEvent) -> String {
             GateChange::SetKey { key, limits } => format!("key {key:?}: {}", describe_key_limits(limits)),
             GateChange::Release { key } => format!("key {key:?}"),
             GateChange::Delete => String::new(),
+            GateChange::Apply { set, limits, .. } => {
+                format!("applied from job set {set}: {}", describe_gate_limits(limits))
+            }
+            GateChange::Prune { set, .. } => format!("pruned from job set {set}; deleted unless in use"),
         },
         AuditEvent::Calendar(_, Some(revision)) => format!("has revision {revision}"),
         AuditEvent::Calendar(_, None) => String::new(),

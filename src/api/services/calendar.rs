@@ -1,7 +1,7 @@
 //! `CalendarService`: previews the occurrences of a cron expression, using the same code as the scheduler, and manages
 //! business calendars.
 
-mod views;
+pub(super) mod views;
 
 use std::sync::Arc;
 
@@ -9,14 +9,16 @@ use raftsman_calendar::{PreparedCron, normalize_schedule};
 use raftsman_domain::work_calendar::limits::SHIFT_MAX;
 use raftsman_domain::{CalendarName, CronSchedule, FieldError, JobId, WorkCalendar};
 use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::calendar::parse_calendar;
 use raftsman_protocol::pb::calendar_service_server::CalendarService;
 use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
-use raftsman_state_machine::schema::calendar::SetCalendar;
+use raftsman_state_machine::schema::calendar::{SetCalendar, SetCalendarExtension};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{Command, Rows, StateMachine};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls::propose_switch;
+use super::schedule::parse_owner;
 use crate::common::handler_support::{commit_info, invalid_argument, read, read_rows, require_level};
 use crate::common::idempotency::IdempotencyKey;
 
@@ -100,8 +102,7 @@ impl CalendarService for CalendarHandler {
         };
         let (found, read) = read(&self.0, request.get_ref().consistency, find).await?;
         let (row, jobs) = found.ok_or_else(|| not_found(&name))?;
-        let days = row.calendar.days.keys().map(|day| views::day(&row.calendar, day.date())).collect();
-        let calendar = Some(pb::Calendar { days, ..views::summary(&name, &row, jobs) });
+        let calendar = Some(views::with_days(&name, &row, jobs));
         Ok(Response::new(pb::GetCalendarResponse { calendar, read }))
     }
 
@@ -143,10 +144,8 @@ impl CalendarService for CalendarHandler {
     ) -> Result<Response<pb::SetCalendarResponse>, Status> {
         let mut request = request.into_inner();
         let retry = IdempotencyKey::of(request.idempotency.take(), "set_calendar", &request)?;
-        let name = parse_name("name", &request.name)?;
-        let calendar = Some(Arc::new(views::parse_calendar(&request).map_err(invalid_argument)?));
-        require_level(&self.0, level::GATES, "calendars")?;
-        let set = SetCalendar { name, calendar, expected_revision: request.expected_revision };
+        let set = set_command(&request)?;
+        self.require_support(&request.job_set)?;
         let (done, changed) = propose_switch(&self.0, &retry, Command::SetCalendar(set)).await?;
         Ok(Response::new(pb::SetCalendarResponse { changed, committed: commit_info(&done) }))
     }
@@ -157,12 +156,38 @@ impl CalendarService for CalendarHandler {
     ) -> Result<Response<pb::DeleteCalendarResponse>, Status> {
         let mut request = request.into_inner();
         let retry = IdempotencyKey::of(request.idempotency.take(), "delete_calendar", &request)?;
-        let name = parse_name("name", &request.name)?;
-        require_level(&self.0, level::GATES, "calendars")?;
-        let delete = SetCalendar { name, calendar: None, expected_revision: None };
+        let delete = delete_command(&request)?;
+        self.require_support(&request.job_set)?;
         let (done, _) = propose_switch(&self.0, &retry, Command::SetCalendar(delete)).await?;
         Ok(Response::new(pb::DeleteCalendarResponse { committed: commit_info(&done) }))
     }
+}
+
+impl CalendarHandler {
+    fn require_support(&self, job_set: &str) -> Result<(), Status> {
+        match job_set {
+            "" => require_level(&self.0, level::GATES, "calendars"),
+            _ => require_level(&self.0, level::COMPOSITION, "calendars of job sets"),
+        }
+    }
+}
+
+pub(super) fn set_command(request: &pb::SetCalendarRequest) -> Result<SetCalendar, Status> {
+    let name = parse_name("name", &request.name)?;
+    let calendar = Some(Arc::new(parse_calendar(request).map_err(invalid_argument)?));
+    let set = parse_owner(&request.job_set)?;
+    let extension = SetCalendarExtension { take_over: request.take_over && set.is_some(), set };
+    Ok(SetCalendar { name, calendar, expected_revision: request.expected_revision, extension })
+}
+
+pub(super) fn delete_command(request: &pb::DeleteCalendarRequest) -> Result<SetCalendar, Status> {
+    let extension = SetCalendarExtension { set: parse_owner(&request.job_set)?, take_over: false };
+    Ok(SetCalendar {
+        name: parse_name("name", &request.name)?,
+        calendar: None,
+        expected_revision: None,
+        extension,
+    })
 }
 
 fn parse_name(field: &'static str, name: &str) -> Result<CalendarName, Status> {

@@ -11,6 +11,7 @@ use raftsman_state_machine::schema::row::Hold;
 use raftsman_state_machine::{Command, LoadSnapshot, Reply};
 use tonic::Status;
 
+use crate::auth::author::author;
 use crate::common::handler_support::{
     commit_info, invalid_argument, linearize, mismatch_status, read_after_entry, rejection_status,
     storage_error,
@@ -31,7 +32,7 @@ pub(crate) async fn pause(
 ) -> Result<pb::PauseGroupResponse, Status> {
     let key = IdempotencyKey::of(request.idempotency.take(), "pause_group", &request)?;
     let node_group = group(&request.node_group)?;
-    let (by, reason) = check_text_lengths(request.by, request.reason)?;
+    let (by, reason) = check_text_lengths(author(request.by), request.reason)?;
     let pause = Command::PauseQueue(PauseQueue { node_group: node_group.clone(), by, reason });
     let (done, changed) = propose_switch(tracker, &key, pause).await?;
     let holds = read_after_entry(tracker, done.index, |machine| machine.tables().paused(&node_group)).await?;
@@ -55,7 +56,7 @@ pub(crate) async fn drain(
     mut request: pb::DrainTaskTrackerRequest,
 ) -> Result<pb::DrainTaskTrackerResponse, Status> {
     let key = IdempotencyKey::of(request.idempotency.take(), "drain_tasktracker", &request)?;
-    let (by, reason) = check_text_lengths(request.by, request.reason)?;
+    let (by, reason) = check_text_lengths(author(request.by), request.reason)?;
     let (node_group, identity) = resolve_tasktracker(tracker, &request.identity, &request.node_group).await?;
     let (group, tracker_identity) = (node_group.clone(), identity.clone());
     let drain = Drain { node_group, identity, by, reason, leave: request.leave };

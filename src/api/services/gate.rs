@@ -8,12 +8,13 @@ use raftsman_protocol::pb::gate_service_server::GateService;
 use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
 use raftsman_state_machine::schema::level;
-use raftsman_state_machine::{Command, GateState, KeyStatus, StateMachine, TopKeysSearch};
+use raftsman_state_machine::{Command, GateState, KeyStatus, Rows, StateMachine, TopKeysSearch};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls::propose_switch;
+use super::schedule::parse_owner;
 use crate::auth::middleware::check_group;
-use crate::common::handler_support::{commit_info, invalid_argument, read, require_level};
+use crate::common::handler_support::{commit_info, invalid_argument, read, read_rows, require_level};
 use crate::common::idempotency::IdempotencyKey;
 
 /// The length of each list of keys. The lists are built while writers wait, so they must stay short.
@@ -93,9 +94,7 @@ impl GateService for GateHandler {
         let mut request = request.into_inner();
         let retry = IdempotencyKey::of(request.idempotency.take(), "set_gate", &request)?;
         let gate = parse_gate(&request.node_group, &request.name)?;
-        let limits = gate_limits_from_pb(&request.limits.unwrap_or_default()).map_err(invalid_limits)?;
-        limits.check().map_err(invalid_limits)?;
-        let change = GateChange::Set { limits, expected_revision: request.expected_revision };
+        let change = set_change(&request)?;
         let (changed, committed) = self.change(&retry, gate, change).await?;
         Ok(Response::new(pb::SetGateResponse { changed, committed }))
     }
@@ -133,7 +132,16 @@ impl GateService for GateHandler {
         let mut request = request.into_inner();
         let retry = IdempotencyKey::of(request.idempotency.take(), "delete_gate", &request)?;
         let gate = parse_gate(&request.node_group, &request.name)?;
-        let (_, committed) = self.change(&retry, gate, GateChange::Delete).await?;
+        let change = match parse_owner(&request.job_set)? {
+            None => GateChange::Delete,
+            Some(set) => {
+                let search = |rows: &Rows<'_>, ()| rows.is_gate_named(&gate.0, &gate.1);
+                let (is_named, _) =
+                    read_rows(&self.0, pb::Consistency::Linearizable.into(), |_| (), search).await?;
+                GateChange::Prune { set, is_named }
+            }
+        };
+        let (_, committed) = self.change(&retry, gate, change).await?;
         Ok(Response::new(pb::DeleteGateResponse { committed }))
     }
 }
@@ -147,13 +155,26 @@ impl GateHandler {
         change: GateChange,
     ) -> Result<(bool, Option<pb::Committed>), Status> {
         require_level(&self.0, level::GATES, "gates")?;
+        require_level(&self.0, change.level(), "gates of job sets")?;
         let command = Command::ChangeGate(ChangeGate { node_group, name, change }.into());
         let (done, changed) = propose_switch(&self.0, retry, command).await?;
         Ok((changed, commit_info(&done)))
     }
 }
 
-fn parse_gate(group: &str, name: &str) -> Result<(NodeGroup, GateName), Status> {
+pub(super) fn set_change(request: &pb::SetGateRequest) -> Result<GateChange, Status> {
+    let limits = gate_limits_from_pb(&request.limits.clone().unwrap_or_default()).map_err(invalid_limits)?;
+    match (parse_owner(&request.job_set)?, request.expected_revision) {
+        (None, expected_revision) => Ok(GateChange::Set { limits, expected_revision }),
+        (Some(set), None) => Ok(GateChange::Apply { set, limits, take_over: request.take_over }),
+        (Some(_), Some(_)) => Err(invalid_field(FieldError::new(
+            "expected_revision",
+            "cannot be combined with job_set; remove one of them",
+        ))),
+    }
+}
+
+pub(super) fn parse_gate(group: &str, name: &str) -> Result<(NodeGroup, GateName), Status> {
     let name = GateName::new(name).map_err(|error| FieldError::new("name", error.problem));
     match (NodeGroup::new(group), name) {
         (Ok(group), Ok(name)) => Ok((group, name)),
@@ -180,7 +201,7 @@ fn invalid_limits(errors: Vec<FieldError>) -> Status {
     invalid_argument(errors.into_iter().map(|error| error.under("limits")).collect())
 }
 
-fn gate(group: &NodeGroup, name: &GateName, state: &GateState) -> pb::Gate {
+pub(super) fn gate(group: &NodeGroup, name: &GateName, state: &GateState) -> pb::Gate {
     let (row, usage) = (state.row(), state.usage());
     pb::Gate {
         node_group: group.to_string(),
@@ -188,6 +209,8 @@ fn gate(group: &NodeGroup, name: &GateName, state: &GateState) -> pb::Gate {
         limits: row.map(|row| gate_limits_to_pb(&row.limits)),
         revision: row.map_or(0, |row| row.revision),
         declared: row.is_some_and(|row| row.declared),
+        job_set: row.and_then(|row| row.job_set()).map(ToString::to_string).unwrap_or_default(),
+        overridden: row.is_some_and(|row| row.is_overridden()),
         permits: usage.permits,
         ready_runs: usage.ready_runs,
         active_runs: usage.active_runs,

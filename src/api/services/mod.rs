@@ -20,3 +20,7 @@ pub(crate) mod node;
 pub(crate) mod schedule;
 pub(crate) mod task_tracker;
 pub(crate) mod workflow;
+
+#[cfg(feature = "test-support")]
+#[doc(hidden)]
+pub use schedule::in_memory::InMemoryCluster;

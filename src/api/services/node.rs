@@ -308,7 +308,7 @@ fn tasktracker(tracker: &JobTracker, view: &TrackerView, labels: &Labels) -> pb:
         since_time: Some(timestamp(view.row.since)),
         capacity: view.row.slots.unwrap_or(view.row.capacity),
         own_capacity: view.row.slots.map_or(0, |_| view.row.capacity),
-        draining: view.row.drained.is_some(),
+        draining: view.row.is_draining(),
         leaving: view.row.drained.as_ref().is_some_and(|drained| drained.leave),
         drained: view.row.drained.as_ref().map(|drained| dispatch_controls::hold(&drained.hold)),
         executing: u32::try_from(view.executing).unwrap_or(u32::MAX),

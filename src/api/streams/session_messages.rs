@@ -94,7 +94,7 @@ pub(crate) fn from_tracker(message: Request) -> Result<Option<FromTracker>, Vec<
             FromTracker::Unknown(unknown.map(|standing| ExecutionId::from_u64(standing.execution)).collect())
         }
         Request::Leave(leave) if leave.done => FromTracker::Left,
-        Request::Leave(_) => FromTracker::Accepting(false),
+        Request::Leave(_) => FromTracker::Stopping,
         Request::Resize(pb::Resize { slots }) if (1..=CAPACITY_MAX).contains(&slots) => {
             FromTracker::Resize(slots)
         }

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::session_messages::{SessionParams, from_tracker, hello as read_hello, to_tracker};
+use crate::auth::masked_output::{mask_lines, mask_results};
 use crate::auth::tasktracker_scope::TrackerScope;
 use crate::common::handler_support::invalid_argument;
 use crate::common::stream_errors::{ErrorSender, unwrap_message, with_error_channel};
@@ -180,6 +181,7 @@ impl SessionReader {
             }
             FromTracker::Completed { ref mut results, .. } => {
                 self.scope.strip_foreign_runs(&self.tracker, results);
+                mask_results(&self.tracker, results);
                 results.iter().for_each(|result| self.progress.remove(result.execution));
             }
             FromTracker::Returned { ref executions, .. } => {
@@ -189,6 +191,7 @@ impl SessionReader {
             | FromTracker::Accepting(_)
             | FromTracker::Samples(_)
             | FromTracker::Resize(_)
+            | FromTracker::Stopping
             | FromTracker::Left => {}
         }
         self.report_dropped().await && self.send_to_leader(parsed).await
@@ -205,7 +208,8 @@ impl SessionReader {
 
     /// Passes log lines on, or drops them if the admission queue is full or the disk is low. Logs must not
     /// delay results.
-    fn handle_lines(&mut self, lines: Vec<LogLines>) -> bool {
+    fn handle_lines(&mut self, mut lines: Vec<LogLines>) -> bool {
+        mask_lines(&self.tracker, &mut lines);
         let parsed = FromTracker::BizLogs(lines);
         let (queue, weight) = weight_of(&parsed);
         let permit = self

@@ -84,8 +84,11 @@ impl CalendarArgs {
             Subcommands::Show { name, month: None } => show(global, &name).await,
             Subcommands::Show { name, month: Some(month) } => show_month(global, name, month).await,
             Subcommands::Delete { name } => {
-                let request =
-                    pb::DeleteCalendarRequest { name: name.clone(), idempotency: new_idempotency() };
+                let request = pb::DeleteCalendarRequest {
+                    name: name.clone(),
+                    idempotency: new_idempotency(),
+                    ..Default::default()
+                };
                 let call = async |via, request| calendars(via).delete_calendar(request).await;
                 connect(global).await?.call(request, call).await?;
                 print_stderr(format_args!("deleted calendar {name}"));

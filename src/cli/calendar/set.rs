@@ -9,7 +9,8 @@ use jiff::tz::TimeZone;
 use raftsman_domain::{Clock, FieldError, SystemClock};
 use raftsman_import::Encoding;
 use raftsman_import::holidays::{
-    self, BYTES_MAX, DAYS_MAX, DayFile, DayType, Days, FileType, ListedDay, Options, merge, parse_date,
+    self, BYTES_MAX, DAYS_MAX, DateOrder, DayFile, DayType, Days, FileType, ListedDay, Options, merge,
+    parse_date,
 };
 use raftsman_protocol::{Reason, pb};
 use serde_json::{Value, json};
@@ -49,15 +50,24 @@ pub(super) struct Set {
     /// iCalendar file whose all-day events are holidays, or - for standard input; can be repeated
     #[arg(long, value_name = "FILE")]
     ics: Vec<String>,
-    /// Text or CSV file with one holiday or range on each line; can be repeated
+    /// Text or CSV file with one holiday or range on each line, or a JSON list; can be repeated
     #[arg(long, value_name = "FILE")]
     holidays: Vec<String>,
-    /// Text or CSV file with one make-up working day or range on each line; can be repeated
+    /// Text or CSV file with one make-up working day or range on each line, or a JSON list; can be repeated
     #[arg(long, value_name = "FILE")]
     workdays: Vec<String>,
     /// Import entries whose name contains this text, in any letter case, as make-up working days; can be repeated
     #[arg(long, value_name = "TEXT")]
     workday_match: Vec<String>,
+    /// Import only the holidays whose name or category contains this text, in any letter case; can be repeated
+    #[arg(long, value_name = "TEXT")]
+    include: Vec<String>,
+    /// Leave out the entries whose name or category contains this text, in any letter case; can be repeated
+    #[arg(long, value_name = "TEXT")]
+    exclude: Vec<String>,
+    /// How to read a date such as 7/4/2031 in a list: dmy or mdy. Default: as the other dates of its file
+    #[arg(long, value_name = "ORDER")]
+    date_order: Option<DateOrder>,
     /// Days of the week without work, such as fri,sat, or none. Default: unchanged, or sat,sun in a new calendar
     #[arg(long, value_name = "DAYS")]
     weekend: Option<Weekend>,
@@ -119,6 +129,7 @@ impl Set {
                 // The merge is based on this revision, so a concurrent change must not be overwritten.
                 expected_revision: Some(existing.as_ref().map_or(0, |old| old.revision)),
                 idempotency: new_idempotency(),
+                ..Default::default()
             };
             let call = async |via, request| calendars(via).set_calendar(request).await;
             changed = client.call(request, call).await?.changed;
@@ -134,20 +145,30 @@ impl Set {
             ("--holidays", FileType::List(DayType::Holiday), &self.holidays),
             ("--workdays", FileType::List(DayType::Workday), &self.workdays),
         ];
+        let filters = [
+            ("--workday-match", &self.workday_match),
+            ("--include", &self.include),
+            ("--exclude", &self.exclude),
+        ];
         if flags.iter().all(|(_, _, paths)| paths.is_empty()) {
             let problem = "needs a file; pass --ics, --holidays or --workdays";
             if self.replace {
                 return Err(Failure::usage("--replace", problem));
             }
-            if !self.workday_match.is_empty() {
-                return Err(Failure::usage("--workday-match", problem));
+            if let Some((flag, _)) = filters.into_iter().find(|(_, texts)| !texts.is_empty()) {
+                return Err(Failure::usage(flag, problem));
             }
         }
-        if self.workday_match.iter().any(|text| text.trim().is_empty()) {
-            return Err(Failure::usage("--workday-match", "is empty, so it would match every entry"));
+        if let Some((flag, _)) =
+            filters.into_iter().find(|(_, texts)| texts.iter().any(|text| text.trim().is_empty()))
+        {
+            return Err(Failure::usage(flag, "is empty, so it would match every entry"));
         }
         let options = Options {
             workday_matches: self.workday_match.clone(),
+            includes: self.include.clone(),
+            excludes: self.exclude.clone(),
+            date_order: self.date_order,
             until: self.until,
             today,
             encoding: self.encoding,
@@ -200,6 +221,14 @@ impl Set {
         if !self.workday_match.is_empty() && !files.iter().any(|(_, file)| file.has_match) {
             warnings
                 .push("--workday-match matches no entry; check its spelling and the files' encoding".into());
+        }
+        for (flag, texts) in [("--include", &self.include), ("--exclude", &self.exclude)] {
+            let unused = texts
+                .iter()
+                .filter(|text| !files.iter().any(|(_, file)| file.matched_filters.contains(*text)));
+            warnings.extend(unused.map(|text| {
+                format!("{flag} {text:?} matches no holiday or working day; check its spelling")
+            }));
         }
         let is_weekday = |day: &pb::CalendarDay| {
             let weekday = day.date.parse::<Date>().map(|date| date.weekday().to_monday_one_offset());

@@ -8,6 +8,7 @@ use clap::Subcommand;
 use raftsman_client::{ClientError, JobClient};
 use raftsman_protocol::gate::uses_gate_fields;
 use raftsman_protocol::pb;
+use raftsman_protocol::workflow::{STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_step_options};
 
 use super::GlobalOptions;
 use super::common::connect::{gates, new_idempotency};
@@ -74,13 +75,22 @@ struct GateRef {
     node_group: String,
 }
 
-/// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`].
+/// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`] or [`STEP_OPTIONS_LEVEL`].
 pub(super) async fn require_job_support(client: &JobClient, job: &pb::Job) -> CommandResult {
+    if job.on_demand() {
+        client.require_feature_level(ON_DEMAND_LEVEL, "on-demand jobs").await?;
+    }
+    if uses_step_options(&job.steps) {
+        client.require_feature_level(STEP_OPTIONS_LEVEL, STEP_OPTIONS).await?;
+    }
     if !uses_gate_fields(job) {
         return Ok(());
     }
     Ok(client.require_feature_level(GATES_LEVEL, JOB_FIELDS).await?)
 }
+
+/// The feature level of on-demand jobs.
+pub(crate) const ON_DEMAND_LEVEL: u32 = 13;
 
 impl GateCommand {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
@@ -117,6 +127,7 @@ async fn delete(global: &GlobalOptions, gate: &GateRef) -> CommandResult {
         node_group: gate.node_group.clone(),
         name: gate.name.clone(),
         idempotency: new_idempotency(),
+        ..Default::default()
     };
     let response = client.call(request, async |via, request| gates(via).delete_gate(request).await).await?;
     gate.print_outcome(global, "DELETED", to_json(&response))

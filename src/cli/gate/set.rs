@@ -171,11 +171,17 @@ impl Set {
             limits: Some(limits),
             expected_revision: Some(current.revision),
             idempotency: new_idempotency(),
+            ..Default::default()
         };
         let response = client.call(request, async |via, request| gates(via).set_gate(request).await).await?;
         print_stderr(format_args!("gate {}: {summary}", self.gate.name));
         if current.declared {
             print_stderr("the limits that jobs declare for this gate are ignored from now on");
+        } else if !current.job_set.is_empty() && !current.overridden && response.changed {
+            print_stderr(format_args!(
+                "the files of job set {} do not control this gate until you restore its previous limits",
+                current.job_set
+            ));
         }
         let outcome = if current.revision == 0 { "CREATED" } else { outcome_of(response.changed) };
         self.gate.print_outcome(global, outcome, to_json(&response))

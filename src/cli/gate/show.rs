@@ -105,6 +105,7 @@ fn gate_row(gate: &pb::Gate) -> Row<JsonObject> {
     let set_by = match gate.limits {
         None => "",
         Some(_) if gate.declared => "job",
+        Some(_) if !gate.job_set.is_empty() && !gate.overridden => &format!("job set {}", gate.job_set),
         Some(_) => "operator",
     };
     Row {

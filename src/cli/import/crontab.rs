@@ -192,7 +192,14 @@ impl Import {
         }
         let bytes =
             if path == STDIN { read_limited(io::stdin()) } else { File::open(path).and_then(read_limited) };
-        Crontab::read(name, table, &bytes.map_err(|error| error.to_string())?).map(Some)
+        let file = Crontab::read(name, table, &bytes.map_err(|error| error.to_string())?)?;
+        if let Some(line) = file.line_with_user_name().filter(|_| self.table.is_none()) {
+            warnings.push(format!(
+                "line {line} of {name} seems to name a user, which would be run as the program; pass --table system, or \
+                 --table user if the lines name no user"
+            ));
+        }
+        Ok(Some(file))
     }
 }
 

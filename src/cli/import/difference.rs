@@ -33,6 +33,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         end_time,
         spread,
         sharding,
+        on_demand: _,
         // Only cron schedules are compared, through `cron`.
         schedule: _,
         // The note does not cover the remaining fields.

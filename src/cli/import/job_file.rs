@@ -45,7 +45,11 @@ impl JobFileFlags {
                 );
                 Note::new(Reason::NotCarried, message)
             }));
-            definitions.push(pb::JobDefinition { job: Some(job), stored_secret_params });
+            definitions.push(pb::JobDefinition {
+                job: Some(job),
+                stored_secret_params,
+                ..Default::default()
+            });
             outcomes.push((row, JobOutcome::Written { notes }));
         }
         if definitions.is_empty() {

@@ -8,17 +8,24 @@ use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{JsonObject, to_json};
-use super::super::common::output::printable;
+use super::super::common::output::{printable, warn};
+use super::explain::older_revision;
 use super::outcome::OutcomeRow;
 use super::step_tree::{list_children, step_state};
 use super::steps::{FoundStep, find_step};
 use super::target::RunTarget;
+
+/// The number of recent runs that are searched for another one that waits at the same step.
+const RUNS_MAX: i32 = 1000;
 
 /// Approve or reject a step that waits for an approval
 ///
 /// A rejected step counts as failed. If several children of the step are waiting, the command
 /// decides the first one, or the one that --index names. Exits 6 if nothing is waiting for an
 /// approval, or 3 if the step does not exist.
+///
+/// A job id stands for the job's newest run. Give the run id if the job's input or steps have
+/// changed since that run started, or if runs with different input are waiting.
 ///
 /// Examples:
 ///   raftsman job approve 42.0 release
@@ -59,11 +66,61 @@ impl Approve {
             let state = step_state(&step.status);
             return Err(conflict(&format!("is {state}, and no child{which} is waiting for an approval")));
         };
+        self.check_run(&client, &id, &step).await?;
         let Some(json) = self.decide(&client, job_id.clone()).await? else {
             return Err(conflict("has already been decided"));
         };
         let outcome = if self.reject { "REJECTED" } else { "APPROVED" };
         OutcomeRow { job_id, outcome, detail: ("step", self.step), json }.print(global)
+    }
+
+    /// Fails if a job id leaves it unclear which work is being decided.
+    async fn check_run(&self, client: &JobClient, id: &str, step: &FoundStep) -> CommandResult {
+        let change = if self.reject { None } else { older_revision(client, &step.run_id).await? };
+        let problem = match (change, id.contains('/')) {
+            (Some(change), true) => {
+                warn(change);
+                return Ok(());
+            }
+            (None, true) => return Ok(()),
+            (Some(change), false) => format!("{change}; see `raftsman job history {id}`"),
+            (None, false) => match self.competing_runs(client, id).await? {
+                Some((newest, earlier)) => {
+                    format!("runs {} and {newest} are waiting with different input", earlier.join(", "))
+                }
+                None => return Ok(()),
+            },
+        };
+        Err(Failure::Conflict(format!("{problem}. Give the id of the run that you mean; nothing changed")))
+    }
+
+    /// Returns the job's newest active run, and all earlier ones that wait at the same step, if any has other input.
+    async fn competing_runs(
+        &self,
+        client: &JobClient,
+        job_id: &str,
+    ) -> Result<Option<(String, Vec<String>)>, Failure> {
+        let target = Some(pb::list_runs_request::Target::JobId(job_id.to_owned()));
+        let request =
+            pb::ListRunsRequest { target, page_size: RUNS_MAX, newest_first: true, ..Default::default() };
+        let page = client.read(request, async |via, request| jobs(via).list_runs(request).await).await?;
+        let active: Vec<&pb::Run> = page.runs.iter().filter(|run| run.end_time.is_none()).collect();
+        let Some((newest, earlier)) = active.split_first() else { return Ok(None) };
+        if earlier.iter().all(|run| run.overrides == newest.overrides) {
+            return Ok(None);
+        }
+        let (mut waiting, mut differs) = (Vec::new(), false);
+        for run in earlier.iter().rev() {
+            match find_step(client, &run.run_id, &self.step).await {
+                Ok(step) if step.status.awaiting_approval => {
+                    differs |= run.overrides != newest.overrides;
+                    waiting.push(run.run_id.clone());
+                }
+                Ok(_) | Err(Failure::NotFound(_) | Failure::Conflict(_)) => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        Ok(differs.then(|| (newest.run_id.clone(), waiting)))
     }
 
     /// Returns the job id of the child to decide.

@@ -19,7 +19,8 @@ use super::workflow_flags::require_workflows;
 /// Run a periodic job once for each of its scheduled times in a past range
 ///
 /// The runs are the children of a new workflow, so `job steps`, `job cancel` and `job retry`
-/// work on the printed job id. The periodic job itself is not affected.
+/// work on the printed job id. The job's schedule is not affected. Its dead run for a time
+/// leaves the dead queue when the backfill succeeds for that time.
 ///
 /// A date stands for the whole day: --from 2031-04-01 --to 2031-04-30 covers all of April. A
 /// time in --to is excluded. Dates and times without an offset are read in the job's time zone,
@@ -45,7 +46,8 @@ pub(super) struct Backfill {
     /// Maximum number of simultaneous runs. Default: 1
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     parallel: Option<i32>,
-    /// Leave out the scheduled times that succeeded in a retained run of the job or in a retained backfill
+    /// Leave out the scheduled times that succeeded in a retained run of the job or in a retained backfill, and those that
+    /// an active run or backfill covers
     #[arg(long)]
     missing: bool,
     /// Priority of the runs. Default: the job's priority plus 100, so that scheduled runs go first
@@ -102,6 +104,12 @@ impl Backfill {
         let has_job = !response.job_id.is_empty();
         if has_job || global.output != Format::Id {
             global.output().print(Shape::One, &COLUMNS, &[row(&response, outcome)])?;
+        }
+        if response.in_progress > 0 {
+            print_stderr(format_args!(
+                "scheduled times left out because an active run or backfill covers them: {}",
+                response.in_progress
+            ));
         }
         if has_job {
             let command = global.suggested_command(format_args!("job steps {} --watch", response.job_id));

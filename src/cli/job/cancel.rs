@@ -14,7 +14,8 @@ use super::target::Target;
 ///
 /// No further runs are dispatched. The outcome is CANCELLED if nothing was running, or
 /// CANCEL_REQUESTED if an execution was asked to stop. Exits 6 if the job has already finished,
-/// or 3 if it does not exist.
+/// or 3 if it does not exist. To let a workflow run its cleanup steps, use
+/// `raftsman job terminate --cleanup` instead.
 ///
 /// Examples:
 ///   raftsman job cancel 42.0

@@ -17,7 +17,7 @@ use super::target::{Target, target};
 /// does not exist.
 ///
 /// Example:
-///   raftsman job list --state succeeded -o id | xargs -rn1 raftsman job delete
+///   raftsman job list --top-level --state succeeded -o id | xargs -rn1 raftsman job delete
 #[derive(Debug, clap::Args)]
 #[command(visible_alias = "rm", verbatim_doc_comment)]
 pub(super) struct Delete {

@@ -143,10 +143,20 @@ fn run_error(job: &pb::StoredJob) -> &str {
     std::iter::once(&run.error).chain(of_attempts).find(|error| !error.is_empty()).map_or("", String::as_str)
 }
 
+/// Names the job's type in a table. The protocol reports an on-demand job as a repeat job.
+pub(super) fn type_text(job: &pb::StoredJob) -> String {
+    if job.spec.as_ref().is_some_and(pb::Job::on_demand) {
+        "on_demand".to_owned()
+    } else {
+        json::job_type(job.job_type())
+    }
+}
+
 /// Describes a job's schedule. A real-time job has none.
 pub(super) fn schedule_text(spec: &pb::Job) -> String {
     use pb::job::Schedule::{Cron, RealTime, Repeat, TriggerDelay, TriggerTime};
     match &spec.schedule {
+        _ if spec.on_demand() => "on demand".to_owned(),
         Some(Cron(cron)) => format!("{} ({})", cron.expression, cron.time_zone),
         Some(Repeat(repeat)) => {
             let interval = duration_text(repeat.interval.unwrap_or_default());

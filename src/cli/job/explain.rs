@@ -1,11 +1,12 @@
 //! `raftsman job explain`: prints why a run or step is in its state, and what would release it.
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_client::JobClient;
 use raftsman_protocol::{display_message, pb};
 
 use super::super::GlobalOptions;
 use super::super::common::connect::workflows;
-use super::super::common::failure::CommandResult;
+use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::to_json;
 use super::super::common::output::{Format, Row, Shape, printable, write_raw};
 use super::step_tree::step_name;
@@ -51,6 +52,22 @@ impl Explain {
         let row = Row { id: explained_id(&response).into(), cells: Vec::new(), json: to_json(&response) };
         Ok(output.print(Shape::One, &[], &[row])?)
     }
+}
+
+/// Describes how the job has changed, if this active run does other work than the job now shows.
+pub(super) async fn older_revision(client: &JobClient, run_id: &str) -> Result<Option<String>, Failure> {
+    Ok(find_cause(client, run_id, "older_revision").await?.map(|cause| printable(&cause.description)))
+}
+
+pub(super) async fn find_cause(
+    client: &JobClient,
+    run_id: &str,
+    code: &str,
+) -> Result<Option<pb::Cause>, Failure> {
+    let target = Some(pb::explain_request::Target::RunId(run_id.to_owned()));
+    let request = pb::ExplainRequest { target, step: String::new() };
+    let response = client.read(request, async |via, request| workflows(via).explain(request).await).await?;
+    Ok(response.causes.into_iter().find(|cause| cause.code == code))
 }
 
 fn explained_id(response: &pb::ExplainResponse) -> &str {

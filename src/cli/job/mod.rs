@@ -23,6 +23,7 @@ mod run_counts;
 mod schedules;
 mod show;
 mod step_tree;
+pub(crate) mod step_warnings;
 mod step_watch;
 mod steps;
 mod submit;
@@ -145,7 +146,7 @@ fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
             task_cell(spec.task_id, job.parent.as_ref()),
             spec.node_group,
             spec.kind,
-            json::job_type(job.job_type()),
+            details::type_text(job),
             match () {
                 () if job.cancel_requested => format!("{state} (cancel requested)"),
                 () if details::is_failing(job) => format!("{state} (failing)"),

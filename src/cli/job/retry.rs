@@ -7,6 +7,8 @@ use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{enum_name, run_state};
+use super::super::common::output::{printable, warn};
+use super::explain::find_cause;
 use super::outcome::print;
 use super::target::RunTarget;
 use super::workflow_flags::require_workflows;
@@ -17,7 +19,8 @@ use super::workflow_flags::require_workflows;
 /// retried, unless it has already been retried or dismissed.
 ///
 /// A workflow resumes: children that succeeded do not run again, and the steps that follow a
-/// repeated step are evaluated again.
+/// repeated step are evaluated again. Use `raftsman job update` first to correct it. Retrying a
+/// successful run repeats its tolerated failures.
 ///
 /// Examples:
 ///   raftsman job retry 42.0/3 --rerun split --skip notify
@@ -61,6 +64,12 @@ impl Retry {
         let (outcome, state) = (response.outcome(), run_state(response.state()));
         let run = if response.run_id.is_empty() { &id } else { &response.run_id };
         print(global, &response, run, enum_name(outcome.as_str_name(), "RETRY_OUTCOME_"), state)?;
+        // The retry has been accepted, so a server that cannot explain it does not fail the command.
+        if outcome == pb::RetryOutcome::Accepted
+            && let Ok(Some(cause)) = find_cause(&client, run, "change_not_applied").await
+        {
+            warn(printable(&format!("{}; {}", cause.description, cause.remedy)));
+        }
         retry_result(outcome, &id)
     }
 }
@@ -74,9 +83,10 @@ fn retry_result(outcome: pb::RetryOutcome, id: &str) -> CommandResult {
         pb::RetryOutcome::NotDead => Err(Failure::Conflict(format!(
             "job {id} has no dead run, or its last one was already retried or dismissed; `raftsman job trigger {id}` runs it now"
         ))),
-        pb::RetryOutcome::NotFound | pb::RetryOutcome::Unspecified => {
-            Err(Failure::NotFound(format!("{id} was not found; see `raftsman job runs`")))
-        }
+        pb::RetryOutcome::NotFound | pb::RetryOutcome::Unspecified => Err(Failure::NotFound(format!(
+            "{id} was not found; see `raftsman job runs`. Retention removes finished runs after \
+                 `finished_retention`, or earlier if the history is full; see `raftsman cluster limits`"
+        ))),
     }
 }
 

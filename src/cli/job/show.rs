@@ -246,6 +246,8 @@ enum JobType {
     TriggerTime,
     Cron,
     Repeat,
+    #[value(alias = "on_demand")]
+    OnDemand,
 }
 
 impl From<JobType> for pb::JobType {
@@ -254,7 +256,7 @@ impl From<JobType> for pb::JobType {
             JobType::RealTime => pb::JobType::RealTime,
             JobType::TriggerTime => pb::JobType::TriggerTime,
             JobType::Cron => pb::JobType::Cron,
-            JobType::Repeat => pb::JobType::Repeat,
+            JobType::Repeat | JobType::OnDemand => pb::JobType::Repeat,
         }
     }
 }
@@ -357,6 +359,9 @@ async fn all_members_support(client: &JobClient, level: u32) -> Result<bool, Fai
 impl Filter {
     /// Fails if a JobTracker might ignore a filter, and select too many jobs.
     pub(super) async fn require_support(&self, client: &JobClient) -> CommandResult {
+        if self.job_type == Some(JobType::OnDemand) {
+            client.require_feature_level(crate::gate::ON_DEMAND_LEVEL, "on-demand jobs").await?;
+        }
         if self.held && !all_members_support(client, HELD_FILTER_LEVEL).await? {
             client.require_feature_level(HELD_FILTER_LEVEL, "--held").await?;
         }
@@ -387,6 +392,7 @@ impl Filter {
             queue: self.queue()?.into(),
             job_ids: self.ids,
             held: self.held,
+            on_demand: self.job_type.map(|job_type| job_type == JobType::OnDemand),
             node_group: self.node_group.unwrap_or_default(),
             states: self.states.into_iter().map(|state| pb::JobState::from(state).into()).collect(),
             job_type: self.job_type.map_or(pb::JobType::Unspecified, Into::into).into(),
@@ -447,7 +453,7 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Js
             json::time(attempt.dispatch_time),
             elapsed.unwrap_or_default(),
             json::time(run.end_time),
-            json::job_type(job.job_type()),
+            details::type_text(job),
             spec.priority.unwrap_or(raftsman_domain::PRIORITY_DEFAULT).to_string(),
             run.retries.to_string(),
         ],

@@ -88,6 +88,11 @@ impl Steps {
             Selection::Failed => "; no step has failed",
         };
         print_stderr(tree.summary() + note);
+        if let Some(run) = tree.root.run.as_ref().filter(|run| run.state() == pb::RunState::Executing)
+            && let Some(change) = super::explain::older_revision(&client, &run.run_id).await?
+        {
+            print_stderr(change);
+        }
         Ok(())
     }
 

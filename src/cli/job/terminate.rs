@@ -10,18 +10,26 @@ use super::super::common::json::enum_name;
 use super::outcome::print;
 use super::target::RunTarget;
 
+/// The feature level from which JobTrackers know `--cleanup`. Older ones would ignore it.
+const CLEANUP_LEVEL: u32 = 13;
+
 /// Stop a running execution without retrying it
 ///
 /// The execution is asked to stop, and is killed after a grace period. Given a job id, the
-/// job's active run is terminated.
+/// job's active run is terminated. An on-demand job with several active runs needs a run id, and
+/// a run of it that is not executing is cancelled.
 ///
-/// Example:
+/// Examples:
 ///   raftsman job terminate 42.0/3 --reason 'wrong input'
+///   raftsman job terminate --task-id deploy -g ops --cleanup
 #[derive(Debug, clap::Args)]
 #[command(visible_alias = "kill", verbatim_doc_comment)]
 pub(super) struct Terminate {
     #[command(flatten)]
     target: RunTarget,
+    /// Workflows: still run the steps with `when: always` or `when: failure`
+    #[arg(long)]
+    cleanup: bool,
     /// Reason to record in the job log
     #[arg(long, default_value = "")]
     reason: String,
@@ -32,17 +40,45 @@ async fn run_id(client: &JobClient, id: &str) -> Result<String, Failure> {
     if id.contains('/') {
         return Ok(id.to_owned());
     }
-    let run = client.get(id).await?.run;
-    run.map(|run| run.run_id).ok_or_else(|| Failure::Conflict(format!("job {id} has no run yet")))
+    let job = client.get(id).await?;
+    let run = job.run.ok_or_else(|| Failure::Conflict(format!("job {id} has no run yet")))?;
+    if job.spec.is_some_and(|spec| spec.on_demand())
+        && run.end_time.is_none()
+        && let Some(other) = later_active_run(client, &run).await?
+    {
+        return Err(Failure::Conflict(format!(
+            "job {id} has several active runs, such as {} and {other}. Give the id of the run that you mean; \
+             nothing changed",
+            run.run_id
+        )));
+    }
+    Ok(run.run_id)
+}
+
+async fn later_active_run(client: &JobClient, oldest: &pb::Run) -> Result<Option<String>, Failure> {
+    let target = Some(pb::list_runs_request::Target::JobId(oldest.job_id.clone()));
+    let mut request = pb::ListRunsRequest { target, newest_first: true, ..Default::default() };
+    loop {
+        let page = client.list_runs(request.clone()).await?;
+        let found = page.runs.into_iter().find(|run| run.end_time.is_none() || run.run_id == oldest.run_id);
+        if found.is_some() || page.next_page_token.is_empty() {
+            return Ok(found.map(|run| run.run_id).filter(|id| *id != oldest.run_id));
+        }
+        request.page_token = page.next_page_token;
+    }
 }
 
 impl Terminate {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let run_id = run_id(&client, &self.target.id(&client).await?).await?;
+        if self.cleanup {
+            client.require_feature_level(CLEANUP_LEVEL, "--cleanup").await?;
+        }
         let request = pb::TerminateRequest {
             run_id: run_id.clone(),
             reason: self.reason,
+            cleanup: self.cleanup,
             idempotency: new_idempotency(),
         };
         let call = async |via, request| jobs(via).terminate(request).await;

@@ -3,28 +3,35 @@
 use std::path::PathBuf;
 
 use raftsman_client::JobRef;
+use raftsman_domain::Millis;
 use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{enum_name, to_json};
+use super::super::common::output::{Format, print_stderr};
 use super::common_flags::CommonFlags;
-use super::outcome::{OutcomeRow, job_not_found};
+use super::outcome::{OutcomeRow, job_not_found, print};
 use super::submit::{name_and_value, read_payload};
 use super::target::{Target, target};
+use super::wait::Waiter;
 
-/// Run a job now, even if it is suspended, without changing its schedule
+/// Run a job now, without changing its schedule
 ///
 /// A cron or repeat job gets an extra run, a finished job gets a new run, and a waiting
-/// one-time job runs immediately. Exits 6 if the job's only run is already ready or executing,
-/// or 3 if the job does not exist.
+/// one-time job runs immediately, even if the job is suspended. Exits 6 if the job's only run is
+/// already ready or executing, or 3 if the job does not exist.
+///
+/// An on-demand job gets a new run each time, which waits while the job is suspended. For such a
+/// job, -o id prints the id of the run.
 ///
 /// --payload and --param change the input of this run only, up to 64 KiB in total.
 ///
 /// Examples:
 ///   raftsman job trigger --task-id nightly -g reports
 ///   raftsman job trigger --task-id nightly -g reports --param day=2031-04-05
+///   raftsman job trigger --task-id nightly -g reports --request-id rerun-17
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Trigger {
@@ -44,6 +51,18 @@ pub(super) struct Trigger {
     /// Parameter of this run, added to the job's own or replacing one of the same name; repeatable
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = name_and_value)]
     params: Vec<(String, String)>,
+    /// Idempotency key: for 24 hours, a request with the same key returns the original run
+    #[arg(long, value_name = "NAME")]
+    request_id: Option<String>,
+    /// Wait for this run to finish; exits 7 if it does not succeed
+    #[arg(long)]
+    wait: bool,
+    /// Time limit for --wait. Default: no limit
+    #[arg(long, value_name = "DURATION", requires = "wait")]
+    wait_timeout: Option<Millis>,
+    /// With --wait, write only the result to stdout, as raw bytes
+    #[arg(long, requires = "wait")]
+    raw: bool,
 }
 
 impl Trigger {
@@ -58,17 +77,29 @@ impl Trigger {
         if overrides.is_some() {
             client.require_overrides_support().await?;
         }
+        let prints_run_id = global.output == Format::Id
+            && !self.wait
+            && client.get(self.target.job_ref()).await?.spec.is_some_and(|spec| spec.on_demand());
+        let named = self.request_id.map(|request_id| pb::Idempotency { request_id, ..Default::default() });
         let CommonFlags { expected_revision, reason } = self.flags;
         let target = target!(trigger_request, self.target);
         let request = pb::TriggerRequest {
             target,
             expected_revision,
             reason,
-            idempotency: new_idempotency(),
+            idempotency: named.or_else(new_idempotency),
             overrides,
         };
         let response = client.call(request, async |via, request| jobs(via).trigger(request).await).await?;
         let outcome = response.outcome();
+        if outcome == pb::TriggerOutcome::Triggered && self.wait {
+            print_stderr(format_args!("run {} triggered, waiting", response.run_id));
+            let waiter = Waiter { global, timeout: self.wait_timeout, raw: self.raw };
+            return waiter.wait_for(&client, &response.run_id).await;
+        }
+        if outcome == pb::TriggerOutcome::Triggered && prints_run_id {
+            return print(global, &response, &response.run_id, "TRIGGERED", "");
+        }
         if outcome != pb::TriggerOutcome::NotFound {
             let outcome = enum_name(outcome.as_str_name(), "TRIGGER_OUTCOME_");
             let detail = ("run", response.run_id.clone());

@@ -35,6 +35,8 @@ const GATES_LEVEL_PATHS: [&str; 6] =
 /// change the job type, submit the job again with --on-conflict replace. Exits 6 on a conflict,
 /// or 3 if the job does not exist.
 ///
+/// A one-shot workflow that is dead or failed can also be updated; `raftsman job retry` resumes it.
+///
 /// Examples:
 ///   raftsman job update 42.0 --priority 1 --expected-revision 1
 ///   raftsman job update --task-id nightly -g reports --cron '0 30 2 * * ?'
@@ -312,6 +314,7 @@ impl Update {
         };
         if let Some(path) = &self.steps_file {
             let (steps, on_failure) = read_steps(path)?;
+            super::step_warnings::step_warnings(&steps, None).iter().for_each(crate::common::output::warn);
             changes.set("steps", Some(steps), |job, steps| job.steps = steps);
             changes.set("on_failure", Some(on_failure), pb::Job::set_on_failure);
         }

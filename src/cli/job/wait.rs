@@ -131,7 +131,14 @@ impl Waiter<'_> {
 /// Prints why the job is waiting. Prints nothing if it is executing or the lookup fails.
 async fn print_wait_reason(client: &JobClient, id: &str) {
     let job = id.split('/').next().unwrap_or(id);
-    let why = client.get(job).await.map(|job| job.why_waiting).unwrap_or_default();
+    let Ok(job) = client.get(job).await else { return };
+    // The job's own reason is that of its oldest active run.
+    let why = if id.contains('/') && job.run.is_some_and(|oldest| oldest.run_id != id) {
+        let causes = client.explain(id).await.map(|explained| explained.causes).unwrap_or_default();
+        causes.into_iter().next().map(|cause| cause.description).unwrap_or_default()
+    } else {
+        job.why_waiting
+    };
     if !why.is_empty() {
         print_stderr(format_args!("{id} is waiting: {}", printable(&display_message(&why))));
     }

@@ -5,21 +5,19 @@
 
 use std::path::PathBuf;
 
-use raftsman_client::JobClient;
 use raftsman_domain::{Clock as _, SystemClock};
-use raftsman_protocol::pb;
 
-use super::plan::{self, BATCH_JOBS_MAX, MissingSecret, Obsolete, SetFlags, Step, count};
-use super::report::Report;
+use super::changes::Changes;
+use super::plan::{self, MissingSecret, SetFlags, count};
+use super::resources::contradictions;
 use super::schema::json_schema;
 use crate::GlobalOptions;
-use crate::common::connect::{new_idempotency, schedules};
 use crate::common::failure::{CommandResult, Failure};
-use crate::common::output::{print_stderr, warn, write_raw};
+use crate::common::output::{counted, print_stderr, warn, write_raw};
 
-/// Create and update jobs so that they match job files
+/// Create and update jobs, gates and calendars so that they match job files
 ///
-/// Validates all files before it changes anything. Due runs, retries and suspensions are left alone.
+/// Validates all files before it changes anything. Due runs, retries and manual suspensions are left alone.
 /// If it is interrupted, run it again. `raftsman help job-files` describes the format.
 ///
 /// Examples:
@@ -54,88 +52,42 @@ impl Apply {
             return Ok(write_raw(json_schema().as_bytes())?);
         }
         let files = self.flags.read(&self.files)?;
-        if files.definitions.is_empty() {
+        if files.definitions.is_empty() && files.resources.is_empty() {
             warn("the files define no job");
         }
+        files.definitions.iter().flat_map(super::read::Definition::step_warnings).for_each(warn);
         if self.check {
             let now = SystemClock.wall();
             files.definitions.iter().flat_map(|definition| definition.warnings(now)).for_each(warn);
+            // Only the cluster knows whether the declarations take effect.
+            contradictions(files.definitions.iter()).into_iter().for_each(|(_, line)| warn(line));
+            let others = match files.resources.len() {
+                0 => String::new(),
+                number => format!(" and {},", counted(number, "gate or calendar", "gates or calendars")),
+            };
             print_stderr(format_args!(
-                "checked {} and found no errors",
+                "checked {}{others} and found no errors",
                 count(files.definitions.len(), "job")
             ));
             return Ok(());
         }
-        let mut steps = plan::steps(&files, MissingSecret::Fail)?;
+        let steps = plan::steps(&files, MissingSecret::Fail)?;
         let client = global.connect.client().await?;
-        plan::require_feature_level(&client, &files).await?;
-        let reason = self.reason.unwrap_or_default();
-        let template = pb::ApplyJobsRequest { take_over: self.flags.take_over, reason, ..Default::default() };
-        plan::dry_run(&client, &mut steps, &template).await?;
-        plan::check_refusals(&steps)?;
-        let mut obsolete = plan::obsolete(&client, &files, &self.flags).await?;
+        plan::require_feature_level(&client, &files, &self.flags).await?;
+        let mut changes = Changes::plan(&client, &files, steps, &self.flags).await?;
+        changes.check_refusals()?;
+        changes.warnings().iter().for_each(warn);
         if !self.dry_run {
+            changes.check_rights()?;
             let incomplete =
                 |_: &Failure| warn("some changes may have been applied; run the command again to finish");
-            write(&client, &mut steps, &template).await.inspect_err(incomplete)?;
-            obsolete = prune(&client, obsolete, &template.reason).await.inspect_err(incomplete)?;
+            let written = changes.write(&client, self.reason.unwrap_or_default()).await;
+            written.and_then(|()| changes.check_refusals()).inspect_err(incomplete)?;
+            changes.remaining_resources(&client).await?.iter().for_each(warn);
         }
-        let report = Report { steps: &steps, pruned: &obsolete };
-        report.print_rows(global.output())?;
+        changes.print_rows(global.output())?;
         let note = if self.dry_run { " (dry run; nothing was changed)" } else { "" };
-        print_stderr(format_args!("{}{note}", report.summary()));
+        print_stderr(format_args!("{}{note}", changes.summary()));
         Ok(())
     }
-}
-
-/// Applies the definitions for which the dry run found something to write.
-async fn write(client: &JobClient, steps: &mut [Step<'_>], template: &pb::ApplyJobsRequest) -> CommandResult {
-    // A file that has caught up with a change made by hand is sent too, so that `diff` stops showing that change.
-    let needs_write = |step: &Step<'_>| {
-        step.changes_job() || step.result.joined || !step.result.manual_revisions.is_empty()
-    };
-    // The dry run of a caller who may only read ignores secret values, so it cannot show that nothing differs. One
-    // real call is therefore always made, which such a caller is denied. It adds no log entry.
-    let mut pending: Vec<&mut Step<'_>> = if steps.iter().any(needs_write) {
-        steps.iter_mut().filter(|step| needs_write(step)).collect()
-    } else {
-        steps.iter_mut().take(1).collect()
-    };
-    let progress = plan::progress_bar("applying", pending.len());
-    let mut is_refused = false;
-    while !pending.is_empty() && !is_refused {
-        let (batch, request) = plan::next_batch(&mut pending, template);
-        let request = pb::ApplyJobsRequest { idempotency: new_idempotency(), ..request };
-        let mut response =
-            client.call(request, async |via, request| schedules(via).apply_jobs(request).await).await?;
-        // Another caller can have changed a job since the dry run.
-        is_refused = response.results.iter().any(|result| result.refusal.is_some());
-        // Only a dry run returns these details.
-        for (result, step) in response.results.iter_mut().zip(&batch) {
-            result.changes.clone_from(&step.result.changes);
-            result.manual_revisions.clone_from(&step.result.manual_revisions);
-        }
-        progress.inc(batch.len() as u64);
-        plan::record(batch, response)?;
-    }
-    progress.finish_and_clear();
-    plan::check_refusals(steps)
-}
-
-/// Removes jobs from their sets, and returns those that were still members.
-async fn prune(client: &JobClient, jobs: Vec<Obsolete>, reason: &str) -> Result<Vec<Obsolete>, Failure> {
-    let progress = plan::progress_bar("pruning", jobs.len());
-    let (mut pending, mut pruned) = (jobs, Vec::new());
-    while let Some(job_set) = pending.first().map(|job| job.set.clone()) {
-        let length = pending.iter().take(BATCH_JOBS_MAX).take_while(|job| job.set == job_set).count();
-        let batch: Vec<Obsolete> = pending.drain(..length).collect();
-        let tasks = batch.iter().map(|job| job.task.clone()).collect();
-        let request =
-            pb::PruneJobsRequest { job_set, tasks, reason: reason.into(), idempotency: new_idempotency() };
-        let response =
-            client.call(request, async |via, request| schedules(via).prune_jobs(request).await).await?;
-        pruned.extend(batch.into_iter().filter(|job| response.pruned.contains(&job.task)));
-        progress.inc(length as u64);
-    }
-    Ok(pruned)
 }

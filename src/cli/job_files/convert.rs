@@ -22,6 +22,12 @@ use super::tree::{Content, Entry, Node, Position, Problem};
 pub(super) const AUTO: &str = "auto";
 /// `tolerate: all` stands for `tolerate: -1`.
 pub(super) const ALL: &str = "all";
+/// The fields of `JobDefinition` that a job file writes among those of the job.
+pub(super) const OPTIONS: [&str; 2] = ["renamed_from", "suspended"];
+
+pub(super) fn definition_descriptor() -> MessageDescriptor {
+    PROTOCOL.get_message_by_name("raftsman.v1.JobDefinition").expect("the protocol defines JobDefinition")
+}
 
 pub(super) fn job_descriptor() -> MessageDescriptor {
     PROTOCOL.get_message_by_name("raftsman.v1.Job").expect("the protocol defines Job")
@@ -46,13 +52,50 @@ pub(super) struct Findings {
 
 pub(super) fn to_job(node: &Node) -> (pb::Job, Findings) {
     let mut findings = Findings::default();
-    let message = findings.message(job_descriptor(), "", node);
-    let job =
-        message.map(|message| message.transcode_to::<pb::Job>().expect("the descriptor matches the type"));
-    (job.unwrap_or_default(), findings)
+    (findings.typed(job_descriptor(), "", node), findings)
+}
+
+/// Converts a job of a job file, and returns its [`OPTIONS`] as a definition without a job.
+pub(super) fn to_definition(node: &Node) -> (pb::Job, pb::JobDefinition, Findings) {
+    let is_option = |entry: &Entry| OPTIONS.contains(&&*entry.key);
+    let Some(entries) = node.entries().filter(|entries| entries.iter().any(is_option)) else {
+        let (job, findings) = to_job(node);
+        return (job, pb::JobDefinition::default(), findings);
+    };
+    let (options, fields): (Vec<Entry>, Vec<Entry>) = entries.iter().cloned().partition(is_option);
+    let [options, fields] = [options, fields].map(|entries| Node::new(node.at, Content::Map(entries.into())));
+    let (job, mut findings) = to_job(&fields);
+    (job, findings.typed(definition_descriptor(), "", &options), findings)
+}
+
+/// Converts a tree to the message that the descriptor describes. The paths in errors start with `path`.
+pub(super) fn to_message<T: prost::Message + Default>(
+    descriptor: MessageDescriptor,
+    path: &str,
+    node: &Node,
+) -> Result<T, Vec<Problem>> {
+    let mut findings = Findings::default();
+    let message = findings.typed(descriptor, path, node);
+    if findings.problems.is_empty() {
+        Ok(message)
+    } else {
+        Err(findings.problems.into_iter().map(|(_, problem)| problem).collect())
+    }
 }
 
 impl Findings {
+    fn typed<T: prost::Message + Default>(
+        &mut self,
+        descriptor: MessageDescriptor,
+        path: &str,
+        node: &Node,
+    ) -> T {
+        let message = self.message(descriptor, path, node);
+        message
+            .map(|message| message.transcode_to().expect("the descriptor matches the type"))
+            .unwrap_or_default()
+    }
+
     fn reject<T>(&mut self, path: &str, at: Position, problem: impl std::fmt::Display) -> Option<T> {
         let name = if path.is_empty() { "job" } else { path };
         self.problems.push((path.to_owned(), at.problem(format!("{name}: {problem}"))));
@@ -127,6 +170,13 @@ impl Findings {
             // Ignoring `skip:` would silently select another policy.
             let is_marker = object_type(field).is_some_and(|message| message.fields().next().is_none());
             return if is_marker { self.reject(path, node.at, node.is_not("{}")) } else { None };
+        }
+        // `secrets: [a]` is short for `secrets: {names: [a]}`.
+        if field.name() == "secrets" && node.entries().is_none() {
+            let mut message = DynamicMessage::new(object_type(field)?);
+            let names = message.descriptor().get_field_by_name("names")?;
+            message.set_field(&names, self.field(&names, path, node)?);
+            return Some(Value::Message(message));
         }
         if field.is_map() {
             return self.map(field, path, node);
@@ -205,6 +255,10 @@ fn scalar(kind: &Kind, node: &Node) -> Result<Value, String> {
         }
         Kind::String | Kind::Bytes => from_text(kind, text),
         _ if excerpt(text).len() < text.len() => Err(format!("has {} bytes, which is too long", text.len())),
+        // All YAML versions agree about these spellings, unlike `yes` and `off`.
+        Kind::Bool if ["True", "TRUE", "False", "FALSE"].contains(&text) => {
+            from_text(kind, &text.to_lowercase())
+        }
         // YAML versions disagree about `010`, `0x10` and `1_000`.
         _ if is_number && !is_json_number(text) => {
             Err(format!("is {text:?}; expected a decimal number without leading zeros"))
@@ -267,6 +321,18 @@ pub(super) fn with_defaults(own: &Node, defaults: &Node, descriptor: Option<&Mes
         let inner = object_type(&field);
         if let Some(default) = defaults.entry(&entry.key).filter(|_| field.is_map() || inner.is_some()) {
             entry.value = with_defaults(&entry.value, &default.value, inner.as_ref());
+            // A secret param without a value keeps the stored one instead.
+            if field.is_map()
+                && field.name() != SECRET_PARAMS_FIELD
+                && let Some(merged) = entry.value.entries()
+            {
+                let inherited = default.value.entries().unwrap_or_default().iter();
+                let inherited: BTreeSet<&str> =
+                    inherited.filter(|found| !found.value.is_null()).map(|found| &*found.key).collect();
+                let kept =
+                    merged.iter().filter(|own| !(own.value.is_null() && inherited.contains(&*own.key)));
+                entry.value = Node::new(entry.value.at, Content::Map(kept.cloned().collect()));
+            }
         }
     }
     let taken: BTreeSet<Rc<str>> = own_entries.iter().map(|entry| slot(&entry.key)).collect();

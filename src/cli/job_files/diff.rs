@@ -4,13 +4,11 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use raftsman_protocol::pb;
-
+use super::changes::Changes;
 use super::plan::{self, MissingSecret, SetFlags};
-use super::report::Report;
 use crate::GlobalOptions;
 use crate::common::failure::Failure;
-use crate::common::output::print_stderr;
+use crate::common::output::{print_stderr, warn};
 
 const EXIT_DIFFERENT: u8 = 1;
 /// Replaces the usual code of a failed operation, which would read as a difference.
@@ -18,7 +16,7 @@ const EXIT_FAILED: u8 = 2;
 
 /// Show how the cluster's jobs differ from job files
 ///
-/// Exits with 0 if `raftsman apply` would change no job, with 1 if it would, and with 2 or more after an error.
+/// Exits with 0 if `raftsman apply` would change nothing, with 1 if it would, and with 2 or more after an error.
 /// Also shows changes that were made by hand, and suspensions.
 ///
 /// Example:
@@ -46,25 +44,22 @@ impl Diff {
 
     async fn compare(self, global: &GlobalOptions) -> Result<ExitCode, Failure> {
         let files = self.flags.read(&self.files)?;
-        let mut steps = plan::steps(&files, MissingSecret::KeepStored)?;
+        let steps = plan::steps(&files, MissingSecret::KeepStored)?;
         let client = global.connect.client().await?;
-        plan::require_feature_level(&client, &files).await?;
-        let template = pb::ApplyJobsRequest { take_over: self.flags.take_over, ..Default::default() };
-        plan::dry_run(&client, &mut steps, &template).await?;
-        plan::retry_with_placeholders(&client, &mut steps, &template).await?;
-        plan::check_refusals(&steps)?;
-        let obsolete = plan::obsolete(&client, &files, &self.flags).await?;
-        let report = Report { steps: &steps, pruned: &obsolete };
-        match report.print_differences(global.output()) {
+        plan::require_feature_level(&client, &files, &self.flags).await?;
+        let changes = Changes::plan(&client, &files, steps, &self.flags).await?;
+        changes.check_refusals()?;
+        changes.warnings().iter().for_each(warn);
+        match changes.print_differences(global.output()) {
             Err(error) if error.kind() != ErrorKind::BrokenPipe => return Err(error.into()),
             // The exit code stays meaningful in `raftsman diff | head`.
             _ => {}
         }
-        if !report.has_differences() {
-            print_stderr(format_args!("no differences{}", report.joined_note()));
+        if !changes.has_differences() {
+            print_stderr(format_args!("no differences{}", changes.joined_note()));
             return Ok(ExitCode::SUCCESS);
         }
-        print_stderr(format_args!("after `raftsman apply`: {}", report.summary()));
+        print_stderr(format_args!("after `raftsman apply`: {}", changes.summary()));
         Ok(ExitCode::from(EXIT_DIFFERENT))
     }
 }

@@ -1,6 +1,6 @@
 //! `raftsman job export`: writes the cluster's jobs as a job file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use anyhow::Context as _;
@@ -9,7 +9,11 @@ use futures_util::{StreamExt as _, stream};
 use raftsman_client::JobClient;
 use raftsman_protocol::{Reason, pb};
 
-use super::plan::{self, count};
+use super::cluster::Cluster;
+use super::plan::{self, COMPOSITION_LEVEL, count};
+use super::resource_plan::Stored;
+use super::resources::{self, Resource, ResourceId};
+use super::write::write_set;
 use super::{FileFormat, SET_DEFAULT, write_jobs};
 use crate::GlobalOptions;
 use crate::common::failure::{CommandResult, Failure};
@@ -22,12 +26,12 @@ const CONCURRENT_READS: usize = 32;
 /// Write jobs as a job file for `raftsman apply`
 ///
 /// Exports the active periodic jobs, or with --set all members of that set. Secret params are written as names
-/// without values. Jobs of different sets are written as separate documents.
+/// without values. Jobs of different sets are written as separate documents, with the gates and calendars of each set.
 ///
 /// Examples:
 ///   raftsman job export -g reports
 ///   raftsman job export --owner data-team --file data-team.json
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct ExportArgs {
     /// Only jobs of this node group
@@ -48,6 +52,9 @@ pub(crate) struct ExportArgs {
     /// Also export active one-shot jobs
     #[arg(long)]
     one_shot: bool,
+    /// Also export the gates and calendars that the jobs use and that no set owns
+    #[arg(long)]
+    dependencies: bool,
     /// Write to this file. Default: standard output
     #[arg(short = 'f', long, value_name = "FILE")]
     file: Option<PathBuf>,
@@ -63,14 +70,15 @@ impl ExportArgs {
             Some(set) => plan::members(&client, set).await?.into_iter().map(|member| member.job_id).collect(),
             None => self.active_ids(&client).await?,
         };
-        let jobs = self.fetch(&client, ids).await?;
+        let jobs = without_pruned(&client, self.fetch(&client, ids).await?).await;
         let exported = count(jobs.len(), "job");
         let file = self.file.as_deref().filter(|path| path.as_os_str() != "-");
         let format = self.format.or(file.map(FileFormat::of_path)).unwrap_or(match global.output {
             Format::Json | Format::Jsonl => FileFormat::Json,
             Format::Table | Format::Wide | Format::Id => FileFormat::Yaml,
         });
-        let text = documents(jobs, format);
+        let (text, warnings) = self.documents(&client, jobs, format).await?;
+        warnings.iter().for_each(warn);
         match file {
             Some(path) => {
                 std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))?
@@ -156,24 +164,149 @@ impl ExportArgs {
                 && self.tags.iter().all(|tag| spec.tags.contains(tag))
         })
     }
+
+    /// Writes one document for each set, so that applying the file moves nothing to another set. Also returns warnings.
+    pub(super) async fn documents(
+        &self,
+        cluster: &impl Cluster,
+        mut jobs: Vec<pb::StoredJob>,
+        format: FileFormat,
+    ) -> Result<(String, Vec<String>), Failure> {
+        let stored = Stored::read(cluster).await?;
+        // Applying a cancelled on-demand job would restore it.
+        jobs.retain(|job| job.end_time.is_none() || !job.spec.as_ref().is_some_and(pb::Job::on_demand));
+        let mut warnings = refresh_declarations(cluster, &stored, &mut jobs).await;
+        let suspended = declared_suspended(cluster, &jobs).await?;
+        let named = |set: &str| Some(set.to_owned()).filter(|set| !set.is_empty() && set != SET_DEFAULT);
+        let (mut sets, mut used) = (BTreeMap::<Option<String>, Document>::new(), BTreeSet::new());
+        for job in jobs {
+            let mut spec = job.spec.unwrap_or_default();
+            used.extend(resources::uses(&mut spec).into_keys());
+            let key = (spec.node_group.clone(), spec.task_id.clone());
+            let definition = pb::JobDefinition {
+                job: Some(spec),
+                stored_secret_params: job.secret_param_names,
+                suspended: job.suspend_time.is_some() && suspended.contains(&job.job_id),
+                ..Default::default()
+            };
+            sets.entry(named(&job.job_set)).or_default().jobs.insert(key, definition);
+        }
+        for (id, owner) in stored.owners().filter(|(id, owner)| self.includes(id, owner, &used)) {
+            let set = named(self.set.as_ref().filter(|_| owner.is_empty()).unwrap_or(owner));
+            if !owner.is_empty() && stored.gates.get(id).is_some_and(|gate| gate.overridden) {
+                warnings.push(format!(
+                    "the {id} is exported with an operator's limits, not with those of its files"
+                ));
+            }
+            let resource = stored.get(cluster, id).await?.map(|(resource, _)| resource);
+            sets.entry(set).or_default().resources.extend(resource);
+        }
+        if sets.is_empty() {
+            return Ok((write_jobs(&[], None, format), warnings));
+        }
+        let documents = sets.into_iter().map(|(set, it)| {
+            write_set(&Vec::from_iter(it.jobs.into_values()), &it.resources, set.as_deref(), format)
+        });
+        Ok((
+            documents.collect::<Vec<_>>().join(if format == FileFormat::Yaml { "---\n" } else { "" }),
+            warnings,
+        ))
+    }
+
+    /// An export of some of a set's jobs has only the gates and calendars that those jobs use.
+    fn includes(&self, id: &ResourceId, owner: &String, used: &BTreeSet<ResourceId>) -> bool {
+        let is_owned = !owner.is_empty() && self.set.as_ref().is_none_or(|set| set == owner);
+        let is_whole = self.node_group.is_none()
+            && self.owner.is_none()
+            && self.task_id.is_none()
+            && self.tags.is_empty();
+        if used.contains(id) {
+            is_owned || self.dependencies && owner.is_empty()
+        } else {
+            is_owned && is_whole
+        }
+    }
 }
 
-/// Writes one document for each set, so that applying the file moves no job to another set. Jobs are ordered by node
-/// group and task id.
-fn documents(jobs: Vec<pb::StoredJob>, format: FileFormat) -> String {
-    let mut sets = BTreeMap::<Option<String>, BTreeMap<(String, String), pb::JobDefinition>>::new();
+#[derive(Default)]
+struct Document {
+    /// Ordered by node group and task id.
+    jobs: BTreeMap<(String, String), pb::JobDefinition>,
+    resources: Vec<Resource>,
+}
+
+/// Omits the pruned jobs whose last runs are still finishing, because applying them would restart their schedules. Only
+/// a dry run tells them from other jobs without a next time. If it is denied, the job is exported.
+pub(super) async fn without_pruned(cluster: &impl Cluster, jobs: Vec<pb::StoredJob>) -> Vec<pb::StoredJob> {
+    let mut kept = Vec::new();
     for job in jobs {
-        let set = Some(job.job_set).filter(|set| !set.is_empty() && set != SET_DEFAULT);
-        let spec = job.spec.unwrap_or_default();
-        let key = (spec.node_group.clone(), spec.task_id.clone());
-        let definition = pb::JobDefinition { job: Some(spec), stored_secret_params: job.secret_param_names };
-        sets.entry(set).or_default().insert(key, definition);
+        let is_periodic = matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat);
+        if is_periodic && job.job_set.is_empty() && job.next_time.is_none() && job.run.is_some() {
+            let jobs = vec![pb::JobDefinition {
+                job: job.spec.clone(),
+                stored_secret_params: job.secret_param_names.clone(),
+                ..Default::default()
+            }];
+            let request = pb::ApplyJobsRequest {
+                job_set: SET_DEFAULT.into(),
+                jobs,
+                dry_run: true,
+                ..Default::default()
+            };
+            let restarts = |it: &pb::ApplyResult| {
+                it.outcome() == pb::ApplyOutcome::Updated && it.revision == job.revision
+            };
+            if cluster.apply_jobs(request).await.is_ok_and(|response| response.results.iter().any(restarts)) {
+                continue;
+            }
+        }
+        kept.push(job);
     }
-    if sets.is_empty() {
-        return write_jobs(&[], None, format);
+    kept
+}
+
+/// Replaces each declaration that a later one has superseded, so that applying the export leaves the gate as it is.
+async fn refresh_declarations(
+    cluster: &impl Cluster,
+    stored: &Stored,
+    jobs: &mut [pb::StoredJob],
+) -> Vec<String> {
+    let (mut of_deleted_gates, mut outdated) = (BTreeMap::new(), Vec::new());
+    let gates = jobs.iter_mut().filter_map(|job| job.spec.as_mut()).flat_map(resources::gates_of);
+    for (id, gate) in gates.filter(|(_, gate)| gate.limits.is_some()) {
+        let current = match stored.gates.get(&id) {
+            Some(current) if current.declared => &current.limits,
+            Some(_) => continue,
+            None => &*of_deleted_gates.entry(id.clone()).or_insert_with(|| gate.limits.clone()),
+        };
+        if gate.limits != *current {
+            outdated.push((id, gate, current.clone()));
+        }
     }
-    let documents = sets
-        .into_iter()
-        .map(|(set, jobs)| write_jobs(&Vec::from_iter(jobs.into_values()), set.as_deref(), format));
-    documents.collect::<Vec<_>>().join(if format == FileFormat::Yaml { "---\n" } else { "" })
+    // An older cluster takes other limits for new work, and would repeat a job that has ended.
+    let is_safe = outdated.is_empty() || cluster.has_level(COMPOSITION_LEVEL).await;
+    let advice =
+        if is_safe { "the export has the current ones" } else { "correct them before you apply the export" };
+    let mut warnings = BTreeSet::new();
+    for (id, gate, current) in outdated {
+        warnings.insert(format!("some jobs declare outdated limits for {id}; {advice}"));
+        if is_safe {
+            gate.limits = current;
+        }
+    }
+    Vec::from_iter(warnings)
+}
+
+/// Returns the ids of the jobs that their files suspend. Exporting a manual suspension would make it permanent.
+async fn declared_suspended(
+    cluster: &impl Cluster,
+    jobs: &[pb::StoredJob],
+) -> Result<BTreeSet<String>, Failure> {
+    let suspended = jobs.iter().filter(|job| job.suspend_time.is_some() && !job.job_set.is_empty());
+    let mut ids = BTreeSet::new();
+    for set in suspended.map(|job| &job.job_set).collect::<BTreeSet<_>>() {
+        let members = plan::members(cluster, set).await?.into_iter();
+        ids.extend(members.filter(|member| member.declared_suspended).map(|member| member.job_id));
+    }
+    Ok(ids)
 }

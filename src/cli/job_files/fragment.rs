@@ -9,28 +9,27 @@ use raftsman_protocol::workflow::workflow_from_pb;
 use raftsman_protocol::{parse_job, pb};
 
 use super::convert::{Findings, to_job};
-use super::read::{is_json, place, read_sources};
+use super::documents::{only_document, untyped_payload};
+use super::read::{place, read_sources};
 use super::secrets::Secret;
 use super::source::{self, Source};
-use super::tree::{Budget, Builder, Content, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
-use super::{json, yaml};
+use super::tree::{Budget, Content, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
+use super::variables::{VariableFlags, Variables};
+use crate::common::output::warn;
 
 /// The number of errors that one message lists.
 const ERRORS_MAX: usize = 100;
-const START: Position = Position { line: 1, column: 1 };
 
 /// Reads one job with the values of its secret params. The file is either a job file with a single job, or just the
 /// fields of a job. The latter may omit the names that the command line can supply.
 ///
 /// # Errors
 /// One line for each error, starting with `file:line:column`.
-pub(crate) fn read_job_file(path: &Path) -> Result<pb::Job, String> {
-    let (sources, errors) = source::load(&[path.to_owned()]);
-    match sources.as_slice() {
-        _ if !errors.is_empty() => Err(errors.join("\n")),
-        [source] if !path.is_dir() => read_job(source),
-        _ => Err(format!("{}: is a directory; name one file", path.display())),
-    }
+pub(crate) fn read_job_file(path: &Path, flags: &VariableFlags) -> Result<pb::Job, String> {
+    let mut variables = flags.read().map_err(|errors| errors.join("\n"))?;
+    let job = read_job(&source::load_file(path)?, &mut variables)?;
+    let errors = variables.undeclared();
+    if errors.is_empty() { Ok(job) } else { Err(errors.join("\n")) }
 }
 
 /// Parses a list of steps, or a mapping with the keys `steps` and `on_failure`. Empty text has no steps. The
@@ -46,25 +45,35 @@ pub(crate) fn parse_steps(yaml_or_json: &str) -> Result<(Vec<pb::Step>, pb::OnFa
     })
 }
 
-pub(super) fn read_job(source: &Source) -> Result<pb::Job, String> {
+pub(super) fn read_job(source: &Source, variables: &mut Variables) -> Result<pb::Job, String> {
     let describe = |problems: Vec<Problem>| {
         let lines =
             in_order(problems).map(|Problem { at, text }| format!("{}: {text}", place(&source.path, at)));
         lines.collect::<Vec<_>>().join("\n")
     };
     let Some(document) = only_document(&source.path, &source.bytes).map_err(describe)? else {
-        return Err(describe(vec![START.problem("the file is empty; write the fields of a job")]));
+        return Err(describe(vec![Position::START.problem("the file is empty; write the fields of a job")]));
     };
     let (mut job, secrets) = if document.entry("jobs").is_some() {
-        let files = read_sources(std::slice::from_ref(source), None, Budget(EXPANSION_BYTES_MAX));
-        let mut definitions = files.map_err(|errors| errors.join("\n"))?.definitions;
+        let files = read_sources(std::slice::from_ref(source), None, Budget(EXPANSION_BYTES_MAX), variables);
+        let files = files.map_err(|errors| errors.join("\n"))?;
+        files.payload_warning.iter().for_each(warn);
+        if files.needs_apply() {
+            let text =
+                "a submit cannot apply gates, calendars, renamed_from or suspended; use `raftsman apply`";
+            return Err(describe(vec![Position::START.problem(text)]));
+        }
+        let mut definitions = files.definitions;
         let count = definitions.len();
         let Some(only) = definitions.pop().filter(|_| count == 1) else {
             let text = format!("the file has {count} jobs; give exactly one, or use `raftsman apply`");
-            return Err(describe(vec![START.problem(text)]));
+            return Err(describe(vec![Position::START.problem(text)]));
         };
         (only.job, only.secrets)
     } else {
+        let document =
+            variables.expand(&source.path, document, &mut Budget(EXPANSION_BYTES_MAX)).map_err(describe)?;
+        untyped_payload(&source.path, &document).iter().for_each(warn);
         bare_job(&document).map_err(describe)?
     };
     for secret in secrets {
@@ -117,27 +126,6 @@ fn steps_of(text: &str) -> Result<(Vec<pb::Step>, pb::OnFailure), Vec<Problem>> 
         .map_err(|violations| located(&document, violations))?;
     let on_failure = job.on_failure();
     Ok((job.steps, on_failure))
-}
-
-/// Returns `None` if the input is empty.
-fn only_document(path: &Path, bytes: &[u8]) -> Result<Option<Node>, Vec<Problem>> {
-    let text = source::decode(bytes).map_err(|problem| vec![problem])?;
-    let mut budget = Budget(EXPANSION_BYTES_MAX);
-    let mut builder = Builder::new(&mut budget);
-    let parsed = if is_json(path, &text) {
-        json::parse(&text, &mut builder)
-    } else {
-        yaml::parse(&text, &mut builder)
-    };
-    let mut problems = std::mem::take(&mut builder.problems);
-    problems.extend(parsed.err());
-    let mut documents =
-        std::mem::take(&mut builder.documents).into_iter().filter(|document| !document.is_null());
-    let first = documents.next();
-    problems.extend(
-        documents.next().map(|second| second.at.problem("a second document starts here; give only one")),
-    );
-    if problems.is_empty() { Ok(first) } else { Err(problems) }
 }
 
 fn convert(document: &Node) -> Result<(pb::Job, Vec<Secret>), Vec<Problem>> {

@@ -23,13 +23,13 @@ pub(super) fn check_syntax(text: &str) -> Result<(), Problem> {
 /// The first syntax error or exceeded limit.
 pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Problem> {
     check_syntax(text)?;
-    let (mut rest, mut at) = (text, Position { line: 1, column: 1 });
+    let (mut rest, mut at) = (text, Position::START);
     while let Some(first) = rest.chars().next() {
         let mut length = first.len_utf8();
         match first {
             '{' => builder.start(Collection::Map, 0, at)?,
             '[' => builder.start(Collection::List, 0, at)?,
-            '}' | ']' => builder.end(),
+            '}' | ']' => builder.end()?,
             '"' => {
                 let mut strings = serde_json::Deserializer::from_str(rest).into_iter::<String>();
                 let string = strings.next().and_then(Result::ok).ok_or_else(|| {
@@ -38,11 +38,11 @@ pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Problem
                     )
                 })?;
                 length = strings.byte_offset();
-                builder.add(Node::new(at, Content::Quoted(string.into())), 0);
+                builder.add(Node::new(at, Content::Quoted(string.into())), 0)?;
             }
             _ if is_literal(first) => {
                 length = rest.find(|c| !is_literal(c)).unwrap_or(rest.len());
-                builder.add(Node::new(at, Content::Plain(rest[..length].into())), 0);
+                builder.add(Node::new(at, Content::Plain(rest[..length].into())), 0)?;
             }
             _ => {}
         }

@@ -1,12 +1,16 @@
 //! Job files: job definitions in YAML or JSON, and the commands that apply, compare and export them.
 //!
-//! A file becomes a tree with positions (`source`, `yaml`, `json`), the tree becomes jobs by reflection
-//! (`convert`, `read`), and the cluster plans what applying them would change (`plan`). `write` goes the other way.
+//! A file becomes a tree with positions (`source`, `documents`, `variables`), the tree becomes jobs by reflection
+//! (`convert`, `read`), and the cluster plans what applying them would change (`plan`). Gates and calendars are
+//! `resources`, and `changes` puts all parts in order. `write` goes the other way.
 //! docs/guides/job-files.md describes the format.
 
 mod apply;
+mod changes;
+mod cluster;
 mod convert;
 mod diff;
+mod documents;
 mod export;
 mod fragment;
 #[cfg(feature = "test-support")]
@@ -17,12 +21,15 @@ mod json;
 mod plan;
 mod read;
 mod report;
+mod resource_plan;
+mod resources;
 mod schema;
 mod secrets;
 mod source;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod variables;
 mod write;
 mod yaml;
 
@@ -35,6 +42,7 @@ pub(super) use apply::Apply;
 pub(super) use diff::Diff;
 pub(crate) use export::ExportArgs;
 pub(crate) use fragment::{parse_steps, read_job_file};
+pub(crate) use variables::VariableFlags;
 pub(super) use write::in_largest_unit;
 pub(crate) use write::write_jobs;
 

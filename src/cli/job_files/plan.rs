@@ -7,12 +7,14 @@ use indicatif::{ProgressBar, ProgressStyle};
 use prost::Message as _;
 use raftsman_client::JobClient;
 use raftsman_domain::JobSet;
-use raftsman_protocol::pb;
 use raftsman_protocol::workflow::uses_workflow_fields;
+use raftsman_protocol::{Reason, pb};
 
 use super::SET_DEFAULT;
+use super::cluster::Cluster;
 use super::read::{Definition, JobFiles, place, read_paths};
-use crate::common::connect::schedules;
+use super::resources::ResourceId;
+use super::variables::VariableFlags;
 use crate::common::failure::Failure;
 use crate::common::output::{print_stderr, warn};
 use crate::common::pagination::page_size;
@@ -24,10 +26,35 @@ const BATCH_BYTES_MAX: usize = 2 << 20;
 const JOB_SETS_LEVEL: u32 = 8;
 /// The feature level that introduced steps, sharding and routes.
 const WORKFLOWS_LEVEL: u32 = 9;
+/// The feature level that introduced renames, declared suspensions, and gates and calendars of job sets.
+pub(super) const COMPOSITION_LEVEL: u32 = 13;
+/// The days of assumed calendars and the fallback gates in one call. The API accepts 16,384 of each.
+const BATCH_ENTRIES_MAX: usize = 10_000;
 
 /// Checks that the cluster knows every field in the files. An older JobTracker would silently ignore the others.
-pub(super) async fn require_feature_level(client: &JobClient, files: &JobFiles) -> Result<(), Failure> {
+pub(super) async fn require_feature_level(
+    client: &JobClient,
+    files: &JobFiles,
+    flags: &SetFlags,
+) -> Result<(), Failure> {
     client.require_feature_level(JOB_SETS_LEVEL, "job files").await?;
+    match require_later_levels(client, files, flags).await {
+        // A scoped viewer has no way to read the level, but cannot change anything either.
+        Err(Failure::Cluster(error)) if error.reason() == Some(Reason::PermissionDenied) => {
+            warn(
+                "the token cannot read the cluster's feature level; an older cluster ignores the fields that it does not know",
+            );
+            Ok(())
+        }
+        checked => checked,
+    }
+}
+
+async fn require_later_levels(client: &JobClient, files: &JobFiles, flags: &SetFlags) -> Result<(), Failure> {
+    if flags.all_sets || files.needs_apply() {
+        let features = "renamed_from, suspended, --all-sets, and gates and calendars in job files";
+        client.require_feature_level(COMPOSITION_LEVEL, features).await?;
+    }
     if files.definitions.iter().any(|definition| uses_workflow_fields(&definition.job)) {
         client
             .require_feature_level(WORKFLOWS_LEVEL, "steps, shards, labels, a sticky key or may_spawn")
@@ -40,20 +67,25 @@ pub(super) async fn require_feature_level(client: &JobClient, files: &JobFiles) 
 }
 
 /// The flags that `apply` and `diff` share.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub(super) struct SetFlags {
     /// Job set of the jobs. It must agree with `set` in the files. Default: `set` in each file, or else "default"
     #[arg(long, value_name = "NAME")]
-    set: Option<String>,
-    /// Remove the jobs of the set that the files no longer define. The set must be named
+    pub(super) set: Option<String>,
+    /// Remove the jobs, gates and calendars of the set that the files no longer define. The set must be named
     #[arg(long)]
-    prune: bool,
+    pub(super) prune: bool,
     /// Let --prune remove all jobs of a set for which the files define no job
     #[arg(long, requires = "prune")]
-    allow_empty: bool,
-    /// Move jobs that belong to another set into this one
+    pub(super) allow_empty: bool,
+    /// Let --prune also remove the cluster's sets that no file names, except "default"
+    #[arg(long, requires = "prune", conflicts_with = "set")]
+    pub(super) all_sets: bool,
+    /// Move jobs, gates and calendars from other sets, and replace an operator's limits with those under `gates`
     #[arg(long)]
     pub(super) take_over: bool,
+    #[command(flatten)]
+    pub(super) variables: VariableFlags,
 }
 
 impl SetFlags {
@@ -62,27 +94,37 @@ impl SetFlags {
         if let Some(set) = &self.set {
             JobSet::new(set.as_str()).map_err(|invalid| Failure::usage("--set", invalid.problem))?;
         }
-        let files = read_paths(paths, self.set.as_deref()).map_err(|errors| invalid_files(&errors))?;
+        let mut variables = self.variables.read().map_err(|errors| invalid_files(&errors))?;
+        let files = read_paths(paths, self.set.as_deref(), &mut variables);
+        variables.warnings().for_each(warn);
+        let files = files.map_err(|errors| invalid_files(&errors))?;
+        files.payload_warning.iter().for_each(warn);
         if !self.prune {
             return Ok(files);
         }
-        if files.named_sets.is_empty() || files.definitions.iter().any(|definition| definition.set.is_none())
-        {
+        let of_resources = files.resources.values().map(|entry| entry.set.as_ref());
+        let used: BTreeSet<Option<&String>> =
+            files.definitions.iter().map(|found| found.set.as_ref()).chain(of_resources).collect();
+        if files.named_sets.is_empty() || used.contains(&None) {
             return Err(Failure::usage(
                 "--prune",
                 "needs a named set; give --set, or write `set` in every file",
             ));
         }
-        let used: BTreeSet<&String> =
-            files.definitions.iter().filter_map(|found| found.set.as_ref()).collect();
-        if let Some(empty) = files.named_sets.iter().find(|set| !self.allow_empty && !used.contains(set)) {
-            let problem = format!(
-                "the files define no job of the set {empty:?}; check the path, or add --allow-empty to remove all of its jobs"
-            );
-            return Err(Failure::usage("--prune", problem));
+        if let Some(empty) =
+            files.named_sets.iter().find(|set| !self.allow_empty && !used.contains(&Some(set)))
+        {
+            return Err(empty_set(empty));
         }
         Ok(files)
     }
+}
+
+pub(super) fn empty_set(set: &str) -> Failure {
+    let problem = format!(
+        "the files define no job of the set {set:?}; check the path, or add --allow-empty to remove all of its jobs"
+    );
+    Failure::usage("--prune", problem)
 }
 
 /// Prints the errors in the form that editors and CI systems link to the file.
@@ -102,7 +144,7 @@ pub(super) fn count(number: usize, noun: &str) -> String {
 pub(super) struct Step<'a> {
     pub(super) definition: &'a Definition,
     /// The definition with its secret values.
-    request: pb::JobDefinition,
+    pub(super) request: pb::JobDefinition,
     /// The names of the secrets whose values could not be read.
     unavailable: Vec<String>,
     /// The cluster's latest answer.
@@ -122,6 +164,11 @@ impl Step<'_> {
     pub(super) fn changes_job(&self) -> bool {
         matches!(self.result.outcome(), pb::ApplyOutcome::Created | pb::ApplyOutcome::Updated)
             || self.restores_gate()
+            || self.result.renamed
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.result.outcome() == pb::ApplyOutcome::Ended
     }
 
     /// Whether the job is unchanged, but a gate that it declares is missing or has other limits.
@@ -156,7 +203,8 @@ pub(super) fn steps(files: &JobFiles, missing: MissingSecret) -> Result<Vec<Step
                 stored_secret_params.push(secret.name.clone());
             }
         }
-        let request = pb::JobDefinition { job: Some(job), stored_secret_params };
+        let request =
+            pb::JobDefinition { job: Some(job), stored_secret_params, ..definition.options.clone() };
         steps.push(Step { definition, request, unavailable, result: pb::ApplyResult::default() });
     }
     if missing == MissingSecret::Fail && !problems.is_empty() {
@@ -171,17 +219,17 @@ pub(super) fn steps(files: &JobFiles, missing: MissingSecret) -> Result<Vec<Step
 
 /// Runs the steps as a dry run and records the results, including refusals.
 pub(super) async fn dry_run(
-    client: &JobClient,
+    cluster: &impl Cluster,
     steps: &mut [Step<'_>],
     template: &pb::ApplyJobsRequest,
 ) -> Result<(), Failure> {
-    dry_run_of(client, steps.iter_mut().collect(), template).await
+    dry_run_of(cluster, steps.iter_mut().collect(), template).await
 }
 
 /// Repeats the dry run of refused jobs with placeholders for their unavailable secrets. A new job has no stored value
 /// to keep, but a pull request that adds one must show a difference and not an error.
 pub(super) async fn retry_with_placeholders(
-    client: &JobClient,
+    cluster: &impl Cluster,
     steps: &mut [Step<'_>],
     template: &pb::ApplyJobsRequest,
 ) -> Result<(), Failure> {
@@ -193,11 +241,11 @@ pub(super) async fn retry_with_placeholders(
         step.request.job.get_or_insert_default().secret_params.extend(placeholders);
         pending.push(step);
     }
-    dry_run_of(client, pending, template).await
+    dry_run_of(cluster, pending, template).await
 }
 
 async fn dry_run_of(
-    client: &JobClient,
+    cluster: &impl Cluster,
     mut pending: Vec<&mut Step<'_>>,
     template: &pb::ApplyJobsRequest,
 ) -> Result<(), Failure> {
@@ -205,30 +253,45 @@ async fn dry_run_of(
     while !pending.is_empty() {
         let (batch, request) = next_batch(&mut pending, template);
         let request = pb::ApplyJobsRequest { dry_run: true, ..request };
-        let response =
-            client.read(request, async |via, request| schedules(via).apply_jobs(request).await).await?;
+        let response = cluster.apply_jobs(request).await?;
         progress.inc(batch.len() as u64);
         record(batch, response)?;
     }
     Ok(())
 }
 
-/// Removes the steps for one call from the front of `pending`, and returns them with their request.
+/// Removes the steps for one call from the front of `pending`, and returns them with their request. Of the
+/// template's assumptions, the request has those that its jobs use.
 pub(super) fn next_batch<'s, 'a>(
     pending: &mut Vec<&'s mut Step<'a>>,
     template: &pb::ApplyJobsRequest,
 ) -> (Vec<&'s mut Step<'a>>, pb::ApplyJobsRequest) {
     let job_set = pending.first().map(|step| step.set().to_owned()).unwrap_or_default();
-    let (mut jobs, mut bytes) = (Vec::new(), 0);
+    let (mut jobs, mut bytes, mut entries, mut used) = (Vec::new(), 0, 0, BTreeSet::new());
+    let calendar = |id: &ResourceId| {
+        template
+            .assumed_calendars
+            .iter()
+            .find(|it| matches!(id, ResourceId::Calendar { name } if *name == it.name))
+    };
     for step in pending.iter().take(BATCH_JOBS_MAX) {
+        let added = step.definition.uses.keys().filter(|id| !used.contains(id)).filter_map(calendar);
+        entries +=
+            step.request.fallback_gates.len() + added.map(|calendar| calendar.days.len()).sum::<usize>();
         bytes += step.request.encoded_len();
-        if !jobs.is_empty() && (bytes > BATCH_BYTES_MAX || step.set() != job_set) {
+        if !jobs.is_empty()
+            && (bytes > BATCH_BYTES_MAX || entries > BATCH_ENTRIES_MAX || step.set() != job_set)
+        {
             break;
         }
+        used.extend(step.definition.uses.keys());
         jobs.push(step.request.clone());
     }
+    let is_used = |gate: &&pb::Gate| used.contains(&ResourceId::gate(&gate.node_group, &gate.name));
+    let assumed_gates = template.assumed_gates.iter().filter(is_used).cloned().collect();
+    let assumed_calendars = used.into_iter().filter_map(calendar).cloned().collect();
     let batch = pending.drain(..jobs.len()).collect();
-    (batch, pb::ApplyJobsRequest { job_set, jobs, ..template.clone() })
+    (batch, pb::ApplyJobsRequest { job_set, jobs, assumed_gates, assumed_calendars, ..template.clone() })
 }
 
 pub(super) fn record(batch: Vec<&mut Step<'_>>, response: pb::ApplyJobsResponse) -> Result<(), Failure> {
@@ -243,8 +306,8 @@ pub(super) fn record(batch: Vec<&mut Step<'_>>, response: pb::ApplyJobsResponse)
 }
 
 /// Prints each refusal at the line of its field, and fails if there is one.
-pub(super) fn check_refusals(steps: &[Step<'_>]) -> Result<(), Failure> {
-    let (mut lines, mut is_conflict) = (Vec::new(), false);
+pub(super) fn check_refusals(steps: &[Step<'_>], conflicts: &[String]) -> Result<(), Failure> {
+    let (mut lines, mut is_conflict) = (conflicts.to_vec(), !conflicts.is_empty());
     for step in steps {
         let Some(refusal) = &step.result.refusal else { continue };
         is_conflict |= refusal.reason != "INVALID_ARGUMENT";
@@ -279,37 +342,44 @@ pub(super) struct Obsolete {
     pub(super) set: String,
     pub(super) task: pb::TaskKey,
     pub(super) job_id: String,
+    pub(super) is_active: bool,
 }
 
 /// Returns the jobs that `--prune` removes, ordered by set.
 pub(super) async fn obsolete(
-    client: &JobClient,
-    files: &JobFiles,
-    flags: &SetFlags,
+    cluster: &impl Cluster,
+    steps: &[Step<'_>],
+    sets: &BTreeSet<String>,
 ) -> Result<Vec<Obsolete>, Failure> {
-    let jobs = files.definitions.iter().map(|definition| &definition.job);
-    let defined: BTreeSet<(&str, &str)> =
-        jobs.map(|job| (job.node_group.as_str(), job.task_id.as_str())).collect();
+    let mut defined = BTreeSet::new();
+    for Step { definition, result, .. } in steps {
+        let group = definition.job.node_group.as_str();
+        defined.insert((group, definition.job.task_id.as_str()));
+        defined.extend(result.renamed.then_some((group, definition.options.renamed_from.as_str())));
+    }
     let mut found = Vec::new();
-    for set in files.named_sets.iter().filter(|_| flags.prune) {
-        for member in members(client, set).await? {
+    for set in sets {
+        for member in members(cluster, set).await? {
             let task = member.task.unwrap_or_default();
             if !defined.contains(&(task.node_group.as_str(), task.task_id.as_str())) {
-                found.push(Obsolete { set: set.clone(), task, job_id: member.job_id });
+                found.push(Obsolete {
+                    set: set.clone(),
+                    task,
+                    job_id: member.job_id,
+                    is_active: member.active,
+                });
             }
         }
     }
     Ok(found)
 }
 
-pub(super) async fn members(client: &JobClient, set: &str) -> Result<Vec<pb::JobSetMember>, Failure> {
+pub(super) async fn members(cluster: &impl Cluster, set: &str) -> Result<Vec<pb::JobSetMember>, Failure> {
     let mut request =
         pb::ListJobSetRequest { job_set: set.into(), page_size: page_size(0, 0), ..Default::default() };
     let mut members = Vec::new();
     loop {
-        let page = client
-            .read(request.clone(), async |via, request| schedules(via).list_job_set(request).await)
-            .await?;
+        let page = cluster.list_job_set(request.clone()).await?;
         members.extend(page.members);
         if page.next_page_token.is_empty() {
             return Ok(members);

@@ -5,19 +5,21 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use raftsman_calendar::{PreparedCron, normalize_schedule};
-use raftsman_domain::{CronSchedule, DstRule, FieldError, JobSet, Timestamp, nearest_name};
+use raftsman_domain::{CronSchedule, DstRule, FieldError, JobSet, TaskId, Timestamp, nearest_name};
 use raftsman_protocol::json::excerpt;
 use raftsman_protocol::{parse_job, pb};
 
-use super::convert::{job_descriptor, to_job, with_defaults};
+use super::convert::{job_descriptor, to_definition, with_defaults};
+use super::documents;
+use super::resources::{self, Resource, ResourceEntry, ResourceId, Uses};
 use super::secrets::Secret;
-use super::source::{self, Source};
-use super::tree::{Budget, Builder, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
-use super::{FileFormat, json, yaml};
+use super::source::Source;
+use super::tree::{Budget, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
+use super::variables::Variables;
 
 /// Reading stops after this many errors, which bounds the work for a file that is not a job file at all.
 const ERRORS_MAX: usize = 1_000;
-const KEYS: [&str; 3] = ["set", "defaults", "jobs"];
+const KEYS: [&str; 6] = ["set", "variables", "defaults", "gates", "calendars", "jobs"];
 
 /// One job of a file.
 #[derive(Debug)]
@@ -25,6 +27,9 @@ pub(super) struct Definition {
     /// The job without its secret params.
     pub(super) job: pb::Job,
     pub(super) secrets: Vec<Secret>,
+    /// Has only `renamed_from` and `suspended`.
+    pub(super) options: pb::JobDefinition,
+    pub(super) uses: Uses,
     /// The set that its document or `--set` names.
     pub(super) set: Option<String>,
     pub(super) path: Rc<Path>,
@@ -35,6 +40,13 @@ impl Definition {
     /// Returns `file:line:column` for a field, or for the job if the file does not have the field.
     pub(super) fn place_of(&self, field: &str) -> String {
         place(&self.path, self.node.locate(field))
+    }
+
+    /// Describes the steps that will execute nothing, or that will fail for lack of a secret.
+    pub(super) fn step_warnings(&self) -> Vec<String> {
+        let secrets: Vec<String> = self.secrets.iter().map(|secret| secret.name.clone()).collect();
+        let found = crate::job::step_warnings::step_warnings(&self.job.steps, Some(&secrets));
+        found.iter().map(|warning| format!("{}: {warning}", self.place_of(&warning.field))).collect()
     }
 
     /// Describes what a cluster accepts only if the stored job already has it: an outdated spelling, or a schedule
@@ -56,28 +68,43 @@ pub(super) fn place(path: &Path, at: Position) -> String {
     format!("{}:{}:{}", path.display(), at.line, at.column)
 }
 
-/// Standard input has no extension, and the YAML parser rejects some JSON, such as surrogate pairs.
-pub(super) fn is_json(path: &Path, text: &str) -> bool {
-    FileFormat::of_path(path) == FileFormat::Json
-        || text.trim_start().starts_with(['{', '[']) && json::check_syntax(text).is_ok()
-}
-
 /// The content of all files of a command.
 #[derive(Debug, Default)]
 pub(super) struct JobFiles {
     pub(super) definitions: Vec<Definition>,
+    pub(super) resources: BTreeMap<ResourceId, ResourceEntry>,
     /// The sets that the files or `--set` name, including those without jobs.
     pub(super) named_sets: BTreeSet<String>,
+    /// The advice for the first structured payload without a content type.
+    pub(super) payload_warning: Option<String>,
+}
+
+impl JobFiles {
+    /// Whether the files have gates, calendars, renames or suspensions, which a submit cannot express.
+    pub(super) fn needs_apply(&self) -> bool {
+        !self.resources.is_empty()
+            || self.definitions.iter().any(|it| it.options != pb::JobDefinition::default())
+    }
 }
 
 /// Reads files and directories. `set` is the value of `--set`.
 ///
 /// # Errors
 /// One line for each error, ordered by file and position.
-pub(super) fn read_paths(paths: &[PathBuf], set: Option<&str>) -> Result<JobFiles, Vec<String>> {
-    let (sources, mut errors) = source::load(paths);
-    match read_sources(&sources, set, Budget(EXPANSION_BYTES_MAX)) {
-        Ok(files) if errors.is_empty() => return Ok(files),
+pub(super) fn read_paths(
+    paths: &[PathBuf],
+    set: Option<&str>,
+    variables: &mut Variables,
+) -> Result<JobFiles, Vec<String>> {
+    let (sources, mut errors) = documents::load(paths, variables);
+    match read_sources(&sources, set, Budget(EXPANSION_BYTES_MAX), variables) {
+        // A file with errors may hide a declaration, so the names of the given values are checked last.
+        Ok(files) if errors.is_empty() => {
+            errors = variables.undeclared();
+            if errors.is_empty() {
+                return Ok(files);
+            }
+        }
         Ok(_) => {}
         Err(more) => errors.extend(more),
     }
@@ -88,15 +115,13 @@ pub(super) fn read_sources(
     sources: &[Source],
     set: Option<&str>,
     budget: Budget,
+    variables: &mut Variables,
 ) -> Result<JobFiles, Vec<String>> {
-    let files =
-        JobFiles { definitions: Vec::new(), named_sets: set.map(str::to_owned).into_iter().collect() };
+    let files = JobFiles { named_sets: set.map(str::to_owned).into_iter().collect(), ..JobFiles::default() };
     let mut reader = Reader { files, set, budget, places: BTreeMap::new(), problems: BTreeSet::new() };
     let mut errors = Vec::new();
     for source in sources {
-        if let Err(problem) = reader.file(source) {
-            reader.report(problem);
-        }
+        reader.file(source, variables);
         let problems = std::mem::take(&mut reader.problems).into_iter();
         errors.extend(problems.map(|(at, text)| format!("{}: {text}", place(&source.path, at))));
         if errors.len() >= ERRORS_MAX {
@@ -129,25 +154,15 @@ impl Reader<'_> {
         self.report(entry.at.problem(format!("{}: {}", entry.key, entry.value.is_not(expected))));
     }
 
-    fn file(&mut self, source: &Source) -> Result<(), Problem> {
-        let text = source::decode(&source.bytes)?;
-        let mut builder = Builder::new(&mut self.budget);
-        let parsed = if is_json(&source.path, &text) {
-            json::parse(&text, &mut builder)
-        } else {
-            yaml::parse(&text, &mut builder)
-        };
-        let (documents, problems) =
-            (std::mem::take(&mut builder.documents), std::mem::take(&mut builder.problems));
-        drop(builder);
+    fn file(&mut self, source: &Source, variables: &mut Variables) {
+        let (documents, problems) = documents::read(source, variables, &mut self.budget);
         problems.into_iter().for_each(|problem| self.report(problem));
         let path = Rc::<Path>::from(source.path.as_path());
-        for document in documents.iter().filter(|document| !document.is_null()) {
+        for document in &documents {
             if let Err(problem) = self.document(&path, document) {
                 self.report(problem);
             }
         }
-        parsed
     }
 
     fn document(&mut self, path: &Rc<Path>, document: &Node) -> Result<(), Problem> {
@@ -160,7 +175,9 @@ impl Reader<'_> {
             match &*entry.key {
                 // Editors read `$schema`, and keys that start with `x-` hold anchors.
                 key if key == "$schema" || key.starts_with("x-") => {}
-                "defaults" | "jobs" if entry.value.is_null() => {}
+                "defaults" | "gates" | "calendars" | "jobs" if entry.value.is_null() => {}
+                "gates" | "calendars" if entry.value.items().is_some() => {}
+                "gates" | "calendars" => self.report_shape(entry, "a list"),
                 "set" => set = self.set_name(entry),
                 "defaults" if entry.value.entries().is_some() => defaults = Some(&entry.value),
                 "defaults" => self.report_shape(entry, "a mapping of job fields"),
@@ -169,6 +186,21 @@ impl Reader<'_> {
                     None => self.report_shape(entry, "a list of jobs"),
                 },
                 key => self.report(entry.at.problem(unknown_key(excerpt(key)))),
+            }
+        }
+        let items =
+            |key: &str| document.entry(key).and_then(|entry| entry.value.items()).unwrap_or_default().iter();
+        let gates = items("gates").map(|node| (node.at, Resource::read_gate(node, defaults)));
+        for (at, read) in gates.chain(items("calendars").map(|node| (node.at, Resource::read_calendar(node))))
+        {
+            match read {
+                Ok(resource) => {
+                    self.resource(at, ResourceEntry { resource, set: set.clone(), place: place(path, at) })
+                }
+                Err(problems) => problems.into_iter().for_each(|problem| self.report(problem)),
+            }
+            if self.problems.len() >= ERRORS_MAX {
+                break;
             }
         }
         for job in jobs {
@@ -202,8 +234,25 @@ impl Reader<'_> {
         Some(name.to_owned())
     }
 
+    fn resource(&mut self, at: Position, entry: ResourceEntry) {
+        let id = entry.resource.id();
+        if let Some(other) = self.files.resources.insert(id.clone(), entry) {
+            self.report(at.problem(format!("the {id} is already defined at {}; remove one", other.place)));
+        }
+    }
+
+    /// Reserves the old task id of a renamed job, so that no other job of the files can claim the same history.
+    fn old_name(&mut self, path: &Path, at: Position, key: (String, String)) {
+        if let Err(invalid) = TaskId::new(&key.1) {
+            self.report(at.problem(format!("renamed_from: {}", invalid.problem)));
+        } else if let Some(other) = self.places.insert(key, format!("{} (by renamed_from)", place(path, at)))
+        {
+            self.report(at.problem(format!("renamed_from: names a job that is also defined at {other}; apply the rename before you reuse the task id")));
+        }
+    }
+
     fn job(&mut self, path: &Rc<Path>, set: Option<String>, node: Node) {
-        let (job, findings) = to_job(&node);
+        let (mut job, options, findings) = to_definition(&node);
         // A field that could not be converted is unset, and must not be reported again as missing.
         let is_reported =
             |field: &str| findings.problems.iter().any(|(path, _)| field.starts_with(path.as_str()));
@@ -223,9 +272,28 @@ impl Reader<'_> {
         } else if !key.0.is_empty() && !key.1.is_empty() {
             self.places.insert(key, place(path, node.at));
         }
+        if self.files.payload_warning.is_none() {
+            self.files.payload_warning = documents::untyped_payload(path, &node);
+        }
+        if !options.renamed_from.is_empty() {
+            self.old_name(
+                path,
+                node.locate("renamed_from"),
+                (job.node_group.clone(), options.renamed_from.clone()),
+            );
+        }
         if is_valid {
+            let uses = resources::uses(&mut job);
             let path = Rc::clone(path);
-            self.files.definitions.push(Definition { job, secrets: findings.secrets, set, path, node });
+            self.files.definitions.push(Definition {
+                job,
+                secrets: findings.secrets,
+                options,
+                uses,
+                set,
+                path,
+                node,
+            });
         }
     }
 }

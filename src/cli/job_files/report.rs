@@ -5,7 +5,10 @@ use std::io;
 use raftsman_protocol::pb;
 use serde_json::{Value, json};
 
+use super::changes::Changes;
 use super::plan::{Obsolete, Step, count};
+use super::resource_plan::ResourceStep;
+use super::resources::ResourceId;
 use crate::common::json::{enum_name, time};
 use crate::common::output::{Column, Format, Output, Row, Shape, column, wide, write_raw};
 
@@ -18,20 +21,26 @@ const COLUMNS: [Column; 6] = [
     wide("SOURCE"),
 ];
 
-/// What happened, or would happen, to all jobs.
-pub(super) struct Report<'a> {
-    pub(super) steps: &'a [Step<'a>],
-    pub(super) pruned: &'a [Obsolete],
-}
-
-impl Report<'_> {
+impl Changes<'_> {
     pub(super) fn summary(&self) -> String {
         use pb::ApplyOutcome::{Created, Ended, Unchanged, Updated};
         let [created, updated, unchanged, ended] = [Created, Updated, Unchanged, Ended]
             .map(|outcome| self.steps.iter().filter(|step| step.result.outcome() == outcome).count());
-        let pruned = self.pruned.len();
+        let renamed = match self.steps.iter().filter(|step| step.result.renamed).count() {
+            0 => String::new(),
+            renamed => format!("; {} renamed", count(renamed, "job")),
+        };
+        let (pruned, mut resources) = (self.pruned.len(), String::new());
+        if self.resources.len() + self.pruned_resources.len() > 0 {
+            let [created, updated, unchanged] = [Created, Updated, Unchanged]
+                .map(|outcome| self.resources.iter().filter(|step| step.outcome == outcome).count());
+            let pruned = self.pruned_resources.len();
+            resources = format!(
+                "; gates and calendars: {created} created, {updated} updated, {unchanged} unchanged, {pruned} pruned"
+            );
+        }
         format!(
-            "{created} created, {updated} updated, {unchanged} unchanged, {ended} ended, {pruned} pruned{}",
+            "{created} created, {updated} updated, {unchanged} unchanged, {ended} ended, {pruned} pruned{renamed}{}{resources}",
             self.joined_note()
         )
     }
@@ -45,7 +54,10 @@ impl Report<'_> {
     }
 
     pub(super) fn has_differences(&self) -> bool {
-        !self.pruned.is_empty() || self.steps.iter().any(Step::changes_job)
+        !self.pruned.is_empty()
+            || self.steps.iter().any(Step::changes_job)
+            || !self.pruned_resources.is_empty()
+            || self.resources.iter().any(|step| step.outcome != pb::ApplyOutcome::Unchanged)
     }
 
     /// Prints one row for each job. The default table omits unchanged jobs, which the summary counts.
@@ -54,8 +66,28 @@ impl Report<'_> {
         let shown = self.steps.iter().filter(|step| {
             !is_table || step.result.outcome() != pb::ApplyOutcome::Unchanged || step.restores_gate()
         });
-        let rows: Vec<Row> =
+        let mut rows: Vec<Row> =
             shown.map(step_json).chain(self.pruned.iter().map(pruned_json)).map(row).collect();
+        // Gates and calendars have no id.
+        if output.format == Format::Id {
+            return output.print(Shape::Many, &COLUMNS, &rows);
+        }
+        for step in
+            self.resources.iter().filter(|step| !is_table || step.outcome != pb::ApplyOutcome::Unchanged)
+        {
+            let fields = json!({
+                "outcome": enum_name(step.outcome.as_str_name(), "APPLY_OUTCOME_"),
+                "job_set": step.set(),
+                "source": step.entry.place,
+                "joined": step.joined,
+                "changes": changes_json(&step.changes),
+                "warnings": step.warning.as_slice(),
+            });
+            rows.push(resource_row(&step.entry.resource.id(), fields));
+        }
+        for (id, set) in &self.pruned_resources {
+            rows.push(resource_row(id, json!({ "outcome": "PRUNED", "job_set": set })));
+        }
         if is_table && rows.is_empty() { Ok(()) } else { output.print(Shape::Many, &COLUMNS, &rows) }
     }
 
@@ -64,15 +96,38 @@ impl Report<'_> {
         if !matches!(output.format, Format::Table | Format::Wide) {
             return self.print_rows(output);
         }
-        let mut lines: Vec<String> = self.steps.iter().flat_map(describe).collect();
-        for Obsolete { set, task, .. } in self.pruned {
+        let mut lines: Vec<String> = self.resources.iter().flat_map(describe_resource).collect();
+        lines.extend(self.steps.iter().flat_map(describe));
+        for Obsolete { set, task, .. } in &self.pruned {
             lines.push(format!(
                 "- {}/{} (no longer in the files of the set {set})",
                 task.node_group, task.task_id
             ));
         }
+        for (id, set) in &self.pruned_resources {
+            lines.push(format!(
+                "- {id} (no longer in the files of the set {set}; it is deleted unless it is in use or overridden)"
+            ));
+        }
         write_raw(lines.iter().map(|line| escape_controls(line) + "\n").collect::<String>().as_bytes())
     }
+}
+
+fn describe_resource(step: &ResourceStep<'_>) -> Vec<String> {
+    let sign = match step.outcome {
+        pb::ApplyOutcome::Created => '+',
+        pb::ApplyOutcome::Updated => '~',
+        _ if step.joined => '=',
+        _ => return Vec::new(),
+    };
+    let mut lines = vec![format!("{sign} {} ({})", step.entry.resource.id(), step.entry.place)];
+    for pb::FieldChange { field, before, after } in &step.changes {
+        lines.push(format!("    {field}: {} -> {}", or(before, "(unset)"), or(after, "(unset)")));
+    }
+    if step.joined && step.outcome != pb::ApplyOutcome::Created {
+        lines.push(format!("    joins the set {}", step.set()));
+    }
+    lines
 }
 
 fn describe(step: &Step<'_>) -> Vec<String> {
@@ -104,15 +159,22 @@ fn describe(step: &Step<'_>) -> Vec<String> {
     if step.joins_set() {
         details.push(format!("joins the set {}", step.set()));
     }
-    if result.suspended {
+    if result.renamed {
+        details
+            .push(format!("is renamed from {}, and keeps its history", step.definition.options.renamed_from));
+    }
+    if result.suspended
+        && !step.definition.options.suspended
+        && result.changes.iter().all(|it| it.field != "suspended")
+    {
         details.push("is suspended, and stays suspended".into());
     }
     let sign = match result.outcome() {
         pb::ApplyOutcome::Created => '+',
         pb::ApplyOutcome::Updated => '~',
         pb::ApplyOutcome::Ended => {
-            details.push("has ended, and is created again only if its definition changes".into());
-            '='
+            details.push("has ended, and is created again only if its work or schedule changes".into());
+            if result.renamed { '~' } else { '=' }
         }
         _ if details.is_empty() => return details,
         _ => '=',
@@ -166,6 +228,8 @@ fn step_json(step: &Step<'_>) -> Value {
         "revision": result.revision,
         "suspended": result.suspended,
         "joined": result.joined,
+        "renamed": result.renamed,
+        "warnings": result.warnings,
         "changes": changes_json(&result.changes),
         "manual_revisions": Value::from_iter(manual_revisions),
     })
@@ -186,6 +250,21 @@ fn pruned_json(job: &Obsolete) -> Value {
         "job_id": job.job_id,
         "job_set": job.set,
     })
+}
+
+/// The row has the key `gate` or `calendar` instead of `task_id`.
+fn resource_row(id: &ResourceId, mut fields: Value) -> Row {
+    let (noun, name) = match id {
+        ResourceId::Gate { node_group, name } => {
+            fields["node_group"] = json!(node_group);
+            ("gate", name)
+        }
+        ResourceId::Calendar { name } => ("calendar", name),
+    };
+    fields[noun] = json!(name);
+    let mut shown = fields.clone();
+    shown["task_id"] = json!(format!("({noun} {name})"));
+    Row { json: fields, ..row(shown) }
 }
 
 fn row(json: Value) -> Row {

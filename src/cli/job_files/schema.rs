@@ -4,8 +4,11 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use raftsman_protocol::json::{BASE64, PROTOCOL, SECRET_PARAMS_FIELD, entry_value, enum_value_names};
 use serde_json::{Map, Value, json};
 
-use super::convert::{ALL, AUTO, job_descriptor, object_type};
+use super::convert::{ALL, AUTO, OPTIONS, definition_descriptor, job_descriptor, object_type};
+use super::resources::{CALL_FIELDS, calendar_descriptor, gate_descriptor};
 
+/// Matches text that refers to a variable, which is allowed in a field of any type.
+const VARIABLE: &str = r"\$\{\{";
 const STEP: &str = "raftsman.v1.Step";
 /// The fields that a job file cannot set.
 const OMITTED_FIELDS: [&str; 2] = ["raftsman.v1.Job.trigger_delay", "raftsman.v1.Step.planned_times"];
@@ -13,6 +16,15 @@ const OMITTED_FIELDS: [&str; 2] = ["raftsman.v1.Job.trigger_delay", "raftsman.v1
 pub(super) fn json_schema() -> String {
     let step = PROTOCOL.get_message_by_name(STEP).expect("the protocol defines Step");
     let job = json!({ "$ref": "#/definitions/Job" });
+    let (mut job_schema, options) =
+        (message_schema(&job_descriptor()), message_schema(&definition_descriptor()));
+    for name in OPTIONS {
+        job_schema["properties"][name] = options["properties"][name].clone();
+    }
+    let (gate, mut calendar) = (message_schema(&gate_descriptor()), message_schema(&calendar_descriptor()));
+    if let Some(fields) = calendar["properties"].as_object_mut() {
+        fields.retain(|name, _| !CALL_FIELDS.contains(&name.as_str()));
+    }
     let schema = json!({
         "$schema": "http://json-schema.org/draft-07/schema#",
         "title": "Raftsman job file",
@@ -20,13 +32,20 @@ pub(super) fn json_schema() -> String {
         "properties": {
             "$schema": { "type": "string" },
             "set": { "description": "The job set that the jobs belong to.", "type": "string" },
+            "variables": {
+                "description": "The variables for `${{ name }}` in this document, each with its default or null.",
+                "type": ["object", "null"],
+                "additionalProperties": { "type": ["string", "number", "boolean", "null"] },
+            },
             "defaults": { "description": "Fields for every job of this document.", "allOf": [job] },
+            "gates": { "description": "The gates that the set owns.", "type": ["array", "null"], "items": gate },
+            "calendars": { "description": "The calendars that the set owns.", "type": ["array", "null"], "items": calendar },
             "jobs": { "description": "The job definitions.", "type": ["array", "null"], "items": job },
         },
         "patternProperties": { "^x-": {} },
         "additionalProperties": false,
         // No field is required, because `defaults` can supply any of them.
-        "definitions": { "Job": message_schema(&job_descriptor()), "Step": message_schema(&step) },
+        "definitions": { "Job": job_schema, "Step": message_schema(&step) },
     });
     format!("{schema:#}\n")
 }
@@ -37,6 +56,9 @@ fn message_schema(message: &MessageDescriptor) -> Value {
         let mut schema = match field.name() {
             "shards" => json!({ "anyOf": [field_schema(&field), { "const": AUTO }] }),
             "tolerate" => json!({ "anyOf": [field_schema(&field), { "const": ALL }] }),
+            "secrets" => {
+                json!({ "anyOf": [field_schema(&field), { "type": "array", "items": { "type": "string" } }] })
+            }
             "after" => json!({ "anyOf": [field_schema(&field), single_schema(&field)] }),
             _ => field_schema(&field),
         };
@@ -63,7 +85,7 @@ fn field_schema(field: &FieldDescriptor) -> Value {
         });
         json!({ "type": ["object", "null"], "additionalProperties": origin })
     } else if field.is_map() {
-        json!({ "type": ["object", "null"], "additionalProperties": single_schema(&entry_value(field)) })
+        json!({ "type": ["object", "null"], "additionalProperties": field_schema(&entry_value(field)) })
     } else if field.is_list() {
         json!({ "type": ["array", "null"], "items": single_schema(field) })
     } else {
@@ -88,16 +110,16 @@ fn single_schema(field: &FieldDescriptor) -> Value {
         // An editor takes `007` for a number, but the reader keeps it as text.
         Kind::String => json!({ "type": ["string", "number", "boolean"] }),
         Kind::Bytes => json!({}),
-        Kind::Bool => json!({ "type": ["boolean"] }),
+        Kind::Bool => json!({ "type": ["boolean", "string"], "pattern": VARIABLE }),
         Kind::Enum(values) => {
             let names = enum_value_names(&values);
             let lower_case: Vec<String> = names.iter().map(|name| name.to_lowercase()).collect();
             let names = [names, lower_case].concat();
-            json!({ "enum": names })
+            json!({ "anyOf": [{ "enum": names }, { "type": "string", "pattern": VARIABLE }] })
         }
         Kind::Message(_) => json!({ "type": ["string"] }),
-        Kind::Float | Kind::Double => json!({ "type": ["number"] }),
-        _ => json!({ "type": ["integer"] }),
+        Kind::Float | Kind::Double => json!({ "type": ["number", "string"], "pattern": VARIABLE }),
+        _ => json!({ "type": ["integer", "string"], "pattern": VARIABLE }),
     }
 }
 

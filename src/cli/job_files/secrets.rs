@@ -4,7 +4,9 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use super::tree::{Entry, Position};
+use raftsman_protocol::json::SECRET_PARAMS_FIELD;
+
+use super::tree::{Entry, Node, Position};
 
 /// All params of a job fit in this size, so a larger file is not a secret.
 const VALUE_BYTES_MAX: usize = 64 << 10;
@@ -52,11 +54,27 @@ impl Secret {
                 _ => Err(format!("the environment variable {name} is unset, empty or not UTF-8")),
             },
             Origin::File(path) => {
-                let path = job_file.parent().unwrap_or(Path::new("")).join(path);
+                let path = beside(job_file, path);
                 read_file(&path).map(Some).map_err(|error| format!("cannot read {}: {error}", path.display()))
             }
         }
     }
+}
+
+/// Returns the files that the secret params of a document's jobs name.
+pub(super) fn files(job_file: &Path, document: &Node) -> Vec<PathBuf> {
+    let jobs = document.entry("jobs").and_then(|jobs| jobs.value.items()).unwrap_or_default();
+    let jobs = jobs.iter().chain(document.entry("defaults").map(|defaults| &defaults.value));
+    let params = jobs.filter_map(|job| job.entry(SECRET_PARAMS_FIELD)?.value.entries()).flatten();
+    let file = |entry: &Entry| match Secret::parse(entry).ok()?.origin {
+        Origin::File(path) => Some(beside(job_file, &path)),
+        Origin::Stored | Origin::Environment(_) => None,
+    };
+    params.filter_map(file).collect()
+}
+
+fn beside(job_file: &Path, path: &Path) -> PathBuf {
+    job_file.parent().unwrap_or(Path::new("")).join(path)
 }
 
 fn read_file(path: &Path) -> std::io::Result<String> {
@@ -64,5 +82,10 @@ fn read_file(path: &Path) -> std::io::Result<String> {
     if File::open(path)?.take(VALUE_BYTES_MAX as u64 + 1).read_to_string(&mut text)? > VALUE_BYTES_MAX {
         return Err(std::io::Error::other(format!("it is larger than {VALUE_BYTES_MAX} bytes")));
     }
-    Ok(text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n')).unwrap_or(&text).to_owned())
+    let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
+    // A failed download leaves such a file, which must not erase the stored value.
+    if text.trim_matches(['\r', '\n']).is_empty() {
+        return Err(std::io::Error::other("it is empty; write the value of the secret to it"));
+    }
+    Ok(text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n')).unwrap_or(text).to_owned())
 }

@@ -23,31 +23,54 @@ pub(super) struct Source {
     pub(super) bytes: Vec<u8>,
 }
 
-/// Reads files, directories and `-` in the given order. A file that is reached twice is read once. Also returns a
-/// message for each path that cannot be read.
-pub(super) fn load(paths: &[PathBuf]) -> (Vec<Source>, Vec<String>) {
+/// A path that cannot be read, with the reason.
+type Unreadable = (PathBuf, io::Error);
+
+/// Reads files, directories and `-` in the given order. A file that is reached twice is read once.
+///
+/// # Errors
+/// The input as a whole exceeds a limit.
+pub(super) fn load(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<Unreadable>), String> {
     let mut loader = Loader::default();
     let mut pending: Vec<PathBuf> = paths.iter().rev().cloned().collect();
     while let Some(path) = pending.pop() {
         match loader.visit(&path) {
             Ok(children) => pending.extend(children.into_iter().rev()),
-            Err(error) => loader.errors.push(format!("{}: {error}", path.display())),
+            Err(error) => loader.errors.push((path.clone(), error)),
         }
         if loader.bytes > TOTAL_BYTES_MAX || loader.visited.len() > PATHS_MAX {
             let (path, mebibytes) = (path.display(), TOTAL_BYTES_MAX >> 20);
             let error = format!(
                 "{path}: the input exceeds {mebibytes} MiB or {PATHS_MAX} files and directories; split it into several sets"
             );
-            return (Vec::new(), vec![error]);
+            return Err(error);
         }
     }
-    (loader.sources, loader.errors)
+    Ok((loader.sources, loader.errors))
+}
+
+/// Reads one file, or `-`.
+pub(super) fn load_file(path: &Path) -> Result<Source, String> {
+    let mut loader = Loader::default();
+    loader.visit(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    loader.sources.pop().ok_or_else(|| format!("{}: is a directory; name one file", path.display()))
+}
+
+/// Returns a path that is the same for all names of a file. Links are resolved in the part of the path that exists.
+pub(super) fn identity(path: &Path) -> PathBuf {
+    let path = Path::new(".").join(path);
+    let resolve = |start: &Path| {
+        let mut resolved = fs::canonicalize(start).ok()?;
+        resolved.extend(path.strip_prefix(start).ok()?);
+        Some(resolved)
+    };
+    path.ancestors().find_map(resolve).unwrap_or_else(|| path.clone())
 }
 
 #[derive(Default)]
 struct Loader {
     sources: Vec<Source>,
-    errors: Vec<String>,
+    errors: Vec<Unreadable>,
     /// Canonical paths, so that a loop of symbolic links ends.
     visited: BTreeSet<PathBuf>,
     bytes: usize,
@@ -64,6 +87,11 @@ impl Loader {
             self.read(Path::new(STDIN_NAME), io::stdin().lock())?;
         } else if path.is_dir() {
             return children(path);
+        } else if let (Err(error), Ok(target)) = (fs::metadata(path), fs::read_link(path)) {
+            let target = target.display();
+            return Err(io::Error::other(format!(
+                "cannot follow the link to {target}: {error}; repair or remove the link"
+            )));
         } else {
             self.read(path, File::open(path)?)?;
         }
@@ -90,8 +118,11 @@ fn children(directory: &Path) -> io::Result<Vec<PathBuf>> {
         let extension = path.extension().unwrap_or_default();
         let is_job_file = EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known));
         let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-        // A broken link is kept and reported, because skipping it would prune its jobs. A pipe would block.
-        if !is_hidden && (path.is_dir() || is_job_file && (path.is_file() || !path.exists())) {
+        // A broken link of any name may stand for a directory. It is kept and reported, because skipping it would prune
+        // its jobs. A pipe would block.
+        if !is_hidden
+            && fs::metadata(&path).ok().is_none_or(|found| found.is_dir() || is_job_file && found.is_file())
+        {
             children.push(path);
         }
     }

@@ -8,12 +8,21 @@ use std::rc::Rc;
 
 use raftsman_protocol::json::excerpt;
 
+use super::documents::PROBLEMS_MAX;
+
 /// A job needs five levels, and two more for each level of steps. The rest is for structured payloads, and the limit bounds all recursion over a tree.
 pub(super) const DEPTH_MAX: usize = 64;
-/// The bytes that aliases and `defaults` may add to all files together: enough for 100,000 jobs with common fields.
+/// The bytes that aliases, variables and `defaults` may add to all files together: enough for 100,000 jobs with common fields.
 pub(super) const EXPANSION_BYTES_MAX: usize = 64 << 20;
 /// The size that a node is charged in addition to its text.
 const NODE_BYTES: usize = 16;
+/// The most keys and values in a file. Each takes about 100 bytes of memory, however short it is. A file of typical jobs
+/// reaches its size limit first.
+const NODES_MAX: usize = 4_000_000;
+/// The most keys and values directly in one list or mapping, which is copied when it ends.
+pub(super) const CHILDREN_MAX: usize = 1_000_000;
+pub(super) const DATA_ADVICE: &str =
+    "split the file, or move it away from the job files if it holds other data";
 
 /// A line and a column, both starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +39,8 @@ pub(super) struct Problem {
 }
 
 impl Position {
+    pub(super) const START: Position = Position { line: 1, column: 1 };
+
     pub(super) fn problem(self, text: impl Into<String>) -> Problem {
         Problem { at: self, text: text.into() }
     }
@@ -102,6 +113,13 @@ impl Node {
         self.entries()?.iter().find(|entry| &*entry.key == key)
     }
 
+    /// Calls `visitor` for this node and for every value in it.
+    pub(super) fn visit(&self, visitor: &mut impl FnMut(&Node)) {
+        visitor(self);
+        self.items().unwrap_or_default().iter().for_each(|item| item.visit(visitor));
+        self.entries().unwrap_or_default().iter().for_each(|entry| entry.value.visit(visitor));
+    }
+
     /// Describes a node of the wrong shape without repeating its content.
     pub(super) fn is_not(&self, expected: &str) -> String {
         let found = match &self.content {
@@ -127,16 +145,20 @@ impl Node {
     }
 }
 
-/// The bytes that aliases and `defaults` may still add.
+/// The bytes that aliases, variables and `defaults` may still add.
 #[derive(Debug)]
 pub(super) struct Budget(pub(super) usize);
 
 impl Budget {
     /// Charges one more use of `node`.
     pub(super) fn charge(&mut self, node: &Node, at: Position) -> Result<(), Problem> {
-        self.0 = self.0.checked_sub(node.bytes).ok_or_else(|| {
+        self.charge_bytes(node.bytes, at)
+    }
+
+    pub(super) fn charge_bytes(&mut self, bytes: usize, at: Position) -> Result<(), Problem> {
+        self.0 = self.0.checked_sub(bytes).ok_or_else(|| {
             at.problem(format!(
-                "aliases and defaults expand to more than {} MiB; repeat less content",
+                "aliases, variables and defaults expand to more than {} MiB; repeat less content",
                 EXPANSION_BYTES_MAX >> 20
             ))
         })?;
@@ -164,6 +186,7 @@ pub(super) struct Builder<'a> {
     /// The errors after which parsing continued.
     pub(super) problems: Vec<Problem>,
     open: Vec<Open>,
+    nodes: usize,
     anchors: BTreeMap<usize, Node>,
     budget: &'a mut Budget,
 }
@@ -174,19 +197,30 @@ impl<'a> Builder<'a> {
             documents: Vec::new(),
             problems: Vec::new(),
             open: Vec::new(),
+            nodes: 0,
             anchors: BTreeMap::new(),
             budget,
         }
     }
 
-    pub(super) fn add(&mut self, node: Node, anchor: usize) {
+    pub(super) fn add(&mut self, node: Node, anchor: usize) -> Result<(), Problem> {
+        let siblings = self.open.last_mut().map_or(&mut self.documents, |parent| &mut parent.children);
+        if siblings.len() == CHILDREN_MAX {
+            return Err(node.at.problem(format!(
+                "a list or mapping has more than {CHILDREN_MAX} keys and values; {DATA_ADVICE}"
+            )));
+        }
+        if self.nodes == NODES_MAX {
+            return Err(node
+                .at
+                .problem(format!("the file has more than {NODES_MAX} keys and values; {DATA_ADVICE}")));
+        }
+        self.nodes += 1;
         if anchor != 0 {
             self.anchors.insert(anchor, node.clone());
         }
-        match self.open.last_mut() {
-            Some(parent) => parent.children.push(node),
-            None => self.documents.push(node),
-        }
+        siblings.push(node);
+        Ok(())
     }
 
     pub(super) fn alias(&mut self, anchor: usize, at: Position) -> Result<(), Problem> {
@@ -194,8 +228,7 @@ impl<'a> Builder<'a> {
         let node = node.ok_or_else(|| at.problem("the alias is inside its own anchor; move it outside"))?;
         self.check_depth(node.height, at)?;
         self.budget.charge(&node, at)?;
-        self.add(Node { at, ..node }, 0);
-        Ok(())
+        self.add(Node { at, ..node }, 0)
     }
 
     pub(super) fn start(
@@ -209,13 +242,14 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    pub(super) fn end(&mut self) {
-        let Some(open) = self.open.pop() else { return };
+    pub(super) fn end(&mut self) -> Result<(), Problem> {
+        let Some(open) = self.open.pop() else { return Ok(()) };
         let content = match open.collection {
             Collection::List => Content::List(open.children.into()),
             Collection::Map => Content::Map(self.entries(open.children).into()),
         };
-        self.add(Node::new(open.at, content), open.anchor);
+        self.problems.truncate(PROBLEMS_MAX);
+        self.add(Node::new(open.at, content), open.anchor)
     }
 
     fn check_depth(&self, height: usize, at: Position) -> Result<(), Problem> {

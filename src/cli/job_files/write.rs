@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use prost_reflect::{DynamicMessage, FieldDescriptor, ReflectMessage as _, Value};
+use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, ReflectMessage as _, Value};
 use raftsman_domain::workflow::WORKFLOW_KIND;
 use raftsman_domain::{Millis, PRIORITY_DEFAULT, RetryPolicy};
 use raftsman_protocol::json::{
@@ -13,6 +13,7 @@ use raftsman_protocol::{duration, pb};
 
 use super::FileFormat;
 use super::convert::{ALL, AUTO, job_descriptor, object_type};
+use super::resources::{Resource, calendar_descriptor, gate_descriptor};
 
 /// YAML requires an explicit `?` before a key of more than 1,024 characters.
 const SIMPLE_KEY_BYTES_MAX: usize = 1_000;
@@ -22,18 +23,45 @@ const RESERVED_WORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "
 /// Returns a job file with the jobs in the given order. Fields at their defaults are omitted. Secret params are written
 /// as names without values.
 pub(crate) fn write_jobs(jobs: &[pb::JobDefinition], set: Option<&str>, format: FileFormat) -> String {
-    let shortened = |definition: &pb::JobDefinition| pb::JobDefinition {
-        job: definition.job.clone().map(without_defaults),
-        stored_secret_params: definition.stored_secret_params.clone(),
-    };
-    write_exactly(&jobs.iter().map(shortened).collect::<Vec<_>>(), set, format)
+    write_set(jobs, &[], set, format)
 }
 
-/// Like `write_jobs`, but writes every field that is set.
-pub(super) fn write_exactly(jobs: &[pb::JobDefinition], set: Option<&str>, format: FileFormat) -> String {
+/// Like `write_jobs`, with gates and calendars.
+pub(super) fn write_set(
+    jobs: &[pb::JobDefinition],
+    resources: &[Resource],
+    set: Option<&str>,
+    format: FileFormat,
+) -> String {
+    let shortened = |definition: &pb::JobDefinition| pb::JobDefinition {
+        job: definition.job.clone().map(without_defaults),
+        ..definition.clone()
+    };
+    write_exactly(&jobs.iter().map(shortened).collect::<Vec<_>>(), resources, set, format)
+}
+
+/// Like `write_set`, but writes every field that is set.
+pub(super) fn write_exactly(
+    jobs: &[pb::JobDefinition],
+    resources: &[Resource],
+    set: Option<&str>,
+    format: FileFormat,
+) -> String {
     let mut document = Object::default();
     if let Some(set) = set {
         document.add("set", set);
+    }
+    let (mut gates, mut calendars) = (Vec::new(), Vec::new());
+    for resource in resources {
+        match resource {
+            Resource::Gate(gate) => gates.push(fields_of(gate_descriptor(), gate).into()),
+            Resource::Calendar(calendar) => calendars.push(fields_of(calendar_descriptor(), calendar).into()),
+        }
+    }
+    for (key, items) in [("gates", gates), ("calendars", calendars)] {
+        if !items.is_empty() {
+            document.add(key, Json::List(items));
+        }
     }
     document.add("jobs", Json::List(jobs.iter().map(job_to_json).collect()));
     match format {
@@ -51,6 +79,9 @@ fn without_defaults(mut job: pb::Job) -> pb::Job {
     (job.on_conflict, job.trace) = (0, None);
     clear(&mut job.content_type, "application/octet-stream".to_owned());
     clear(&mut job.priority, Some(PRIORITY_DEFAULT));
+    if job.on_demand() {
+        job.schedule = None;
+    }
     clear(&mut job.schedule, Some(pb::job::Schedule::RealTime(pb::RealTime {})));
     if let Some(pb::job::Schedule::Cron(cron)) = &mut job.schedule {
         clear(&mut cron.time_zone, "UTC".to_owned());
@@ -106,12 +137,23 @@ fn job_to_json(definition: &pb::JobDefinition) -> Json {
     let mut job = definition.job.clone().unwrap_or_default();
     job.secret_params
         .extend(definition.stored_secret_params.iter().map(|name| (name.clone(), String::new())));
-    let mut message = DynamicMessage::new(job_descriptor());
-    message.transcode_from(&job).expect("the descriptor matches the type");
+    let mut fields = fields_of(job_descriptor(), &job);
+    if !definition.renamed_from.is_empty() {
+        fields.add("renamed_from", definition.renamed_from.as_str());
+    }
+    if definition.suspended {
+        fields.add("suspended", Json::Plain(true.into()));
+    }
+    fields.into()
+}
+
+fn fields_of(descriptor: MessageDescriptor, value: &impl prost::Message) -> Object {
+    let mut message = DynamicMessage::new(descriptor);
+    message.transcode_from(value).expect("the descriptor matches the type");
     message_to_json(&message)
 }
 
-fn message_to_json(message: &DynamicMessage) -> Json {
+fn message_to_json(message: &DynamicMessage) -> Object {
     let (mut object, descriptor) = (Object::default(), message.descriptor());
     for field in descriptor.fields().filter(|field| message.has_field(field)) {
         match &*message.get_field(&field) {
@@ -140,13 +182,13 @@ fn message_to_json(message: &DynamicMessage) -> Json {
             value => object.add(field.name(), single(&field, value)),
         }
     }
-    object.into()
+    object
 }
 
 fn single(field: &FieldDescriptor, value: &Value) -> Json {
     let Value::Message(message) = value else { return value_to_json(field, value) };
     if object_type(field).is_some() {
-        return message_to_json(message);
+        return message_to_json(message).into();
     }
     let is_duration = WellKnownType::of(&message.descriptor()) == Some(WellKnownType::Duration);
     match value_to_json(field, value) {

@@ -1,15 +1,53 @@
 //! Builds a tree from the events of the YAML parser.
 
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Tag};
+use std::cell::Cell;
 
-use super::tree::{Builder, Collection, Content, Node, Position, Problem};
+use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, Tag};
+
+use super::tree::{Builder, Collection, Content, DATA_ADVICE, Node, Position, Problem};
+use super::variables::OPEN;
+
+/// The parser keeps all tokens of a `[...]` or `{...}` that could be a key in memory, before it returns the first event.
+/// This is the most punctuation that it may read between two events.
+pub(super) const LOOKAHEAD_MARKS_MAX: usize = 1 << 20;
 
 /// Adds the documents in `text` to `builder`.
 ///
 /// # Errors
 /// The first syntax error or exceeded limit.
 pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Problem> {
-    for event in Parser::new_from_str(text) {
+    // Parsing a string is faster than parsing an iterator.
+    if text.chars().filter(|c| is_mark(*c)).count() <= LOOKAHEAD_MARKS_MAX {
+        return build(text, Parser::new_from_str(text), builder);
+    }
+    let (marks, mut at) = (Cell::new(0), Position::START);
+    let is_within_limit = || marks.get() <= LOOKAHEAD_MARKS_MAX;
+    let chars = text.chars().take_while(|c| {
+        marks.set(marks.get() + usize::from(is_mark(*c)));
+        is_within_limit()
+    });
+    let events = Parser::new_from_iter(chars).take_while(|_| is_within_limit()).inspect(|event| {
+        marks.set(0);
+        at = event.as_ref().map_or(at, |(_, span)| position(&span.end));
+    });
+    build(text, events, builder)?;
+    if is_within_limit() {
+        return Ok(());
+    }
+    Err(at.problem(format!("a value has more than {LOOKAHEAD_MARKS_MAX} punctuation marks; {DATA_ADVICE}")))
+}
+
+/// Whether a character can start or end a token between brackets.
+fn is_mark(c: char) -> bool {
+    matches!(c, ',' | ':' | '[' | ']' | '{' | '}' | '?' | '&' | '*' | '!' | '#' | '"' | '\'')
+}
+
+fn build<'a>(
+    text: &str,
+    events: impl Iterator<Item = Result<(Event<'a>, Span), ScanError>>,
+    builder: &mut Builder<'_>,
+) -> Result<(), Problem> {
+    for event in events {
         let (event, span) = event.map_err(|error| {
             let at = position(error.marker());
             at.problem(format!("invalid YAML: {}{}", error.info(), advice(text, at)))
@@ -22,7 +60,7 @@ pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Problem
                     true => Content::Plain((*text).into()),
                     false => Content::Quoted((*text).into()),
                 };
-                builder.add(Node::new(at, content), anchor);
+                builder.add(Node::new(at, content), anchor)?;
             }
             Event::SequenceStart(anchor, tag) => {
                 check_tag(tag.as_deref(), "seq", at)?;
@@ -32,7 +70,7 @@ pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Problem
                 check_tag(tag.as_deref(), "map", at)?;
                 builder.start(Collection::Map, anchor, at)?;
             }
-            Event::SequenceEnd | Event::MappingEnd => builder.end(),
+            Event::SequenceEnd | Event::MappingEnd => builder.end()?,
             Event::Alias(anchor) => builder.alias(anchor, at)?,
             Event::Nothing
             | Event::StreamStart
@@ -50,6 +88,7 @@ fn advice(text: &str, at: Position) -> &'static str {
     match line.chars().nth(at.column.saturating_sub(1)) {
         Some('*') => "; quote a value that starts with *, such as a cron expression",
         Some('@') => "; quote a value that starts with @, such as a cron expression",
+        _ if line.contains(OPEN) => "; between brackets or braces, quote a value that contains a variable",
         _ => "",
     }
 }

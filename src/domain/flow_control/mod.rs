@@ -2,5 +2,6 @@
 
 mod check;
 pub mod gate;
+mod on_demand;
 mod repeat_grid;
 pub mod work_calendar;

@@ -239,6 +239,11 @@ impl Step {
     fn errors<'a>(&'a self, inherited: &Inherited<'a>, origin: Origin) -> Vec<FieldError> {
         let mut errors = self.combination_errors(inherited, origin);
         errors.extend(self.gate_errors());
+        errors.extend(self.only_if.as_ref().and_then(|condition| condition.error()));
+        if let Some(names) = self.secrets.as_ref().filter(|names| names.len() > PARAMS_MAX) {
+            let problem = format!("has {} names; at most {PARAMS_MAX} are allowed", names.len());
+            errors.push(FieldError::new("secrets", problem));
+        }
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if let Some(c) = self.name.as_str().chars().find(|c| !is_allowed(*c)) {
             let problem = format!("contains {c:?}; use only ASCII letters, digits, `-`, `_` and `.`");

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::check::ERRORS_MAX;
 use super::limits::STEPS_MAX;
-use super::{Children, Step, When, Workflow};
+use super::{Step, When, Workflow};
 use crate::{FieldError, StepName, nearest_name};
 
 /// Adds the errors of the list's names and dependencies. It does not visit nested steps.
@@ -67,13 +67,10 @@ pub(super) fn check(workflow: &Workflow, errors: &mut Vec<FieldError>) {
 
 /// Returns the step's predecessors, each with the field that names it.
 fn references(step: &Step) -> impl Iterator<Item = (&'static str, &StepName)> {
-    let items_from = if let Children::ItemsFrom(source) = &step.fan_out.children {
-        Some(("items_from", source))
-    } else {
-        None
-    };
+    let items_from = step.items_from().map(|source| ("items_from", source));
+    let condition = step.condition_source().map(|source| ("only_if.result_of", source));
     let payload_from = step.payload_from.as_ref().map(|source| ("payload_from", source));
-    step.after.iter().map(|name| ("after", name)).chain(items_from).chain(payload_from)
+    step.after.iter().map(|name| ("after", name)).chain(items_from).chain(payload_from).chain(condition)
 }
 
 fn unknown_step_problem(name: &StepName, step: &Step, steps: &[Step]) -> String {
@@ -86,7 +83,7 @@ fn unknown_step_problem(name: &StepName, step: &Step, steps: &[Step]) -> String 
 
 fn dependency_problem(step: &Step, field: &str, predecessor: &Step) -> Option<String> {
     let name = &predecessor.name;
-    if field == "payload_from" && !predecessor.has_one_child() {
+    if matches!(field, "payload_from" | "only_if.result_of") && !predecessor.has_one_child() {
         return Some(format!(
             "names {name}, which can have several children; use `after` and read their results as inputs"
         ));

@@ -4,6 +4,7 @@
 
 mod check;
 mod child_spec;
+mod condition;
 mod graph;
 mod nesting;
 mod stored_step;
@@ -19,6 +20,8 @@ use serde::{Deserialize, Serialize};
 use super::{
     ContentType, JobGate, JobSpec, Kind, Labels, Millis, NodeGroup, RetryPolicy, RunId, StepName, Timestamp,
 };
+
+pub use condition::{Comparison, Condition, Operand};
 
 /// The limits of workflows.
 pub mod limits {
@@ -46,6 +49,10 @@ pub mod limits {
     pub const SPAWN_TARGETS_MAX: usize = 32;
     /// The maximum number of scheduled times of a backfill.
     pub const BACKFILL_TIMES_MAX: usize = 100_000;
+    /// The maximum total size of the param name or field path and the value of a condition.
+    pub const CONDITION_BYTES_MAX: usize = 1024;
+    /// The maximum number of names in the field path of a condition. Each costs one pass over the result.
+    pub const FIELD_DEPTH_MAX: usize = 8;
 }
 
 /// The param with a child's index among the children of its step, starting at 0.
@@ -77,7 +84,7 @@ pub enum OnFailure {
 }
 
 /// A template for child jobs. A field that is `None` or empty is inherited from the workflow's job.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 // `stored_step` completes the encoding.
 #[serde(remote = "Self")]
 pub struct Step {
@@ -111,6 +118,15 @@ pub struct Step {
     /// If `None`, a child in the workflow's node group inherits a gate whose permits are held per execution.
     #[serde(skip)]
     pub gate: Option<Box<JobGate>>,
+    /// The step is skipped unless this holds.
+    #[serde(skip)]
+    pub only_if: Option<Box<Condition>>,
+    /// Whether a failure of the step counts as a success.
+    #[serde(skip)]
+    pub optional: bool,
+    /// The secret params that the children receive, sorted and unique. `None` stands for all of them.
+    #[serde(skip)]
+    pub secrets: Option<Vec<String>>,
 }
 
 /// The condition on its predecessors under which a step runs.
@@ -203,6 +219,24 @@ impl Workflow {
         self.steps.iter().position(|step| step.name == *name)
     }
 
+    /// The position of the step that provides the workflow's result: the last listed one that runs on success.
+    pub fn result_position(&self) -> Option<usize> {
+        self.steps.iter().rposition(|step| step.when == When::Success)
+    }
+
+    /// Whether any step has the named one as a predecessor.
+    pub fn has_successor(&self, name: &StepName) -> bool {
+        self.steps.iter().flat_map(Step::predecessors).any(|before| before == name)
+    }
+
+    /// Whether any step, including nested ones, sets `only_if`, `optional` or `secrets`.
+    pub fn uses_step_options(&self) -> bool {
+        let mut steps = self.steps.iter();
+        steps.any(|step| {
+            step.has_options() || step.workflow.as_deref().is_some_and(Workflow::uses_step_options)
+        })
+    }
+
     /// The number of nested levels of steps. It is 0 without steps.
     pub fn depth(&self) -> u32 {
         let of_step = |step: &Step| 1 + step.workflow.as_ref().map_or(0, |nested| nested.depth());
@@ -265,14 +299,48 @@ impl Step {
             need_feedback: false,
             workflow: None,
             gate: None,
+            only_if: None,
+            optional: false,
+            secrets: None,
         }
     }
 
     /// The steps that must end before this one is evaluated. A name can occur more than once.
     pub fn predecessors(&self) -> impl Iterator<Item = &StepName> {
-        let items_from =
-            if let Children::ItemsFrom(source) = &self.fan_out.children { Some(source) } else { None };
-        self.after.iter().chain(items_from).chain(&self.payload_from)
+        self.after.iter().chain(self.items_from()).chain(&self.payload_from).chain(self.condition_source())
+    }
+
+    /// The step whose items this one fans out over.
+    pub fn items_from(&self) -> Option<&StepName> {
+        if let Children::ItemsFrom(source) = &self.fan_out.children { Some(source) } else { None }
+    }
+
+    fn condition_source(&self) -> Option<&StepName> {
+        self.only_if.as_ref()?.source()
+    }
+
+    fn has_options(&self) -> bool {
+        self.only_if.is_some() || self.optional || self.secrets.is_some()
+    }
+
+    /// Whether the step has neither a kind nor nested steps.
+    pub fn only_waits(&self) -> bool {
+        self.kind.is_none() && self.workflow.is_none()
+    }
+
+    /// Whether the step executes nothing, although it has fields that only an execution would use.
+    pub fn lacks_kind(&self) -> bool {
+        let has_input = self.payload.is_some() || self.payload_from.is_some() || !self.params.is_empty();
+        let has_settings = self.run_timeout.is_some() || !self.labels.is_empty() || !self.has_one_child();
+        // The input of an approval describes what is to be approved.
+        self.only_waits() && !self.approval && (has_input || has_settings && self.delay.is_none())
+    }
+
+    /// Whether both steps have the same condition, and take their payload and items from the same steps.
+    pub fn has_sources_of(&self, other: &Step) -> bool {
+        self.only_if == other.only_if
+            && self.payload_from == other.payload_from
+            && self.items_from() == other.items_from()
     }
 
     pub fn has_one_child(&self) -> bool {
@@ -286,7 +354,9 @@ impl Step {
             _ => 0,
         };
         let nested = self.workflow.as_ref().map_or(0, |nested| nested.bytes());
-        self.payload.as_ref().map_or(0, Bytes::len) + texts.sum::<usize>() + times + nested
+        let secrets: usize = self.secrets.iter().flatten().map(String::len).sum();
+        let options = self.only_if.as_deref().map_or(0, Condition::bytes) + secrets;
+        self.payload.as_ref().map_or(0, Bytes::len) + texts.sum::<usize>() + times + nested + options
     }
 }
 

@@ -1,14 +1,15 @@
 //! The stored form of a step.
 //!
-//! A step's gate was added after its positional format was fixed. It therefore shares the tag of the last field, whose
-//! first two values are those of an `Option`, and a step without a gate keeps its bytes and its hash.
+//! A step's gate and options were added after its positional format was fixed. They therefore share the tag of the last
+//! field, whose first two values are those of an `Option`, and a step without them keeps its bytes and its hash.
 
+use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Step, Workflow, nesting};
+use super::{Condition, Step, Workflow, nesting};
 use crate::JobGate;
 
 /// The fields that the derived encoding of [`Step`] skips.
@@ -17,6 +18,13 @@ enum Tail {
     Plain,
     Nested(Arc<Workflow>),
     Gated(Option<Arc<Workflow>>, Box<JobGate>),
+    WithOptions {
+        workflow: Option<Arc<Workflow>>,
+        gate: Option<Box<JobGate>>,
+        only_if: Option<Box<Condition>>,
+        optional: bool,
+        secrets: Option<Vec<String>>,
+    },
 }
 
 /// The fields that the derived encoding of [`Step`] covers.
@@ -37,6 +45,13 @@ impl<'de> Deserialize<'de> for Head<Step> {
 impl Serialize for Step {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let tail = match (self.workflow.clone(), self.gate.clone()) {
+            (workflow, gate) if self.has_options() => Tail::WithOptions {
+                workflow,
+                gate,
+                only_if: self.only_if.clone(),
+                optional: self.optional,
+                secrets: self.secrets.clone(),
+            },
             (None, None) => Tail::Plain,
             (Some(nested), None) => Tail::Nested(nested),
             (nested, Some(gate)) => Tail::Gated(nested, gate),
@@ -48,12 +63,14 @@ impl Serialize for Step {
 impl<'de> Deserialize<'de> for Step {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Step, D::Error> {
         let (Head(step), tail): (Head<Step>, Tail) = nesting::deserialize(deserializer)?;
-        let (workflow, gate) = match tail {
-            Tail::Plain => (None, None),
-            Tail::Nested(nested) => (Some(nested), None),
-            Tail::Gated(nested, gate) => (nested, Some(gate)),
-        };
-        Ok(Step { workflow, gate, ..step })
+        Ok(match tail {
+            Tail::Plain => step,
+            Tail::Nested(nested) => Step { workflow: Some(nested), ..step },
+            Tail::Gated(workflow, gate) => Step { workflow, gate: Some(gate), ..step },
+            Tail::WithOptions { workflow, gate, only_if, optional, secrets } => {
+                Step { workflow, gate, only_if, optional, secrets, ..step }
+            }
+        })
     }
 }
 
@@ -67,5 +84,30 @@ impl Hash for Step {
         if let Some(gate) = &self.gate {
             gate.hash(state);
         }
+        if self.has_options() {
+            (&self.only_if, self.optional, &self.secrets).hash(state);
+        }
+    }
+}
+
+/// Shows the options only if they are used, so that they change no golden file.
+impl fmt::Debug for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut shown = f.debug_struct("Step");
+        macro_rules! show {
+            ($($always:ident)*; $($option:ident)*) => {
+                let Step { $($always,)* $($option,)* } = self;
+                $(shown.field(stringify!($always), $always);)*
+                if self.has_options() {
+                    $(shown.field(stringify!($option), $option);)*
+                }
+            };
+        }
+        show! {
+            name kind node_group content_type payload payload_from params priority retry run_timeout start_deadline
+            after when delay approval fan_out labels sticky may_spawn need_feedback workflow gate;
+            only_if optional secrets
+        }
+        shown.finish()
     }
 }

@@ -155,14 +155,16 @@ fn job<'a>(text: &'a str, table: &'a Table) -> Result<JobLine<'a>, String> {
 
 fn take_user<'a>(rest: &mut &'a str) -> Result<&'a str, &'static str> {
     let user = take_word(rest);
-    let is_name =
-        !user.starts_with('.') && user.chars().all(|c| c.is_ascii_alphanumeric() || "_-.@".contains(c));
-    if !is_name || user == "cd" || rest.is_empty() {
+    if !is_user_name(user) || user == "cd" || rest.is_empty() {
         return Err(
             "the schedule is not followed by a user name and a command; for a user's crontab, pass --table user",
         );
     }
     Ok(user)
+}
+
+pub(super) fn is_user_name(word: &str) -> bool {
+    !word.starts_with('.') && word.chars().all(|c| c.is_ascii_alphanumeric() || "_-.@".contains(c))
 }
 
 /// Removes the first word and the blanks after it.

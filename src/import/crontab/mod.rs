@@ -9,6 +9,7 @@
 #[cfg(feature = "test-support")]
 #[doc(hidden)]
 pub mod fuzz;
+mod layout;
 mod line;
 mod plan;
 mod schedule;

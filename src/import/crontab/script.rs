@@ -45,10 +45,18 @@ pub(super) fn script(
     lines.push("cd \"${HOME:-/}\" || exit 1".into());
     let (command, input) = split_input(written);
     let run = format!("\"$SHELL\" -c {}", quoted(&command));
-    lines.push(match &input {
+    let run = match &input {
         Some(input) => format!("printf %s {} | {run}", quoted(input)),
         None => format!("exec {run} </dev/null"),
-    });
+    };
+    if starts_background_process(&command, variables) {
+        lines.push(until_output_ends(&run));
+        let message = "an & may start a background process, whose failure does not fail the run; remove the & to record \
+                       its exit code, and write >FILE 2>&1 instead of &>FILE";
+        notes.push(Note::new(Reason::CronAsItRan, message));
+    } else {
+        lines.push(run);
+    }
     if input.is_some() {
         let message = "the command ends at its first %, and the rest is its standard input; write \\% for a percent sign";
         notes.push(Note::new(Reason::CronAsItRan, message));
@@ -72,6 +80,39 @@ pub(super) fn script(
         return Err(Note::new(Reason::FieldInvalid, message));
     }
     Ok(Script { text, secrets })
+}
+
+/// Wraps a command so that the script ends when its output is closed. The shell runner kills a process that still has
+/// the output open after that. `wait` would miss the children of subshells, and would never end for a detached daemon.
+fn until_output_ends(run: &str) -> String {
+    [
+        &format!("run() ({run})"),
+        "# Like cron, read both outputs until all background processes have closed them.",
+        "exec 3>&1",
+        "exit \"$({ { { run 2>&5 3>&- 4>&- 5>&-; echo $? >&4; } | command -p cat >&3; } 5>&1 | command -p cat >&2; } 4>&1)\"",
+    ]
+    .join("\n")
+}
+
+/// Looks for the operator `&`, also in quoted text that another shell may run, but not in a quoted URL.
+fn starts_background_process(command: &str, variables: &Variables<'_>) -> bool {
+    // A POSIX shell reads `&>` as `&` and `>`.
+    let redirects_both =
+        variables.get("SHELL").is_some_and(|shell| shell.ends_with("bash") || shell.ends_with("zsh"));
+    let (mut chars, mut previous, mut quote) = (command.chars().peekable(), ' ', None);
+    while let Some(c) = chars.next() {
+        match (c, chars.peek().copied().unwrap_or(' ')) {
+            ('\\', _) if quote != Some('\'') => drop(chars.next()),
+            ('"' | '\'', _) if quote.is_none_or(|open| open == c) => quote = quote.xor(Some(c)),
+            ('&', '&') => {}
+            ('&', '>') if redirects_both => {}
+            ('&', next) if quote.is_some() && (next.is_alphanumeric() || "_$".contains(next)) => {}
+            ('&', _) if !"&<>|".contains(previous) => return true,
+            _ => {}
+        }
+        previous = c;
+    }
+    false
 }
 
 /// Splits a command at its first unescaped `%`. Further ones are line feeds, and the input always ends with one.

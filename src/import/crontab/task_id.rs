@@ -5,10 +5,10 @@
 use super::line::JobLine;
 
 /// Commands that only prepare or guard the next command.
-const GUARDS: [&str; 9] = ["cd", "test", "[", "[[", "sleep", "command", "source", ".", "export"];
+pub(super) const GUARDS: [&str; 9] = ["cd", "test", "[", "[[", "sleep", "command", "source", ".", "export"];
 /// Programs that run the program in their arguments.
 #[rustfmt::skip]
-const WRAPPERS: [&str; 20] = [
+pub(super) const WRAPPERS: [&str; 20] = [
     "bash", "bundle", "chronic", "env", "exec", "flock", "if", "ionice", "nice", "node", "nohup", "perl", "php", "python",
     "ruby", "sh", "then", "time", "timeout", "zsh",
 ];

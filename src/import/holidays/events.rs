@@ -10,8 +10,8 @@ use super::ics::{Calendar, Event, Property};
 use super::merge::covered_years;
 use super::recurrence::{Moment, Rule};
 use super::{
-    DayFile, DayType, ListedDay, Options, SPAN_DAYS_MAX, YEAR_MIN, clean_name, dates_from, days_between,
-    end_of_year,
+    CATEGORY_WORDS_MAX, DayFile, DayType, ListedDay, Options, SPAN_DAYS_MAX, YEAR_MIN, clean_name,
+    dates_from, days_between, end_of_year,
 };
 
 /// The most rules in a file. A rule that never matches is searched up to the year 9999, which takes milliseconds.
@@ -34,8 +34,9 @@ pub(super) fn convert(calendar: &Calendar, options: &Options, file: &mut DayFile
             "has {rules} recurrence rules, and the limit is {RULES_MAX}; export only the holidays"
         ));
     }
+    let events = current_events(calendar, file);
     let mut changes = BTreeMap::<&str, Vec<&Property>>::new();
-    for event in &calendar.events {
+    for event in &events {
         changes.entry(event.text("UID")).or_default().extend(event.get("RECURRENCE-ID"));
     }
     changes.remove("");
@@ -50,7 +51,7 @@ pub(super) fn convert(calendar: &Calendar, options: &Options, file: &mut DayFile
         regional: None,
         steps: 0,
     };
-    for event in &calendar.events {
+    for event in &events {
         match converter.event(event) {
             Ok(()) => {}
             Err(Problem::LeftOut(reason)) => converter.file.leave_out(reason, &label(event)),
@@ -59,6 +60,25 @@ pub(super) fn convert(calendar: &Calendar, options: &Options, file: &mut DayFile
     }
     converter.finish();
     Ok(())
+}
+
+/// Returns the events for which the file has no later revision, and reports the others.
+fn current_events<'a>(calendar: &'a Calendar, file: &mut DayFile) -> Vec<&'a Event> {
+    let key = |event: &'a Event| (event.text("UID"), event.text("RECURRENCE-ID"));
+    let sequence = |event: &Event| event.text("SEQUENCE").parse::<u64>().unwrap_or(0);
+    let mut newest = BTreeMap::new();
+    for event in calendar.events.iter().filter(|event| event.get("UID").is_some()) {
+        let known = newest.entry(key(event)).or_insert(0);
+        *known = sequence(event).max(*known);
+    }
+    let (current, superseded): (Vec<&Event>, Vec<&Event>) = calendar
+        .events
+        .iter()
+        .partition(|event| newest.get(&key(event)).is_none_or(|known| *known == sequence(event)));
+    for event in superseded {
+        file.leave_out("superseded by an event with the same UID and a higher SEQUENCE", &label(event));
+    }
+    current
 }
 
 /// Why an event adds no dates.
@@ -93,6 +113,8 @@ impl Converter<'_> {
     fn event(&mut self, event: &Event) -> Result<(), Problem> {
         let day =
             ListedDay { day_type: self.day_type(event)?, name: clean_name(event.text("SUMMARY")).into() };
+        let texts: Vec<&str> = categories(event).chain([event.text("SUMMARY")]).collect();
+        self.file.filter(&texts.join("\n"), day.day_type, self.options).or_else(left_out)?;
         let extent = Extent::of(event, self.zone.as_ref())?;
         if !extent.is_all_day && day.day_type == DayType::Holiday {
             return left_out("not all-day events");
@@ -109,11 +131,16 @@ impl Converter<'_> {
         let excluded = extent.dates_of(event.all("EXDATE").chain(changes))?;
         let mut single = extent.dates_of(event.all("RDATE"))?;
         // Some programs repeat the rule of the series in the event that changes one occurrence.
-        let rules =
-            event.all("RRULE").filter(|_| !is_change).map(|rule| Rule::parse(&rule.value, extent.first));
-        let rules: Vec<Rule> = rules
+        let rules = event
+            .all("RRULE")
+            .filter(|_| !is_change)
+            .map(|rule| Rule::parse(&rule.value, extent.first, |until| extent.last_date(until)));
+        let mut rules: Vec<Rule> = rules
             .collect::<Result<_, _>>()
             .map_err(|problem| Problem::LeftOut(format!("unsupported RRULE ({})", clean_name(&problem))))?;
+        if !rules.iter().all(Rule::has_extra_start) {
+            rules.iter_mut().for_each(Rule::skip_extra_start);
+        }
         if rules.is_empty() {
             single.insert(extent.first);
         }
@@ -134,6 +161,16 @@ impl Converter<'_> {
         }
         if added == 0 {
             return left_out("no occurrence in the imported period");
+        }
+        let name = format!("{:?}", label(event));
+        if rules.iter().any(Rule::has_extra_start)
+            && !excluded.contains(&extent.first)
+            && extent.first.year() >= self.options.today.year()
+        {
+            self.file.doubt("DTSTART does not match RRULE, and is imported as the first occurrence; correct it if it is none", &name);
+        }
+        if day.day_type == DayType::Holiday {
+            categories(event).for_each(|category| self.file.check_category(category, &name, self.options));
         }
         if REGIONAL_MARKS.iter().any(|mark| event.text("DESCRIPTION").starts_with(mark)) {
             self.regional.get_or_insert_with(|| day.name.to_string());
@@ -228,6 +265,7 @@ enum Source {
 
 /// The dates of an event's first occurrence.
 struct Extent {
+    start: Moment,
     first: Date,
     /// The number of dates, at least 1.
     days: i32,
@@ -274,7 +312,25 @@ impl Extent {
             // Neither end is at midnight here, so the length is rounded to whole days.
             i32::try_from((to.duration_since(from).as_hours() + 12) / 24).unwrap_or(i32::MAX)
         };
-        Ok(Extent { first, days: days.max(1), is_all_day, zone })
+        Ok(Extent { start, first, days: days.max(1), is_all_day, zone })
+    }
+
+    /// Returns the last date on which an occurrence starts no later than `until`.
+    fn last_date(&self, until: Moment) -> Date {
+        let zone = self.zone.as_ref();
+        let (start, end) = (self.start.local(zone).time(), until.local(zone));
+        let is_comparable = if self.start.has_time {
+            // An all-day event that does not start at midnight was written for another, unknown zone.
+            (zone.is_some() || self.start.is_utc == until.is_utc)
+                && (!self.is_all_day || start == Time::midnight())
+        } else {
+            // For an event without a time, programs also write the limits of the day in UTC, whatever the zone is.
+            end != until.at && !matches!((until.at.hour(), until.at.minute()), (0, 0) | (23, 59))
+        };
+        if !until.has_time || !is_comparable {
+            return until.guess_last_date(if self.is_all_day { Time::midnight() } else { start });
+        }
+        if end.time() < start { end.date().yesterday().unwrap_or(end.date()) } else { end.date() }
     }
 
     /// Returns the dates of properties such as EXDATE, which list the starts of occurrences.
@@ -311,7 +367,20 @@ fn invalid(property: &Property, expected: &str) -> Problem {
 
 /// Looks up an IANA zone. Outlook's own zone names are unknown, but its times are already local.
 fn time_zone(name: &str) -> Option<TimeZone> {
-    TimeZoneDatabase::bundled().get(name).ok()
+    // Some programs add a prefix, as in /mozilla.org/20050126_1/Europe/Berlin.
+    let endings =
+        name.rmatch_indices('/').take(3).map(|(index, _)| &name[index + 1..]).filter(|end| end.contains('/'));
+    std::iter::once(name).chain(endings).find_map(|name| TimeZoneDatabase::bundled().get(name).ok())
+}
+
+/// Returns the categories of an event. Google and Thunderbird write one at the start of the description.
+fn categories(event: &Event) -> impl Iterator<Item = &str> {
+    let start = event.text("DESCRIPTION").lines().next().and_then(|line| line.split(" - ").next());
+    let start = start.filter(|start| {
+        start.split_whitespace().count() <= CATEGORY_WORDS_MAX
+            || REGIONAL_MARKS.iter().any(|mark| start.starts_with(mark))
+    });
+    event.all("CATEGORIES").flat_map(|property| property.value.split(',')).chain(start)
 }
 
 /// Names an event in the report.

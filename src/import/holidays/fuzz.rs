@@ -6,7 +6,7 @@ use super::{DAY_NAME_BYTES_MAX, DAYS_MAX, DayType, Days, FileType, Options, YEAR
 /// and importing a file twice must change nothing.
 pub fn holidays(data: &[u8]) {
     let today = jiff::civil::date(2026, 6, 1);
-    let options = Options { workday_matches: vec!["补班".into()], until: None, today, encoding: None };
+    let options = Options { workday_matches: vec!["补班".into()], ..Options::new(today) };
     for file_type in [FileType::Ics, FileType::List(DayType::Holiday)] {
         let Ok(file) = read(data, file_type, &options) else { continue };
         assert!((1..=DAYS_MAX).contains(&file.days.len()));

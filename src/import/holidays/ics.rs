@@ -6,8 +6,10 @@
 use icalendar::parser::read_calendar_simple;
 
 /// The properties of an event that the import reads.
-const EVENT_PROPERTIES: [&str; 16] = [
+const EVENT_PROPERTIES: [&str; 18] = [
     "UID",
+    "SEQUENCE",
+    "CATEGORIES",
     "SUMMARY",
     "DESCRIPTION",
     "STATUS",
@@ -133,7 +135,11 @@ pub(super) fn parse(text: &str) -> Result<Calendar, String> {
             _ if is_in_event => {
                 let known = EVENT_PROPERTIES.into_iter().find(|known| *known == name);
                 if let Some((name, event)) = known.zip(calendar.events.last_mut()) {
-                    event.properties.push(property(name, rest, line)?);
+                    match property(name, rest, line) {
+                        // The dates can be read without these two.
+                        Err(_) if matches!(name, "SEQUENCE" | "CATEGORIES") => {}
+                        parsed => event.properties.push(parsed?),
+                    }
                 }
             }
             _ => {}

@@ -1,22 +1,60 @@
 //! Reads lists of dates: one date or range in each row, with an optional name and other columns.
+//!
+//! The meaning of the columns, the date order and whether ranges include their end are decided for the whole file.
+
+use std::fmt;
 
 use jiff::civil::Date;
 
+use super::columns::{Columns, boolean};
+use super::dates::{
+    DateOrder, Order, ends_at_midnight, is_partial_range, is_split_date, leading_range, mentioned_dates,
+    starts_with_date, starts_with_numeric_date,
+};
 use super::{
     DayFile, DayType, ListedDay, Options, SPAN_DAYS_MAX, YEAR_MIN, clean_name, dates_from, days_between,
+    is_monday_to_friday, json,
 };
 use crate::delimited_rows;
 
 /// The most rows above the first date: a title, a subtitle and the column names.
 const HEADER_ROWS_MAX: usize = 3;
-/// Official lists reach back before 1970, but a year before this one is a typing error.
-const PLAUSIBLE_YEAR_MIN: i16 = 1900;
-const RANGE_MARKS: [&str; 16] =
-    ["...", "..", "--", "-", "–", "—", "~", "～", "/", "to", "through", "thru", "until", "bis", "至", "到"];
-/// The words of a header that mark the column with the last date of a range.
-const END_HEADERS: [&str; 9] = ["end", "enddate", "to", "until", "last", "bis", "ende", "结束日期", "结束"];
-const NAME_HEADERS: [&str; 9] =
-    ["name", "holiday", "subject", "summary", "feiertag", "名称", "节日", "节日名称", "节假日"];
+
+/// The cells of a text or JSON file.
+#[derive(Default)]
+pub(super) struct Table {
+    pub(super) header: Vec<String>,
+    pub(super) records: Vec<Record>,
+}
+
+pub(super) struct Record {
+    pub(super) place: Place,
+    pub(super) cells: Vec<String>,
+}
+
+/// Names a record in messages, such as `line 3`.
+pub(super) struct Place(pub(super) &'static str, pub(super) usize);
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.0, self.1)
+    }
+}
+
+impl Record {
+    pub(super) fn cell(&self, column: usize) -> &str {
+        self.cells.get(column).map_or("", |cell| cell.trim())
+    }
+
+    /// Returns the cells that may hold dates or the name, with their columns.
+    fn content<'a>(&'a self, columns: &'a Columns) -> impl Iterator<Item = (usize, &'a str)> {
+        self.cells
+            .iter()
+            .map(|cell| cell.trim())
+            .enumerate()
+            .filter(|(column, _)| !columns.skipped.contains(column))
+    }
+}
 
 /// Adds the dates of all rows to `file`.
 pub(super) fn convert(
@@ -25,57 +63,81 @@ pub(super) fn convert(
     options: &Options,
     file: &mut DayFile,
 ) -> Result<(), String> {
-    let is_comment = |line: &str| ["#", "//"].iter().any(|mark| line.trim_start().starts_with(mark));
-    let text: String =
-        text.lines().flat_map(|line| [if is_comment(line) { "" } else { line }, "\n"]).collect();
     let text: String = text.chars().map(ascii_digit).collect();
-    let (mut header, mut header_rows) = (Header::default(), 0);
-    for (line, cells) in delimited_rows(&text).map_err(|error| error.to_string())? {
-        let all = cells.join(" ");
-        if all.trim().is_empty() {
+    let Table { header, records } = json::table(&text)?.map_or_else(|| text_table(&text, file), Ok)?;
+    let columns = Columns::of(&header, &records, &mut file.warnings);
+    let cells = records.iter().flat_map(|record| record.content(&columns)).map(|(_, cell)| cell);
+    let order = options.date_order.map_or_else(|| Order::infer(cells), Order::Given);
+    if let Order::Inferred(order) = order {
+        let first = if order == DateOrder::DayFirst { "day" } else { "month" };
+        file.notes
+            .push(format!("dates were read with the {first} first, because some have no other reading"));
+    }
+    let rows = records.iter().map(|record| {
+        row(record, &columns, order, file).map_err(|problem| format!("{}: {problem}", record.place))
+    });
+    let rows: Vec<Row> = rows.collect::<Result<_, _>>()?;
+    // A row that ends on its first date shows that the file includes the end.
+    let includes_ends = rows.iter().any(|row| row.end != End::Inclusive && row.first == row.last);
+    for (record, Row { first, mut last, end, name }) in records.iter().zip(rows) {
+        if first.year() < YEAR_MIN {
+            file.leave_out(format!("dates before {YEAR_MIN}"), &name);
             continue;
         }
-        let Some(row) = row(&cells, header).map_err(|problem| format!("line {line}: {problem}"))? else {
-            // A title may contain a year, but two numbers are probably a date in an unknown spelling.
-            let numbers = all.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty()).count();
-            if !file.days.is_empty() || header_rows == HEADER_ROWS_MAX || numbers > 1 {
-                return Err(format!(
-                    "line {line}: {:?} has no date; write one such as 2026-10-01, or start the line with #",
-                    clean_name(&all)
-                ));
+        let day_type = match type_of(record, first, day_type, &columns, options, file) {
+            Ok(day_type) => day_type,
+            Err(reason) => {
+                file.leave_out(reason, &if name.is_empty() { first.to_string() } else { name });
+                continue;
             }
-            (header, header_rows) = (Header::of(&cells), header_rows + 1);
-            file.notes.push(format!("line {line} was read as a header"));
-            continue;
         };
-        if row.first.year() < YEAR_MIN {
-            file.leave_out(format!("dates before {YEAR_MIN}"), &row.name);
-            continue;
+        match (end, includes_ends) {
+            (End::Exclusive, false) => last = last.yesterday().unwrap_or(last),
+            (End::Exclusive, true) | (End::Unclear, false) if first < last => file.doubt(
+                "the last date of the range is imported too, although it may be the midnight at which the holiday ends; \
+                 check the dates with --dry-run",
+                &record.place,
+            ),
+            _ => {}
         }
-        let is_match = options.is_workday(&all);
-        file.has_match |= is_match;
-        let day_type = if is_match { DayType::Workday } else { day_type };
-        if day_type == DayType::Holiday {
-            file.check_name(&all);
-        }
-        let day = ListedDay { day_type, name: row.name.into() };
-        dates_from(row.first)
-            .take_while(|date| *date <= row.last)
-            .try_for_each(|date| file.add(date, &day))?;
+        let day = ListedDay { day_type, name: name.into() };
+        dates_from(first).take_while(|date| *date <= last).try_for_each(|date| file.add(date, &day))?;
     }
     Ok(())
 }
 
-/// Parses one date in any spelling that a list may use.
-///
-/// # Errors
-/// Fails if the text is not a date or is ambiguous.
-pub fn parse_date(text: &str) -> Result<Date, String> {
-    match leading_date(text.trim())? {
-        Some((date, "")) if date.year() >= YEAR_MIN => Ok(date),
-        Some((_, "")) => Err(format!("{text} is before {YEAR_MIN}")),
-        _ => Err(format!("{text:?} is not a date such as 2026-10-01")),
+fn text_table(text: &str, file: &mut DayFile) -> Result<Table, String> {
+    let is_comment = |line: &str| ["#", "//"].iter().any(|mark| line.trim_start().starts_with(mark));
+    let text: String =
+        text.lines().flat_map(|line| [if is_comment(line) { "" } else { line }, "\n"]).collect();
+    let (mut table, mut header_rows) = (Table::default(), 0);
+    for (line, mut cells) in delimited_rows(&text).map_err(|error| error.to_string())? {
+        let all = cells.join(" ");
+        if all.trim().is_empty() {
+            continue;
+        }
+        // A title may contain a year, but two numbers are probably a date in an unknown spelling.
+        let numbers = all.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty()).count();
+        let is_numeric = cells.iter().any(|cell| starts_with_numeric_date(cell.trim()));
+        let has_date = numbers > 1 || cells.iter().any(|cell| starts_with_date(cell.trim()));
+        if table.records.is_empty() && header_rows < HEADER_ROWS_MAX && !has_date {
+            (table.header, header_rows) = (cells, header_rows + 1);
+            file.notes.push(format!("line {line} was read as a header"));
+            continue;
+        }
+        // The comma in `Oct 1, 2026` separates no columns, unless the header has one for the year.
+        if !is_numeric && cells.len() != table.header.len() {
+            cells.dedup_by(|right, left| {
+                let is_split = is_split_date(left, right);
+                if is_split {
+                    left.extend([" ", right.trim_start()]);
+                }
+                is_split
+            });
+        }
+        table.records.push(Record { place: Place("line", line), cells });
     }
+    Ok(table)
 }
 
 /// Replaces a full-width digit, as Japanese and Chinese keyboards type it.
@@ -84,129 +146,126 @@ fn ascii_digit(c: char) -> char {
     digit.and_then(|digit| char::from_digit(digit, 10)).unwrap_or(c)
 }
 
-/// The columns that a header row identifies.
-#[derive(Clone, Copy, Default)]
-struct Header {
-    end: Option<usize>,
-    name: Option<usize>,
-}
-
-impl Header {
-    fn of(cells: &[String]) -> Header {
-        let column = |words: &[&str]| {
-            let has_word = |cell: String| cell.split([' ', '_', '-']).any(|word| words.contains(&word));
-            cells
-                .iter()
-                .position(|cell| has_word(cell.to_lowercase()) && !cell.to_lowercase().contains("time"))
-        };
-        let name = column(&NAME_HEADERS[..1]).or_else(|| column(&NAME_HEADERS));
-        Header { end: column(&END_HEADERS), name }
+/// Returns the type of a record's dates in a list of the type `listed`, or the reason to leave it out.
+fn type_of(
+    record: &Record,
+    first: Date,
+    listed: DayType,
+    columns: &Columns,
+    options: &Options,
+    file: &mut DayFile,
+) -> Result<DayType, &'static str> {
+    let all = record.cells.join(" ");
+    let is_match = options.is_workday(&all);
+    file.has_match |= is_match;
+    file.filter(&all, if is_match { DayType::Workday } else { listed }, options)?;
+    if is_match {
+        return Ok(DayType::Workday);
     }
+    if let Some((column, flagged)) = columns.flag {
+        match boolean(record.cell(column)).map(|value| value == (flagged == listed)) {
+            Some(true) => return Ok(listed),
+            Some(false) if listed == DayType::Workday => return Err("marked as days off"),
+            Some(false) if is_monday_to_friday(first) => return Err("marked as no holiday"),
+            Some(false) => return Err("Saturdays and Sundays marked as no holiday, which --workdays imports as working days"),
+            None => file.doubt(
+                "the column that marks days off is neither true nor false, and the date is imported; correct the value",
+                &record.place,
+            ),
+        }
+    }
+    if listed == DayType::Holiday {
+        file.check_name(&all);
+        record.cells.iter().for_each(|cell| file.check_category(cell, &record.place, options));
+    }
+    Ok(listed)
 }
 
 struct Row {
     first: Date,
     last: Date,
+    end: End,
     name: String,
 }
 
-/// Interprets the cells of a row. Returns `None` if it has no date.
-fn row(cells: &[String], header: Header) -> Result<Option<Row>, String> {
-    let (mut range, mut end, mut names) = (None, None, Vec::new());
-    for (column, cell) in cells.iter().enumerate() {
-        let Some((first, last, rest)) = leading_range(cell.trim())? else {
+/// Whether a row's last date belongs to its range.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum End {
+    Inclusive,
+    Exclusive,
+    /// Calendar programs end an event at the next midnight, but databases append a midnight to any date.
+    Unclear,
+}
+
+impl End {
+    /// Examines a record whose last date is in `cell`.
+    fn of(cell: &str, record: &Record, columns: &Columns) -> End {
+        let time = columns.end_time.map(|column| record.cell(column)).filter(|time| !time.is_empty());
+        let is_all_day = columns.all_day.and_then(|column| boolean(record.cell(column))) == Some(true);
+        match (time.map(ends_at_midnight), ends_at_midnight(cell), is_all_day) {
+            _ if columns.is_end_exclusive => End::Exclusive,
+            (Some(true), ..) | (None, true, true) => End::Exclusive,
+            (Some(false), ..) | (None, false, false) => End::Inclusive,
+            (None, ..) => End::Unclear,
+        }
+    }
+}
+
+/// Finds the dates and the name in the cells of a record.
+fn row(record: &Record, columns: &Columns, order: Order, file: &mut DayFile) -> Result<Row, String> {
+    // Beside a numeric date, a text such as `8 May 1945` is a name.
+    let is_numeric = record
+        .content(columns)
+        .any(|(column, cell)| Some(column) != columns.end && starts_with_numeric_date(cell));
+    let is_date = if is_numeric { starts_with_numeric_date } else { starts_with_date };
+    let (mut range, mut end, mut names, mut has_unread_end) = (None, None, Vec::new(), false);
+    for (column, cell) in record.content(columns) {
+        let is_end = columns.end == Some(column);
+        let found = if is_end || is_date(cell) { leading_range(cell, order)? } else { None };
+        let Some((first, last, rest)) = found else {
+            has_unread_end |= is_end && cell.contains(|c: char| c.is_ascii_digit()) && !cell.contains(':');
             if cell.contains(char::is_alphabetic) {
-                names.push((Some(column) != header.name, cell.as_str()));
+                names.push((Some(column) != columns.name, cell));
             }
             continue;
         };
+        has_unread_end |= is_partial_range(rest);
         let rest = rest.trim_start_matches(|c: char| c.is_whitespace() || "#.:：,，;；、|-–".contains(c));
-        if header.end == Some(column) {
-            end = Some(last);
-        } else if range.replace((first, last)).is_some() || leading_date(rest) != Ok(None) {
+        if is_end {
+            end = Some((last, cell));
+        } else if range.replace((first, last)).is_some() || is_date(rest) {
             return Err("has several dates, which could be a list or a range; write one date on each line or a range \
                         such as 2026-10-01..2026-10-07, or add a header such as start,end,name"
                 .into());
+        } else if first != last {
+            end = end.or(Some((last, cell)));
         }
         if !rest.is_empty() {
             names.push((true, rest));
         }
     }
-    let Some((first, last)) = range else { return Ok(None) };
-    let last = end.unwrap_or(last);
+    let Some((first, last)) = range else {
+        return Err(format!(
+            "{:?} has no date; write one such as 2026-10-01, or start the line with #",
+            clean_name(&record.cells.join(" "))
+        ));
+    };
+    let (last, end) =
+        end.map_or((last, End::Inclusive), |(last, cell)| (last, End::of(cell, record, columns)));
     if !(0..SPAN_DAYS_MAX).contains(&days_between(first, last)) {
         return Err(format!(
             "the range from {first} to {last} must run forward and have at most {SPAN_DAYS_MAX} days"
         ));
     }
+    let mut others = names.iter().flat_map(|(_, text)| mentioned_dates(text, order));
+    let is_unread =
+        |date: Date| !(first..=last).contains(&date) && days_between(first, date).abs() < SPAN_DAYS_MAX;
+    if has_unread_end || others.any(is_unread) {
+        file.doubt(
+            "a second date is ignored; if the dates are a range, write it like 2026-10-01..2026-10-07",
+            &record.place,
+        );
+    }
     let name = names.into_iter().min_by_key(|(is_other_column, _)| *is_other_column);
-    Ok(Some(Row { first, last, name: name.map(|(_, name)| clean_name(name)).unwrap_or_default() }))
-}
-
-/// Parses the date or inclusive range at the start of `text`, and returns the text after it.
-fn leading_range(text: &str) -> Result<Option<(Date, Date, &str)>, String> {
-    let Some((first, rest)) = leading_date(text)? else { return Ok(None) };
-    let after_mark =
-        RANGE_MARKS.iter().find_map(|mark| rest.trim_start().strip_prefix(*mark)).map(str::trim_start);
-    let Some(second) = after_mark.filter(|second| second.starts_with(|c: char| c.is_ascii_digit())) else {
-        return Ok(Some((first, first, rest)));
-    };
-    match leading_date(second)? {
-        Some((last, rest)) => Ok(Some((first, last, rest))),
-        None => Err(format!(
-            "{:?} looks like a range; write both dates in full, such as 2026-10-01..2026-10-07",
-            clean_name(text)
-        )),
-    }
-}
-
-/// Parses the date at the start of `text`, and returns the text after it. Returns `None` if there is no date.
-fn leading_date(text: &str) -> Result<Option<(Date, &str)>, String> {
-    let Some((parts, separator, rest)) = date_parts(text) else { return Ok(None) };
-    let written = &text[..text.len() - rest.len()];
-    let [a, b, c] = parts.map(|part| part.parse::<i16>().unwrap_or(0));
-    let (year, month, day) = match (parts[0].len(), parts[2].len()) {
-        (4, _) => (a, b, c),
-        // Dates with dots always start with the day.
-        (_, 4) if separator == '.' || a > 12 || a == b => (c, b, a),
-        (_, 4) if b > 12 => (c, a, b),
-        (_, 4) => {
-            return Err(format!("{written} is ambiguous; write {c}-{a:02}-{b:02} or {c}-{b:02}-{a:02}"));
-        }
-        _ => {
-            return Err(format!(
-                "{written} is ambiguous without a four-digit year; write it like 2026-10-01"
-            ));
-        }
-    };
-    let date = i8::try_from(month).ok().zip(i8::try_from(day).ok());
-    let date =
-        date.and_then(|(month, day)| Date::new(year, month, day).ok()).filter(|_| year >= PLAUSIBLE_YEAR_MIN);
-    let date = date.ok_or_else(|| format!("{written} is not a valid date from {YEAR_MIN} to 9999"))?;
-    // Spreadsheets and databases append a midnight to dates.
-    let midnights = ["T00:00:00Z", "T00:00:00", " 00:00:00", " 0:00:00", " 00:00", " 0:00"];
-    let rest = midnights.iter().find_map(|midnight| rest.strip_prefix(*midnight)).unwrap_or(rest);
-    if rest.strip_prefix('T').is_some_and(|time| time.starts_with(|c: char| c.is_ascii_digit())) {
-        return Err(format!(
-            "{written} has a time, so its date depends on the time zone; write only the date"
-        ));
-    }
-    Ok(Some((date, rest)))
-}
-
-/// Splits off three numbers, and returns them with their separator and the remaining text.
-fn date_parts(text: &str) -> Option<([&str; 3], char, &str)> {
-    fn number(text: &str) -> Option<(&str, &str)> {
-        let length = text.bytes().take_while(u8::is_ascii_digit).count();
-        (length > 0).then(|| text.split_at(length))
-    }
-    let (first, rest) = number(text)?;
-    if first.len() == 8 {
-        return Some(([&first[..4], &first[4..6], &first[6..]], '-', rest));
-    }
-    let separator = rest.chars().next().filter(|c| "-/.年".contains(*c))?;
-    let (second, rest) = number(rest[separator.len_utf8()..].trim_start_matches(' '))?;
-    let rest = rest.strip_prefix(if separator == '年' { '月' } else { separator })?;
-    let (third, rest) = number(rest.trim_start_matches(' '))?;
-    Some(([first, second, third], separator, rest.strip_prefix(['日', '号']).unwrap_or(rest)))
+    Ok(Row { first, last, end, name: name.map(|(_, name)| clean_name(name)).unwrap_or_default() })
 }

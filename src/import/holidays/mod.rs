@@ -1,14 +1,17 @@
 //! Reads holidays and make-up working days from iCalendar files and date lists, and merges them into a calendar.
 //!
 //! `ics` splits an iCalendar file into events, `events` decides what each event means, and `recurrence` expands its
-//! rule. `list` reads date lists, and `merge` combines the files with the existing days. A file is either read
-//! completely or rejected, and everything that is left out is reported.
+//! rule. `list` reads date lists with the help of `json`, `columns` and `dates`, and `merge` combines the files with the
+//! existing days. A file is either read completely or rejected, and everything that is left out is reported.
 
+mod columns;
+mod dates;
 mod events;
 #[cfg(feature = "test-support")]
 #[doc(hidden)]
 pub mod fuzz;
 mod ics;
+mod json;
 mod list;
 mod merge;
 mod recurrence;
@@ -16,6 +19,7 @@ mod recurrence;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::sync::Arc;
 
 use jiff::civil::Date;
@@ -23,7 +27,7 @@ use raftsman_domain::work_calendar::limits::DAY_NAME_BYTES_MAX;
 
 use crate::{Encoding, decode_text};
 
-pub use list::parse_date;
+pub use dates::{DateOrder, parse_date};
 pub use merge::{Merged, merge};
 pub use raftsman_domain::work_calendar::limits::DAYS_MAX;
 
@@ -38,6 +42,12 @@ const SPAN_DAYS_MAX: i32 = 366;
 /// Parts of names that usually mark a make-up working day, in lower case.
 const WORKDAY_HINTS: [&str; 9] =
     ["补班", "補班", "上班", "（班）", "(班)", " 班", "make-up", "workday", "working day"];
+/// More holidays from Monday to Friday in one year suggest that a file also lists other days.
+const PLAUSIBLE_WEEKDAYS_MAX: usize = 40;
+/// The first words of categories such as "State Legal Holiday", which apply only to some people.
+const PARTIAL_HOLIDAY_WORDS: [&str; 6] = ["state", "local", "regional", "common", "optional", "restricted"];
+/// A longer text is a sentence and not a category.
+const CATEGORY_WORDS_MAX: usize = 4;
 
 /// Whether a listed date is a day off or a working day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,6 +79,12 @@ pub enum FileType {
 pub struct Options {
     /// Entries whose name contains one of these texts, in any case, are make-up working days.
     pub workday_matches: Vec<String>,
+    /// If there are any, only the holidays whose name or category contains one of these texts are imported.
+    pub includes: Vec<String>,
+    /// Entries whose name or category contains one of these texts are left out.
+    pub excludes: Vec<String>,
+    /// Without it, the order is inferred from each file.
+    pub date_order: Option<DateOrder>,
     /// The last date to which recurrence rules are expanded.
     pub until: Option<Date>,
     pub today: Date,
@@ -89,6 +105,10 @@ pub struct DayFile {
     pub warnings: Vec<String>,
     /// Whether any entry matched `Options::workday_matches`.
     pub has_match: bool,
+    /// The texts of `Options::includes` and `Options::excludes` that matched an entry.
+    pub matched_filters: BTreeSet<String>,
+    /// Warnings that can apply to many entries, each with its first entry and the number of entries.
+    doubts: BTreeMap<&'static str, (String, usize)>,
     /// Whether `Options::workday_matches` looked for working days in the file, even if it found none.
     lists_workdays: bool,
     /// The dates that the file lists with both types.
@@ -130,6 +150,19 @@ pub fn read(bytes: &[u8], file_type: FileType, options: &Options) -> Result<DayF
 }
 
 impl Options {
+    /// Returns the settings of an import without flags.
+    pub fn new(today: Date) -> Options {
+        Options {
+            workday_matches: Vec::new(),
+            includes: Vec::new(),
+            excludes: Vec::new(),
+            date_order: None,
+            until: None,
+            today,
+            encoding: None,
+        }
+    }
+
     fn is_workday(&self, name: &str) -> bool {
         let name = name.to_lowercase();
         self.workday_matches.iter().any(|text| name.contains(&text.to_lowercase()))
@@ -163,6 +196,63 @@ impl DayFile {
         self.left_out.entry(reason.into()).or_default().push(name.to_owned());
     }
 
+    fn doubt(&mut self, warning: &'static str, entry: impl Display) {
+        self.doubts.entry(warning).or_insert_with(|| (entry.to_string(), 0)).1 += 1;
+    }
+
+    /// Applies the filters to the name and categories of an entry, and returns the reason if they leave it out.
+    fn filter(&mut self, text: &str, day_type: DayType, options: &Options) -> Result<(), &'static str> {
+        let text = text.to_lowercase();
+        let [is_included, is_excluded] = [&options.includes, &options.excludes].map(|filters| {
+            let mut matching =
+                filters.iter().filter(|filter| text.contains(&filter.to_lowercase())).peekable();
+            let has_match = matching.peek().is_some();
+            self.matched_filters.extend(matching.cloned());
+            has_match
+        });
+        if is_excluded {
+            Err("matched by --exclude")
+        } else if !is_included && !options.includes.is_empty() && day_type == DayType::Holiday {
+            Err("not matched by --include")
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Warns if the category of a holiday suggests that most people work on it, unless the user has selected it.
+    fn check_category(&mut self, category: &str, entry: impl Display, options: &Options) {
+        let lower = category.to_lowercase();
+        let words: Vec<&str> = lower.split_whitespace().take(CATEGORY_WORDS_MAX + 1).collect();
+        let warning = match words[..] {
+            _ if words.len() > CATEGORY_WORDS_MAX => return,
+            _ if options.includes.iter().any(|text| lower.contains(&text.to_lowercase())) => return,
+            [.., "observance" | "observances"] => {
+                "an observance is imported as a day off; if it is none, pass --exclude observance"
+            }
+            [first, .., "holiday"]
+                if PARTIAL_HOLIDAY_WORDS.contains(&first) && options.includes.is_empty() =>
+            {
+                "a regional or optional holiday is imported as a day off; select those that apply with --include or --exclude"
+            }
+            _ => return,
+        };
+        self.doubt(warning, entry);
+    }
+
+    fn check_number_of_holidays(&mut self) {
+        let mut weekdays = BTreeMap::<i16, usize>::new();
+        for (date, day) in &self.days {
+            *weekdays.entry(date.year()).or_default() +=
+                usize::from(day.day_type == DayType::Holiday && is_monday_to_friday(*date));
+        }
+        if let Some((year, count)) = weekdays.into_iter().find(|(_, count)| *count > PLAUSIBLE_WEEKDAYS_MAX) {
+            self.warnings.push(format!(
+                "{year} has {count} holidays from Monday to Friday, which is unusually many; check them with --dry-run, \
+                 and select those that apply with --include or --exclude"
+            ));
+        }
+    }
+
     /// Remembers `text` if it suggests a make-up working day although its entry is not imported as one.
     fn check_name(&mut self, text: &str) {
         let lower = text.to_lowercase();
@@ -185,6 +275,10 @@ impl DayFile {
             let hints = self.warnings.iter().map(|warning| format!("; {warning}"));
             return Err(format!("has no dates to import{}", reasons.chain(hints).collect::<String>()));
         }
+        for (warning, (first, count)) in std::mem::take(&mut self.doubts) {
+            self.warnings.push(format!("{first}{}: {warning}", and_others(count)));
+        }
+        self.check_number_of_holidays();
         self.warnings.extend(conflict_warning(&self.conflicts));
         if self.covered_until.is_none() && self.count(DayType::Holiday) > 0 {
             self.covered_until =
@@ -207,9 +301,14 @@ fn insert(days: &mut Days, date: Date, day: &ListedDay) -> bool {
 }
 
 fn conflict_warning(dates: &BTreeSet<Date>) -> Option<String> {
-    let others = if dates.len() > 1 { format!(" (and {} more)", dates.len() - 1) } else { String::new() };
+    let others = and_others(dates.len());
     let first = dates.first()?;
     Some(format!("{first}{others} is listed as both a holiday and a working day; it becomes a working day"))
+}
+
+/// Returns the text that follows the first of `count` examples.
+fn and_others(count: usize) -> String {
+    if count > 1 { format!(" (and {} more)", count - 1) } else { String::new() }
 }
 
 /// Makes a name acceptable to the cluster: one line of printable text within the length limit.
@@ -222,6 +321,10 @@ fn clean_name(text: &str) -> String {
         name.pop();
     }
     name
+}
+
+fn is_monday_to_friday(date: Date) -> bool {
+    date.weekday().to_monday_one_offset() <= 5
 }
 
 fn end_of_year(year: i16) -> Date {

@@ -10,7 +10,7 @@ const APPLE: &str = include_str!("testdata/apple.ics");
 const HOLIDAYS: FileType = FileType::List(DayType::Holiday);
 
 fn options() -> Options {
-    Options { workday_matches: Vec::new(), until: None, today: date(2026, 6, 1), encoding: None }
+    Options::new(date(2026, 6, 1))
 }
 
 fn file(file_type: FileType, text: &str) -> DayFile {
@@ -159,13 +159,21 @@ fn lists_are_read_in_common_spellings() {
 fn unreadable_files_are_rejected_with_the_line() {
     for (file_type, text, expected) in [
         (HOLIDAYS, "2026-01-01\n\n# note\n1/10/2026", "line 4: 1/10/2026 is ambiguous"),
+        (HOLIDAYS, "24/12/2026\n12/25/2026\n1/10/2026", "line 3: 1/10/2026 is ambiguous"),
+        (HOLIDAYS, "24.12.2026\n1/10/2026", "--date-order"),
+        (HOLIDAYS, "1-3 Oct 2026", "has no date"),
+        (HOLIDAYS, "date,moved to\n2026-10-01,2026-10-07", "line 2: has several dates"),
+        (HOLIDAYS, r#"["2026-10-01", "2026-10-02""#, "is not valid JSON"),
+        (HOLIDAYS, r#"["2026-10-01", "soon"]"#, "entry 2: \"soon\" has no date"),
+        (HOLIDAYS, r#"{"north": ["2026-10-01"], "south": ["2026-10-02"]}"#, ".north and .south"),
+        (HOLIDAYS, "[]", "has no list of dates"),
         (HOLIDAYS, "1.10.26", "line 1: 1.10.26 is ambiguous"),
         (HOLIDAYS, "2026-02-30", "line 1: 2026-02-30 is not a valid date"),
         (HOLIDAYS, "2026-10-01,2026-10-07", "line 1: has several dates"),
         (HOLIDAYS, "2026-10-01 2026-10-07", "line 1: has several dates"),
         (HOLIDAYS, "2026-10-01~07", "write both dates in full"),
         (HOLIDAYS, "2026-10-07..2026-10-01", "must run forward"),
-        (HOLIDAYS, "Oct 1 2026\n2026-10-02", "line 1: \"Oct 1 2026\" has no date"),
+        (HOLIDAYS, "Okt 1 2026\n2026-10-02", "line 1: \"Okt 1 2026\" has no date"),
         (HOLIDAYS, "2026-10-01\nChristmas", "line 2: \"Christmas\" has no date"),
         (HOLIDAYS, "date,name\n", "has no dates"),
         (HOLIDAYS, " \n", "is empty"),
@@ -228,4 +236,152 @@ fn corrected_file_removes_its_last_make_up_day() {
     let list = |text: &str| read(text.as_bytes(), HOLIDAYS, &options).unwrap();
     let first = list("2027-01-01,New Year\n2027-02-06,make-up");
     assert_eq!(dates(&merge(&first.days, &[&list("2027-01-01,New Year")]).days), "2027-01-01");
+}
+
+#[test]
+fn until_is_an_instant_in_the_zone_of_the_event() {
+    let options = Options { workday_matches: vec!["shift".into()], ..options() };
+    for (start, until) in [
+        (";TZID=Europe/Berlin:20261222T000000 DURATION:P1D", "20261223T225900Z"),
+        (";TZID=/example.org/1/Europe/Berlin:20261222T000000 DURATION:P1D", "20261223T120000Z"),
+        (";TZID=Pacific/Kiritimati:20261222T000000 DURATION:P1D", "20261222T100000Z"),
+        (";TZID=America/New_York:20261222T090000", "20261223T140000Z"),
+        (";TZID=America/New_York:20261222T090000", "20261224T135959Z"),
+        (";TZID=America/New_York:20261222T090000", "20261223"),
+        (";TZID=Unknown:20261222T090000", "20261223T140000Z"),
+        (":20261222T140000Z", "20261223T140000Z"),
+        (":20261222T090000", "20261224T080000"),
+        (":20261222", "20261223T225900Z"),
+    ] {
+        let text = ics(&[&format!("SUMMARY:Shift DTSTART{start} RRULE:FREQ=DAILY;UNTIL={until}")]);
+        let file = read(text.as_bytes(), FileType::Ics, &options).unwrap();
+        assert_eq!(dates(&file.days), "+2026-12-22 +2026-12-23", "{text}");
+    }
+}
+
+#[test]
+fn plain_and_numbered_weekdays_are_alternatives() {
+    for (start, rule, expected) in [
+        ("0322", "MONTHLY;BYDAY=SU,2SA,4SA;COUNT=4", "2026-03-22 2026-03-28 2026-03-29 2026-04-05"),
+        ("0228", "MONTHLY;BYDAY=SU,4SA;BYSETPOS=-1;COUNT=2", "2026-02-28 2026-03-29"),
+        ("1224", "YEARLY;BYDAY=TH,-1MO;COUNT=3", "2026-12-24 2026-12-28 2026-12-31"),
+    ] {
+        let text = ics(&[&format!("DTSTART:2026{start} RRULE:FREQ={rule}")]);
+        assert_eq!(dates(&file(FileType::Ics, &text).days), expected, "{rule}");
+    }
+}
+
+#[test]
+fn start_outside_the_rule_is_the_first_occurrence() {
+    let two_rules = ics(&["DTSTART:20260101 RRULE:FREQ=DAILY;COUNT=1 RRULE:FREQ=WEEKLY;BYDAY=MO;COUNT=1"]);
+    assert_eq!(dates(&file(FileType::Ics, &two_rules).days), "2026-01-01 2026-01-05");
+    let file = file(FileType::Ics, &ics(&["DTSTART:20260101 RRULE:FREQ=WEEKLY;BYDAY=MO;COUNT=2"]));
+    assert_eq!(dates(&file.days), "2026-01-01 2026-01-05");
+    assert!(file.warnings[0].contains("DTSTART does not match"), "{:?}", file.warnings);
+}
+
+#[test]
+fn only_the_highest_sequence_of_an_event_counts() {
+    let mut events = [
+        "UID:a DTSTART:20260101",
+        "UID:a SEQUENCE:1 DTSTART:20260102 RRULE:FREQ=DAILY;COUNT=2",
+        "UID:a SEQUENCE:9 RECURRENCE-ID:20260103 DTSTART:20260104",
+        "UID:a SEQUENCE:10 RECURRENCE-ID:20260103 DTSTART:20260105",
+        "UID:b DTSTART:20260201",
+        "UID:b SEQUENCE:1 STATUS:CANCELLED",
+        "DTSTART:20260301",
+        "SEQUENCE:1 DTSTART:20260302",
+    ];
+    for _ in 0..2 {
+        assert_eq!(
+            dates(&file(FileType::Ics, &ics(&events)).days),
+            "2026-01-02 2026-01-05 2026-03-01 2026-03-02"
+        );
+        events.reverse();
+    }
+}
+
+#[test]
+fn observances_cause_a_warning_and_filters_select_entries() {
+    let events = ics(&[
+        "DTSTART:20260101 DESCRIPTION:Federal_Holiday_-_It_is_also_an_observance",
+        "DTSTART:20260102 DESCRIPTION:State_Observance_-_It_is_no_federal_holiday",
+        "DTSTART:20260103 SUMMARY:Harbor_Day CATEGORIES:Holidays,State_Holiday",
+    ])
+    .replace('_', " ");
+    let list = "2026-01-01,Federal Holiday\n2026-01-02,State Observance\n2026-01-03,Harbor Day,State Holiday";
+    for (file_type, text) in [(FileType::Ics, events.as_str()), (HOLIDAYS, list)] {
+        for (includes, excludes, expected, warnings) in [
+            ("", "", "2026-01-01 2026-01-02 2026-01-03", 2),
+            ("", "observance", "2026-01-01 2026-01-03", 1),
+            ("FEDERAL harbor", "", "2026-01-01 2026-01-03", 0),
+            ("state", "observance", "2026-01-03", 0),
+        ] {
+            let [includes, excludes] =
+                [includes, excludes].map(|texts| texts.split_whitespace().map(String::from).collect());
+            let file =
+                read(text.as_bytes(), file_type, &Options { includes, excludes, ..options() }).unwrap();
+            assert_eq!((dates(&file.days).as_str(), file.warnings.len()), (expected, warnings), "{file:?}");
+        }
+    }
+}
+
+#[test]
+fn columns_month_names_and_json_are_understood() {
+    for text in [
+        "date,isHoliday,note\n20261001,true,Autumn\n20261002,1,\n20261005,false,",
+        "Date;Working day;Holiday\n20261001;No;Autumn\n20261002;No;\n20261005;Yes;",
+        "2026-10-01 (Thu) - 2026-10-02 (Fri) Autumn",
+        "2026年10月1日（木）～2026年10月2日（金） Autumn",
+        "2026-10-01 To 2026-10-02,Autumn",
+        "Thu 2026-10-01 - Fri 2026-10-02,Autumn",
+        "Subject,Start Date,Start Time,End Date,End Time\nAutumn,2026-10-01,12:00:00 AM,2026-10-03,12:00:00 AM",
+        "name,start,end,All day event\nAutumn,2026-10-01 00:00,2026-10-03 00:00,True",
+        "name,start,end\nAutumn,2026-10-01 00:00,2026-10-02 00:00\nFair,2026-10-01 00:00,2026-10-01 00:00",
+        "date,name,last_updated\n2026-10-01,Autumn,2026-11-05\n2026-10-02,,2026-01-05T10:00:00Z",
+        "Start (updated),END date (incl.),Name\n2026-10-01,2026-10-02,Autumn",
+        "FIRST DAY,LAST DAY,NAME\n2026-10-01,2026-10-02,Autumn",
+        "1 Oct 2026 Autumn\n02-OCT-2026",
+        "Oct. 1, 2026 - October 2nd, 2026, Autumn",
+        "\"Thursday, 1 October 2026\",Autumn\n2026-10-02,8 May 1945",
+        "[2026]\n2026-10-01..2026-10-02 Autumn",
+        r#"["2026-10-01 Autumn", 20261002]"#,
+        r#"{"2026-10-01": "Autumn", "2026-10-02": null}"#,
+        r#"{"sources": ["a"], "days": [{"country": "XY", "title": "Autumn", "startDate": "2026-10-01", "endDate": "2026-10-02"}]}"#,
+    ] {
+        let file = file(HOLIDAYS, text);
+        assert_eq!(
+            (dates(&file.days).as_str(), first_name(&file)),
+            ("2026-10-01 2026-10-02", "Autumn"),
+            "{text}"
+        );
+        assert!(file.warnings.is_empty(), "{text}: {:?}", file.warnings);
+    }
+    let marked = r#"[{"date": "2026-10-01", "isOffDay": true}, {"date": "2026-10-10", "isOffDay": false}]"#;
+    assert_eq!(dates(&file(FileType::List(DayType::Workday), marked).days), "+2026-10-10");
+}
+
+#[test]
+fn date_order_is_inferred_from_the_file_or_given() {
+    assert_eq!(dates(&file(HOLIDAYS, "7/4/2026\n12/25/2026").days), "2026-07-04 2026-12-25");
+    assert_eq!(dates(&file(HOLIDAYS, "7/4/2026\n25/12/2026").days), "2026-04-07 2026-12-25");
+    let options = Options { date_order: "mdy".parse().ok(), ..options() };
+    assert_eq!(dates(&read(b"7/4/2026", HOLIDAYS, &options).unwrap().days), "2026-07-04");
+    assert!(read(b"25/12/2026", HOLIDAYS, &options).unwrap_err().contains("not a valid date"));
+}
+
+#[test]
+fn doubtful_lists_cause_a_warning() {
+    for (text, expected) in [
+        ("2026-10-01 au 2026-10-07", "line 1: a second date is ignored"),
+        ("2026-10-01 (Thu) - 07 (Wed)\n2026-11-01 to Nov 3", "line 1 (and 1 more): a second date"),
+        ("start,end\n2026-10-01,7 Okt", "a second date"),
+        ("start,end\n2026-10-01 00:00,2026-10-02 00:00", "midnight"),
+        ("date,férié\n2026-10-01,true\n2026-10-02,false", "column \"férié\""),
+        ("date,is_holiday\n2026-10-01,half", "neither true nor false"),
+        ("2026-01-01..2026-03-31", "2026 has 64 holidays"),
+    ] {
+        let warnings = file(HOLIDAYS, text).warnings;
+        assert!(matches!(&warnings[..], [only] if only.contains(expected)), "{text}: {warnings:?}");
+    }
 }

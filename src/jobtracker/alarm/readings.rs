@@ -86,7 +86,7 @@ impl ClusterReadings {
     fn add_tracker(&mut self, key: Key, row: &TrackerRow) {
         let Key::Tracker(group, identity) = key else { return };
         match row.state {
-            TrackerState::Online => *self.online.entry(group).or_default() += 1,
+            TrackerState::Online | TrackerState::Stopping => *self.online.entry(group).or_default() += 1,
             TrackerState::Offline(OfflineReason::Silent) => self.silent.push((group, identity, row.since)),
             TrackerState::Offline(_) => {}
         }
@@ -145,6 +145,9 @@ fn feedback(rows: &Rows<'_>) -> Result<BTreeMap<NodeGroup, (u64, u64)>, BaseErro
     Ok(groups.into_iter().map(|(group, row)| (group, (row.pending.max(row.dead), limit))).collect())
 }
 
+/// How many dead runs of a node group are read to recognise children. The reads delay the applying of entries.
+const DEAD_RUNS_READ_MAX: usize = 256;
+
 /// Removes the dead children of workflows from the counts of the runs that ended since `since`, because their root
 /// stands for them. The counters include children and the dead queue does not, so the latter is the limit. It also
 /// lacks the runs that an operator has resolved, which is why a cluster without workflows keeps the counters.
@@ -157,9 +160,13 @@ pub(super) fn exclude_dead_children(
     if tables.meta().extension.owned_trees == 0 && indexes.workflows().parents().is_empty() {
         return;
     }
+    // The dead-run table also holds the failed children that are retained for their logs.
+    let is_child = |job| matches!(tables.job_row(job), Ok(Some(row)) if row.spec.extension.parent.is_some());
     for (group, counts) in groups {
         let counted = usize::try_from(counts.dead).unwrap_or(usize::MAX);
-        counts.dead = indexes.dead_since(group, since).take(counted).count() as u64;
+        let runs = indexes.dead_since(group, since).enumerate();
+        let roots = runs.filter(|(position, run)| *position >= DEAD_RUNS_READ_MAX || !is_child(run.job));
+        counts.dead = roots.take(counted).count() as u64;
     }
 }
 

@@ -96,6 +96,11 @@ impl SessionRequest {
         let details = SessionDetails { method: method.into(), subject: person.subject, email, roles };
         Ok(SessionRequest { name: person.name, grant, details })
     }
+
+    /// Whether the person is an admin, so that no further claim could give them more access.
+    pub fn is_of_admin(&self) -> bool {
+        self.details.roles.contains(&Role::Admin)
+    }
 }
 
 pub fn no_access(sso: &SsoOptions, name: &Identity, reason: &str) -> SessionError {

@@ -54,10 +54,12 @@ impl JobTracker {
         if !guard.depends_on_state(&command) {
             return Ok(Ok(command));
         }
-        if self.with_state(StateMachine::feature_level) >= level::EXTENSIONS {
-            return Ok(Ok(Command::Guarded(Guarded { guard: guard.clone(), inner: Box::new(command) })));
+        let wrap = |command| Command::Guarded(Guarded { guard: guard.clone(), inner: Box::new(command) });
+        if self.with_state(StateMachine::feature_level) >= level::COMPOSITION {
+            return Ok(Ok(wrap(command)));
         }
-        // Until the upgrade is finished, older nodes cannot read a guard. The check then precedes the command by a round trip.
+        // Until the upgrade is finished, older nodes omit some checks or cannot read a guard at all. Those checks then
+        // precede the command by a round trip.
         if self.linearize(timeout).await.is_err() {
             return Err(if self.raft().is_removed() {
                 CommandError::Removed
@@ -65,8 +67,13 @@ impl JobTracker {
                 CommandError::NoLeader
             });
         }
-        let rejection = self.read(|machine| guard.check_state(machine.tables(), &command));
+        let can_wrap = self.with_state(StateMachine::feature_level) >= level::EXTENSIONS;
+        let rejection = self.read(|machine| match can_wrap {
+            true => guard.check_before_upgrade(machine.tables(), &command),
+            false => guard.check_state(machine.tables(), &command),
+        });
         let rejection = rejection.map_err(|error| CommandError::Unknown(error.to_string()))?;
+        let command = if can_wrap { wrap(command) } else { command };
         Ok(rejection.map_or(Ok(command), Err))
     }
 }

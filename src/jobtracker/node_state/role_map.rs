@@ -60,6 +60,11 @@ impl RoleMap {
         self.0.iter().any(|rule| matches!(&rule.who, Selector::User(user) if user.contains('@')))
     }
 
+    /// Whether any rule selects people by group.
+    pub fn names_groups(&self) -> bool {
+        self.0.iter().any(|rule| rule.group().is_some())
+    }
+
     /// Returns the grants among which the person can choose, the highest role first. A lower role is included only if
     /// it covers more node groups. Grants are never mixed: an operator of one node group who may view all of them
     /// must not become an operator of all.

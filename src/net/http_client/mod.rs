@@ -7,12 +7,14 @@
 //! Redirects are not followed. Following one would turn a POST into a GET without a body, and could mistake a
 //! login page for a success.
 
+mod self_signed;
 #[cfg(any(test, feature = "test-support"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use reqwest::header::{CONNECTION, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
@@ -38,11 +40,16 @@ pub enum ProxyPolicy {
 /// Fails if the root certificates cannot be read or there are none.
 pub fn client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::Result<ClientBuilder> {
     // Plain HTTP needs no root certificates, and must also work on a system that has none.
-    let roots = if url.scheme() == "https" { roots(trust)? } else { RootCertStore::empty() };
-    let tls = ClientConfig::builder_with_provider(provider())
+    let roots = Arc::new(if url.scheme() == "https" { roots(trust)? } else { RootCertStore::empty() });
+    let mut tls = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
+        .with_root_certificates(Arc::clone(&roots))
         .with_no_client_auth();
+    if let Trust::File(file) | Trust::SystemAndFile(file) = trust
+        && !roots.is_empty()
+    {
+        tls.dangerous().set_certificate_verifier(Arc::new(self_signed::Verifier::new(roots, file)?));
+    }
     // `Connection: close` makes the server close first. Otherwise the local ports would stay in TIME_WAIT for
     // a minute and run out at a few hundred requests per second.
     let headers = HeaderMap::from_iter([(CONNECTION, HeaderValue::from_static("close"))]);

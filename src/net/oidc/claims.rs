@@ -16,11 +16,16 @@ impl Claims {
         text.filter(|_| name != "email" || is_verified())
     }
 
-    /// Returns a claim that is a list of strings or a single string.
+    /// Returns a claim that is a list of strings, a single string, or an object like Zitadel's, which maps each role to
+    /// the ids and names of the organisations that granted it.
     pub fn list(&self, name: &str) -> Option<Vec<String>> {
-        match self.get(name)?.as_array() {
-            Some(items) => Some(items.iter().filter_map(Value::as_str).map(str::to_owned).collect()),
-            None => self.text(name).map(|text| vec![text.to_owned()]),
+        let is_grant = |value: &Value| {
+            value.as_object().is_some_and(|by| !by.is_empty() && by.values().all(Value::is_string))
+        };
+        match self.get(name)? {
+            Value::Object(roles) => roles.values().all(is_grant).then(|| roles.keys().cloned().collect()),
+            Value::Array(items) => Some(items.iter().filter_map(Value::as_str).map(str::to_owned).collect()),
+            _ => self.text(name).map(|text| vec![text.to_owned()]),
         }
     }
 
@@ -74,6 +79,15 @@ mod tests {
         let found = ["groups", "hd", "realm_access.roles", "https://example.com/groups"].map(list);
         assert_eq!(found.map(Option::unwrap), ["a b", "example.com", "c", "d"]);
         assert_eq!(["count", "realm_access", "realm_access.x", ""].map(list), [None, None, None, None]);
+    }
+
+    #[test]
+    fn keys_of_an_object_count_only_if_they_are_granted_roles() {
+        let claims = claims(json!({
+            "roles": { "ops": { "1": "example.com" } }, "flags": { "ops": false }, "clients": { "ops": { "roles": [] } },
+        }));
+        assert_eq!(claims.list("roles").unwrap(), ["ops"]);
+        assert_eq!([claims.list("flags"), claims.list("clients")], [None, None]);
     }
 
     #[test]

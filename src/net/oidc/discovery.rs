@@ -17,6 +17,8 @@ pub(super) struct Metadata {
     pub(super) userinfo_endpoint: Option<Url>,
     /// Whether the client secret must be sent in the request body instead of with Basic authentication.
     pub(super) wants_secret_in_body: bool,
+    /// Whether the provider lists the request body as a way to send the client secret.
+    pub(super) accepts_secret_in_body: bool,
     /// Whether every authorization response names its issuer (RFC 9207).
     pub(super) names_issuer: bool,
 }
@@ -63,6 +65,7 @@ pub(super) async fn discover(registration: &Registration) -> Result<Metadata, Oi
             .map(|url| endpoint("userinfo_endpoint", &url))
             .transpose()?,
         wants_secret_in_body: lists(methods, "client_secret_basic") == Some(false),
+        accepts_secret_in_body: lists(methods, "client_secret_post") == Some(true),
         names_issuer: document.authorization_response_iss_parameter_supported == Some(true),
     })
 }

@@ -28,11 +28,16 @@ pub(super) struct Response {
 }
 
 impl Response {
+    /// Whether the provider reports that it is failing or overloaded.
+    pub(super) fn is_outage(&self) -> bool {
+        self.status.is_server_error() || self.status == StatusCode::TOO_MANY_REQUESTS
+    }
+
     /// Parses a successful response. `content` names what it should contain.
     pub(super) fn json<T: DeserializeOwned>(&self, content: &str, fix: &str) -> Result<T, OidcError> {
         let Response { url, status, .. } = self;
         if !status.is_success() {
-            let fix = if status.is_server_error() { "check the provider, and try again later" } else { fix };
+            let fix = if self.is_outage() { "check the provider, and try again later" } else { fix };
             return Err(OidcError::provider(
                 format!("{url} returned HTTP {status} instead of {content}"),
                 fix,
@@ -64,6 +69,13 @@ pub(super) async fn send(
         let error = anyhow::Error::new(error.without_url());
         let cause = error.root_cause().to_string();
         let fix = match cause.contains("certificate") {
+            true if cause.contains("not valid for") => {
+                "give it a certificate with this host as a subject alternative name"
+            }
+            true if cause.contains("expired") => "renew its certificate",
+            true if registration.ca_file.is_some() => {
+                "check that sso.ca_file holds the CA that issued its certificate, or the certificate itself if that is self-signed"
+            }
             true => "check its certificate, and add a private CA to sso.ca_file",
             false if cause.contains("corrupt message") => "check that this port uses TLS",
             false => "check that it is running and that the JobTrackers can reach it",

@@ -20,7 +20,7 @@ pub use claims::Claims;
 pub use diagnosis::{Finding, diagnose};
 pub use error::{Cause, OidcError};
 pub use http::is_protected;
-pub use provider::{AuthorizationResponse, Prompt, Provider};
+pub use provider::{AuthorizationResponse, Prompt, Provider, UserInfoOutage};
 
 /// The path of the discovery document below the issuer.
 pub const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::discovery::{self, Metadata};
 use super::error::{describe_oauth_error, quote};
 use super::http::{self, Response};
-use super::{Attempt, Claims, GOOGLE_ISSUER, OidcError, Registration, id_token};
+use super::{Attempt, Cause, Claims, GOOGLE_ISSUER, OidcError, Registration, id_token};
 
 /// Any caller can begin a login, so the result of discovery is cached to protect the provider.
 const METADATA_TTL: Duration = Duration::from_secs(60);
@@ -48,6 +48,15 @@ pub struct AuthorizationResponse<'a> {
     pub issuer: Option<&'a str>,
     pub error: Option<&'a str>,
     pub error_description: Option<&'a str>,
+}
+
+/// Why the claims of a login lack those of UserInfo, although the provider may have them.
+#[derive(Debug)]
+pub enum UserInfoOutage {
+    /// The provider returned 429 or a server error, so a later login is likely to get the claims.
+    Reported(OidcError),
+    /// There was no response. This is permanent if a firewall blocks the endpoint, which is often on another host.
+    Unreachable(OidcError),
 }
 
 #[derive(Deserialize)]
@@ -85,7 +94,7 @@ impl Provider {
         redirect_url: &str,
         response: AuthorizationResponse<'_>,
         sufficient: impl FnOnce(&Claims) -> bool,
-    ) -> Result<Claims, OidcError> {
+    ) -> Result<(Claims, Option<UserInfoOutage>), OidcError> {
         let registration = &self.registration;
         let code = response.code_from(&registration.issuer)?;
         let metadata = self.metadata().await?;
@@ -106,26 +115,34 @@ impl Provider {
         if let (Some(endpoint), Some(token)) = (&metadata.userinfo_endpoint, &tokens.access_token)
             && !sufficient(&claims)
         {
-            self.add_user_info(&mut claims, endpoint, token).await?;
+            let outage = self.add_user_info(&mut claims, endpoint, token).await?;
+            return Ok((claims, outage));
         }
-        Ok(claims)
+        Ok((claims, None))
     }
 
-    async fn add_user_info(&self, claims: &mut Claims, endpoint: &Url, token: &str) -> Result<(), OidcError> {
-        let fetch = async {
-            let response =
-                http::send(&self.registration, Method::GET, endpoint, |get| get.bearer_auth(token)).await?;
-            response.json::<Claims>("the user's claims", "put the groups and the name in the ID token")
+    async fn add_user_info(
+        &self,
+        claims: &mut Claims,
+        endpoint: &Url,
+        token: &str,
+    ) -> Result<Option<UserInfoOutage>, OidcError> {
+        let warn = |error: &OidcError| raftsman_log::warn!(%error, "cannot read UserInfo; the login uses only the ID token");
+        let sent = http::send(&self.registration, Method::GET, endpoint, |get| get.bearer_auth(token)).await;
+        let response = match sent.inspect_err(warn) {
+            Ok(response) => response,
+            Err(error) => return Ok(Some(UserInfoOutage::Unreachable(error))),
         };
-        match fetch.await {
+        let more =
+            response.json::<Claims>("the user's claims", "put the groups and the name in the ID token");
+        match more.inspect_err(warn) {
             Ok(more) if more.text("sub") == claims.text("sub") => claims.complete_with(more),
             Ok(_) => return Err(OidcError::login("UserInfo describes another person", "check the provider")),
-            // Missing claims can only reduce a person's access, and the ID token may be enough for a role.
-            Err(error) => {
-                raftsman_log::warn!(%error, "cannot read UserInfo; the login uses only the ID token")
-            }
+            Err(error) if response.is_outage() => return Ok(Some(UserInfoOutage::Reported(error))),
+            // The provider does not offer UserInfo to this client, so the ID token is all that there is.
+            Err(_) => {}
         }
-        Ok(())
+        Ok(None)
     }
 
     async fn metadata(&self) -> Result<Arc<Metadata>, OidcError> {
@@ -198,23 +215,40 @@ pub(super) async fn redeem(
 ) -> Result<Response, OidcError> {
     let (id, secret) = (registration.client_id.as_str(), registration.client_secret().await?);
     let verifier = attempt.code_verifier();
-    let mut fields = vec![
+    let fields = [
         ("grant_type", "authorization_code"),
         ("code", code),
         ("redirect_uri", redirect_url),
         ("code_verifier", &verifier),
     ];
-    let basic = secret.as_deref().filter(|_| !metadata.wants_secret_in_body);
-    if basic.is_none() {
-        fields.push(("client_id", id));
-        fields.extend(secret.as_deref().map(|secret| ("client_secret", secret)));
+    if let Some(secret) = secret.as_deref().filter(|_| !metadata.wants_secret_in_body) {
+        let response = post_form(registration, metadata, &fields, Some(secret)).await?;
+        // Discovery lists the methods of the provider, but this client may be restricted to one of them.
+        let is_client_rejected = response.status == StatusCode::UNAUTHORIZED
+            || token_rejection(&response).is_some_and(|error| error.cause == Cause::Provider);
+        if !(is_client_rejected && metadata.accepts_secret_in_body) {
+            return Ok(response);
+        }
     }
+    let mut fields = fields.to_vec();
+    fields.push(("client_id", id));
+    fields.extend(secret.as_deref().map(|secret| ("client_secret", secret)));
+    post_form(registration, metadata, &fields, None).await
+}
+
+async fn post_form(
+    registration: &Registration,
+    metadata: &Metadata,
+    fields: &[(&str, &str)],
+    basic_secret: Option<&str>,
+) -> Result<Response, OidcError> {
+    let id = &registration.client_id;
     let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
     // RFC 6749, section 2.3.1, requires this encoding inside Basic authentication.
     let encode = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
     http::send(registration, Method::POST, &metadata.token_endpoint, |post| {
         let post = post.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(body);
-        basic.into_iter().fold(post, |post, secret| post.basic_auth(encode(id), Some(encode(secret))))
+        basic_secret.into_iter().fold(post, |post, secret| post.basic_auth(encode(id), Some(encode(secret))))
     })
     .await
 }
@@ -232,7 +266,7 @@ pub(super) fn token_rejection(response: &Response) -> Option<OidcError> {
         ));
     }
     let problem = format!("the provider rejected the authorization code with {shown}");
-    (!response.status.is_server_error()).then(|| OidcError::login(problem, "log in again"))
+    (!response.is_outage()).then(|| OidcError::login(problem, "log in again"))
 }
 
 impl Registration {

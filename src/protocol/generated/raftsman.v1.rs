@@ -123,6 +123,11 @@ pub struct Job {
     /// id. Planned times do not change. At most 24 hours.
     #[prost(message, optional, tag = "42")]
     pub spread: ::core::option::Option<::prost_types::Duration>,
+    /// If true, the job is stored without a schedule, and each JobService.Trigger starts a run. Runs may overlap. The gate
+    /// key `param:NAME` then stands for the value of that param in each run. For the sake of older clients, reads return the
+    /// job type REPEAT and a placeholder in `repeat` that is never due. Requires feature level 13.
+    #[prost(bool, optional, tag = "50")]
+    pub on_demand: ::core::option::Option<bool>,
     /// The schedule. Defaults to `real_time`.
     #[prost(oneof = "job::Schedule", tags = "8, 9, 10, 11, 12")]
     pub schedule: ::core::option::Option<job::Schedule>,
@@ -312,6 +317,16 @@ pub struct Step {
     /// permits are held per execution. Requires feature level 10.
     #[prost(message, optional, tag = "30")]
     pub gate: ::core::option::Option<JobGate>,
+    /// The step is skipped unless this condition holds. Later steps still run, except those that need its result or its
+    /// items. Requires feature level 13, like the next two fields.
+    #[prost(message, optional, tag = "31")]
+    pub only_if: ::core::option::Option<StepCondition>,
+    /// If true, later steps and the workflow treat a failure of this step as a success.
+    #[prost(bool, optional, tag = "32")]
+    pub optional: ::core::option::Option<bool>,
+    /// The secret params that the children receive. If unset, they receive all those of the workflow.
+    #[prost(message, optional, tag = "33")]
+    pub secrets: ::core::option::Option<StepSecrets>,
     /// The number of children. If no field is set, the step has one child. Otherwise the children get the params
     /// `shard.index` and `shard.total`.
     #[prost(oneof = "step::FanOut", tags = "16, 17, 18, 19, 20, 21")]
@@ -343,6 +358,50 @@ pub mod step {
         #[prost(message, tag = "21")]
         PlannedTimes(super::PlannedTimes),
     }
+}
+/// Compares a param or a result with a fixed text. At most 1,024 bytes in total.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StepCondition {
+    /// With `result_of`: the path of a value in a JSON result, such as `checks.0.state`. The step fails if there is no
+    /// such value. If empty, the whole result is compared.
+    #[prost(string, tag = "3")]
+    pub field: ::prost::alloc::string::String,
+    /// The value to compare. Exactly one field must be set.
+    #[prost(oneof = "step_condition::Operand", tags = "1, 2")]
+    pub operand: ::core::option::Option<step_condition::Operand>,
+    /// Exactly one field must be set. A JSON string is compared without its quotes, and other values as they are written.
+    #[prost(oneof = "step_condition::Comparison", tags = "4, 5")]
+    pub comparison: ::core::option::Option<step_condition::Comparison>,
+}
+/// Nested message and enum types in `StepCondition`.
+pub mod step_condition {
+    /// The value to compare. Exactly one field must be set.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Operand {
+        /// The name of a param of the step or its workflow. A param that is not set counts as empty.
+        #[prost(string, tag = "1")]
+        Param(::prost::alloc::string::String),
+        /// The name of a step with one child, whose result is read without surrounding whitespace. It implies `after`.
+        #[prost(string, tag = "2")]
+        ResultOf(::prost::alloc::string::String),
+    }
+    /// Exactly one field must be set. A JSON string is compared without its quotes, and other values as they are written.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Comparison {
+        /// The step runs if the value is this text.
+        #[prost(string, tag = "4")]
+        Equals(::prost::alloc::string::String),
+        /// The step runs unless the value is this text.
+        #[prost(string, tag = "5")]
+        NotEquals(::prost::alloc::string::String),
+    }
+}
+/// Selects secret params of a workflow.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StepSecrets {
+    /// The names, at most 128. An empty list selects none. The step fails if its workflow lacks one of them.
+    #[prost(string, repeated, tag = "1")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A kind of job that returned steps may create.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1235,6 +1294,10 @@ pub struct TerminateRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "3")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// For a workflow: lets the steps that run always or on failure run, even if the job is suspended. Requires feature
+    /// level 13.
+    #[prost(bool, tag = "4")]
+    pub cleanup: bool,
 }
 /// Response message for JobService.Terminate.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1880,6 +1943,10 @@ pub struct ListJobsRequest {
     /// does not support feature level 12 ignores this field.
     #[prost(bool, tag = "24")]
     pub held: bool,
+    /// If true, restricts the results to on-demand jobs, which have the job type REPEAT. If false, omits them. A JobTracker
+    /// that does not support feature level 13 ignores this field.
+    #[prost(bool, optional, tag = "30")]
+    pub on_demand: ::core::option::Option<bool>,
 }
 /// A half-open time range.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3532,7 +3599,8 @@ pub mod job_service_client {
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Updates an active job atomically, creating its next revision. Runs that have not been dispatched use the new
-        /// revision. Running executions keep their revision, and retries use the latest one.
+        /// revision. Running executions keep their revision, and retries use the latest one. A one-shot workflow that is dead
+        /// or failed can also be updated, before it is retried.
         pub async fn update(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateRequest>,
@@ -3849,7 +3917,8 @@ pub mod job_service_server {
             request: tonic::Request<super::DeleteRequest>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<super::DeleteResponse>, tonic::Status>> + std::marker::Send;
         /// Updates an active job atomically, creating its next revision. Runs that have not been dispatched use the new
-        /// revision. Running executions keep their revision, and retries use the latest one.
+        /// revision. Running executions keep their revision, and retries use the latest one. A one-shot workflow that is dead
+        /// or failed can also be updated, before it is retried.
         fn update(
             &self,
             request: tonic::Request<super::UpdateRequest>,
@@ -7549,6 +7618,9 @@ pub struct Calendar {
     /// The number of active jobs that use the calendar.
     #[prost(uint32, tag = "9")]
     pub jobs: u32,
+    /// The job set that owns the calendar. Empty if there is none.
+    #[prost(string, tag = "10")]
+    pub job_set: ::prost::alloc::string::String,
 }
 /// A date of a calendar.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7682,6 +7754,12 @@ pub struct SetCalendarRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "7")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// If set, this job set owns the calendar, and the call fails if another one does. Requires feature level 13.
+    #[prost(string, tag = "8")]
+    pub job_set: ::prost::alloc::string::String,
+    /// With `job_set`: takes the calendar from another set.
+    #[prost(bool, tag = "9")]
+    pub take_over: bool,
 }
 /// Response message for CalendarService.SetCalendar.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7702,6 +7780,10 @@ pub struct DeleteCalendarRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "2")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// If set, the calendar is pruned from this job set: it is deleted unless it is in use, in which case it only leaves the
+    /// set. A calendar that the set does not own is left alone. Requires feature level 13.
+    #[prost(string, tag = "3")]
+    pub job_set: ::prost::alloc::string::String,
 }
 /// Response message for CalendarService.DeleteCalendar.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10417,7 +10499,7 @@ pub struct Gate {
     /// The revision, which starts at 1 and increases with each change of the limits. 0 if the gate was deleted.
     #[prost(uint64, tag = "4")]
     pub revision: u64,
-    /// True if the limits come from the declaration of a job, and false if an operator set them.
+    /// True if the limits come from the declaration of a job, and false if an operator or a job set set them.
     #[prost(bool, tag = "5")]
     pub declared: bool,
     /// The number of permits in use.
@@ -10441,6 +10523,12 @@ pub struct Gate {
     /// The time at which the total rate allows the next start. Unset if it allows one now.
     #[prost(message, optional, tag = "12")]
     pub throttled_until_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The job set that owns the gate. Empty if there is none.
+    #[prost(string, tag = "13")]
+    pub job_set: ::prost::alloc::string::String,
+    /// True if an operator has set the limits, and they are not those that a job set last applied.
+    #[prost(bool, tag = "14")]
+    pub overridden: bool,
 }
 /// The limits of one key that differ from those of its gate. An unset field keeps the gate's value.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10571,6 +10659,14 @@ pub struct SetGateRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "5")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// If set, the limits come from the files of this job set, which then owns the gate. The call fails if another set owns
+    /// the gate, or if it would change the limits of an overridden gate. It excludes `expected_revision`, and requires
+    /// feature level 13.
+    #[prost(string, tag = "6")]
+    pub job_set: ::prost::alloc::string::String,
+    /// With `job_set`: takes the gate from another set, and replaces an operator's limits.
+    #[prost(bool, tag = "7")]
+    pub take_over: bool,
 }
 /// Response message for GateService.SetGate.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10649,6 +10745,10 @@ pub struct DeleteGateRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "3")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// If set, the gate is pruned from this job set: it is deleted unless it is in use, in which case it only leaves the
+    /// set. A gate that the set does not own is left alone. Requires feature level 13.
+    #[prost(string, tag = "4")]
+    pub job_set: ::prost::alloc::string::String,
 }
 /// Response message for GateService.DeleteGate.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14998,6 +15098,13 @@ pub struct ApplyJobsRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "6")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// Only for a dry run: gates that count as existing with these `limits` and this value of `declared`, because the caller
+    /// will change them before it applies the jobs.
+    #[prost(message, repeated, tag = "7")]
+    pub assumed_gates: ::prost::alloc::vec::Vec<Gate>,
+    /// Only for a dry run: calendars that count as existing with these days.
+    #[prost(message, repeated, tag = "8")]
+    pub assumed_calendars: ::prost::alloc::vec::Vec<SetCalendarRequest>,
 }
 /// The desired specification of one job.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -15010,6 +15117,30 @@ pub struct JobDefinition {
     /// updated and one of them has no stored value.
     #[prost(string, repeated, tag = "2")]
     pub stored_secret_params: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The job's previous task id in the same node group. That job takes the new task id and keeps its job id, runs, secret
+    /// parameters and history. It has no effect once the new task id belongs to a job set. Requires feature level 13.
+    #[prost(string, tag = "3")]
+    pub renamed_from: ::prost::alloc::string::String,
+    /// If true, the job is suspended until a definition without this field is applied. Requires feature level 13.
+    #[prost(bool, tag = "4")]
+    pub suspended: bool,
+    /// Limits for gates that the job names without declaring them. They are used only to create a gate that is missing, so
+    /// that the job need not be applied after the one that declares the gate. Below feature level 13, the gate must exist.
+    #[prost(message, repeated, tag = "5")]
+    pub fallback_gates: ::prost::alloc::vec::Vec<GateDefinition>,
+}
+/// A gate and its limits.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GateDefinition {
+    /// The node group of the gate.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The name of the gate.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// All limits of the gate. Without any, the gate only shares the TaskTrackers fairly between its keys.
+    #[prost(message, optional, tag = "3")]
+    pub limits: ::core::option::Option<GateLimits>,
 }
 /// Response message for ScheduleService.ApplyJobs.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -15043,7 +15174,7 @@ pub struct ApplyResult {
     /// only in a dry run.
     #[prost(message, repeated, tag = "6")]
     pub manual_revisions: ::prost::alloc::vec::Vec<Revision>,
-    /// True if the job is suspended. Applying a definition never resumes a job.
+    /// True if the job is suspended. In a dry run, its current state.
     #[prost(bool, tag = "7")]
     pub suspended: bool,
     /// True if the job was not yet a member of this set.
@@ -15052,6 +15183,15 @@ pub struct ApplyResult {
     /// The reason for the refusal. Set only if the outcome is REFUSED.
     #[prost(message, optional, tag = "9")]
     pub refusal: ::core::option::Option<Refusal>,
+    /// The parts of the definition that have no effect, and why.
+    #[prost(string, repeated, tag = "10")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// True if the job takes the place of the one that `renamed_from` names.
+    #[prost(bool, tag = "11")]
+    pub renamed: bool,
+    /// True if applying the definition would write anything, if only the set's record of it. Set only in a dry run.
+    #[prost(bool, tag = "12")]
+    pub needs_write: bool,
 }
 /// A field that differs between two specifications of a job.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15109,6 +15249,9 @@ pub struct ListJobSetRequest {
     /// The consistency level of the read. Defaults to LINEARIZABLE.
     #[prost(enumeration = "Consistency", tag = "4")]
     pub consistency: i32,
+    /// If true, the response also has `job_sets`.
+    #[prost(bool, tag = "5")]
+    pub list_job_sets: bool,
 }
 /// Response message for ScheduleService.ListJobSet.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -15122,6 +15265,9 @@ pub struct ListJobSetResponse {
     /// The log position and cluster time at which the data was read.
     #[prost(message, optional, tag = "3")]
     pub read: ::core::option::Option<ReadMark>,
+    /// The sorted names of all job sets that have members within the caller's scope. Set only with `list_job_sets`.
+    #[prost(string, repeated, tag = "4")]
+    pub job_sets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A job that belongs to a job set.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15135,6 +15281,9 @@ pub struct JobSetMember {
     /// True if the job has not ended.
     #[prost(bool, tag = "3")]
     pub active: bool,
+    /// True if the definition that was last applied has `suspended`.
+    #[prost(bool, tag = "4")]
+    pub declared_suspended: bool,
 }
 /// Request message for ScheduleService.ListRevisions.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15301,7 +15450,7 @@ pub enum ApplyOutcome {
     Unspecified = 0,
     /// A new job was created.
     Created = 1,
-    /// The active job received the definition as its next revision.
+    /// The active job received the definition as its next revision, or was suspended or resumed.
     Updated = 2,
     /// The active job already matches the definition.
     Unchanged = 3,
@@ -15473,8 +15622,8 @@ pub mod schedule_service_client {
             self
         }
         /// Creates or updates jobs so that they match their definitions, and records them as members of a job set. A call
-        /// holds at most 1,000 jobs and 4 MiB. If any job is refused, no job changes. Due runs, retries and suspensions are
-        /// left alone, and a job that has ended is not created again unless its definition has changed.
+        /// holds at most 1,000 jobs and 4 MiB. If any job is refused, no job changes. Due runs, retries and manual
+        /// suspensions are left alone. A job that has ended is created again only if its work or its schedule has changed.
         pub async fn apply_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::ApplyJobsRequest>,
@@ -15636,8 +15785,8 @@ pub mod schedule_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ScheduleServiceServer.
     pub trait ScheduleService: std::marker::Send + std::marker::Sync + 'static {
         /// Creates or updates jobs so that they match their definitions, and records them as members of a job set. A call
-        /// holds at most 1,000 jobs and 4 MiB. If any job is refused, no job changes. Due runs, retries and suspensions are
-        /// left alone, and a job that has ended is not created again unless its definition has changed.
+        /// holds at most 1,000 jobs and 4 MiB. If any job is refused, no job changes. Due runs, retries and manual
+        /// suspensions are left alone. A job that has ended is created again only if its work or its schedule has changed.
         fn apply_jobs(
             &self,
             request: tonic::Request<super::ApplyJobsRequest>,
@@ -17178,7 +17327,8 @@ pub struct SamplesAck {
     #[prost(uint64, tag = "1")]
     pub up_to: u64,
 }
-/// Asks the cluster to dispatch no more executions to the TaskTracker.
+/// Asks the cluster to dispatch no more executions to the TaskTracker. Its sticky keys move to other TaskTrackers, and
+/// new broadcasts leave it out.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Leave {
     /// If true, the TaskTracker has reported everything. The session can be closed, and the TaskTracker goes offline.
@@ -17374,6 +17524,10 @@ pub struct EmitResponse {
     /// The number of items that the execution has emitted so far.
     #[prost(uint32, tag = "1")]
     pub items: u32,
+    /// The cluster's feature level. An older JobTracker returns 0 and ignores `only_if`, `optional` and `secrets`, so an
+    /// execution whose steps use them must fail if this is below 13.
+    #[prost(uint32, tag = "2")]
+    pub feature_level: u32,
 }
 /// Request message for TaskTrackerService.ReadInputs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17406,6 +17560,10 @@ pub struct ReadInputsResponse {
     /// The token for the next page. Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
+    /// Identifies the whole list of inputs. Executions that get the same id have the same inputs, so a TaskTracker needs to
+    /// read them only once. It may be empty.
+    #[prost(string, tag = "3")]
+    pub inputs_id: ::prost::alloc::string::String,
 }
 /// The outcome of one child of a predecessor.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18363,7 +18521,7 @@ pub struct StepStatus {
     /// The state.
     #[prost(enumeration = "StepState", tag = "2")]
     pub state: i32,
-    /// All predecessors: those in `after`, `items_from` and `payload_from`.
+    /// All predecessors: those in `after`, `items_from`, `payload_from` and `only_if`.
     #[prost(string, repeated, tag = "3")]
     pub predecessors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The number of children. It is fixed when the step starts.
@@ -18378,7 +18536,7 @@ pub struct StepStatus {
     /// The number of children that ended without success.
     #[prost(uint32, tag = "7")]
     pub failed: u32,
-    /// The number of items that the successful children emitted.
+    /// The number of items that the successful children emitted, except children that have steps of their own.
     #[prost(uint32, tag = "8")]
     pub items: u32,
     /// The time at which the step started.
@@ -18542,7 +18700,8 @@ pub struct BackfillRequest {
     /// The maximum number of simultaneous runs, from 1 to 4,096. Defaults to 1.
     #[prost(int32, optional, tag = "5")]
     pub parallel: ::core::option::Option<i32>,
-    /// If true, scheduled times are left out that succeeded in a retained run of the job or of one of its backfills.
+    /// If true, scheduled times are left out that succeeded in a retained run of the job or of one of its backfills, or that
+    /// an active run or backfill covers.
     #[prost(bool, tag = "6")]
     pub missing: bool,
     /// The priority of the runs. Defaults to the job's priority plus 100, so that scheduled runs go first.
@@ -18589,6 +18748,9 @@ pub struct BackfillResponse {
     /// The number of scheduled times that `missing` left out.
     #[prost(uint32, tag = "5")]
     pub already_succeeded: u32,
+    /// The number of scheduled times that `missing` left out because a run or another backfill is still working on them.
+    #[prost(uint32, tag = "7")]
+    pub in_progress: u32,
     /// The position of the submit in the log.
     #[prost(message, optional, tag = "6")]
     pub committed: ::core::option::Option<Committed>,
@@ -18605,13 +18767,14 @@ pub enum StepState {
     Running = 2,
     /// Final. No more children failed than the step tolerates.
     Succeeded = 3,
-    /// Final. More children failed than the step tolerates, or the step could not start.
+    /// Final. More children failed than the step tolerates, or the step could not start. An optional step in this state
+    /// counts as successful.
     Failed = 4,
     /// Final. The step did not start, because a predecessor did not succeed or the workflow was stopped.
     Blocked = 5,
     /// Final. The step handles failures, and none of its predecessors failed.
     NotNeeded = 6,
-    /// Final. An operator skipped the step, so it counts as successful.
+    /// Final. An operator or a condition skipped the step, so it counts as successful.
     Skipped = 7,
     /// Final. The workflow was stopped while the step was running.
     Cancelled = 8,

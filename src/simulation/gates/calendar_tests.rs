@@ -37,7 +37,12 @@ impl Script {
         let calendar =
             WorkCalendar { weekend: 0, days: holidays.iter().map(holiday).collect(), covered_until: None };
         let (name, calendar) = (super::calendar_name(), Some(Arc::new(calendar)));
-        self.run(Command::SetCalendar(SetCalendar { name, calendar, expected_revision: None }));
+        self.run(Command::SetCalendar(SetCalendar {
+            name,
+            calendar,
+            expected_revision: None,
+            extension: Default::default(),
+        }));
     }
 
     /// Does the leader's work for one second.

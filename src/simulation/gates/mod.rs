@@ -156,6 +156,7 @@ impl World {
         };
         let calendar = WorkCalendar { days: (-1..=1).map(day).collect(), ..WorkCalendar::default() };
         let set = SetCalendar {
+            extension: Default::default(),
             name: calendar_name(),
             calendar: Some(Arc::new(calendar)),
             expected_revision: None,

@@ -9,11 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use raftsman_domain::{
-    GateHold, GateKey, GateLimits, GateName, JobId, JobSpec, KeyLimits, NodeGroup, Rate, RunId, Timestamp,
+    Action, GateHold, GateKey, GateLimits, GateName, JobId, JobSpec, KeyLimits, NodeGroup, Rate, RunId,
+    Timestamp,
 };
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
+use raftsman_state_machine::schema::level::COMPOSITION;
 use raftsman_state_machine::schema::reply::{OperationReply, Push, SubmitReply};
-use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, FinalState};
+use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, AttemptEnd, FinalState, HistoryRow};
 use raftsman_state_machine::{Applied, Command, LogEntry, Reply, RunState, StateMachine};
 
 use crate::coverage::RareEvent;
@@ -146,6 +148,7 @@ impl StartChecker {
                 {
                     if let Some(run) =
                         before.get(&id).filter(|run| !run.superseded && !replaced.contains(&id.job))
+                        && !(run.periodic && is_ended_by_suspension(machine, id, &row))
                     {
                         self.failed(id, run, history);
                     }
@@ -185,6 +188,9 @@ impl StartChecker {
                 gate.keys.entry(key.clone()).or_default().halted_by = None;
             }
             GateChange::Delete => *gate = Gate::default(),
+            GateChange::Apply { .. } | GateChange::Prune { .. } => {
+                unreachable!("the simulation has no job sets")
+            }
         }
     }
 
@@ -344,6 +350,17 @@ fn activated_jobs(reply: &Reply) -> Vec<JobId> {
         Reply::Retried(run) | Reply::Operation(OperationReply::Triggered(run)) => vec![run.job],
         _ => Vec::new(),
     }
+}
+
+/// Whether a suspension took the retries of a periodic run. That does not halt its key.
+fn is_ended_by_suspension(machine: &StateMachine, id: RunId, row: &HistoryRow) -> bool {
+    machine.feature_level() >= COMPOSITION
+        && row.final_state == FinalState::Failed
+        && row
+            .attempts
+            .last()
+            .is_some_and(|attempt| attempt.end != AttemptEnd::Completed(Action::ExecuteFailed))
+        && machine.tables().job_row(id.job).expect("memory").is_some_and(|job| job.suspended.is_some())
 }
 
 #[test]

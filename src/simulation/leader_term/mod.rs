@@ -13,7 +13,7 @@ use raftsman_dispatch::cron_planner::UnplannedJob;
 use raftsman_dispatch::{DispatchConfig, Dispatcher, Event, ExpectedRuns, Intent, RoutedDemand};
 use raftsman_domain::{ExecutionId, Kind, NodeGroup, SessionId, Timestamp};
 use raftsman_state_machine::schema::command::{
-    Dispatch, JobPlan, OfflineReason, Plan, Reclaim, ReclaimReason,
+    Dispatch, JobPlan, OfflineReason, Plan, Reclaim, ReclaimReason, RunClass,
 };
 use raftsman_state_machine::schema::limits::PLAN_JOBS_MAX;
 use raftsman_state_machine::schema::reply::Rejection;
@@ -246,6 +246,7 @@ impl LeaderTerm {
             let demand = RoutedDemand::of(roster, indexes, &group);
             let ready = self.expected.estimate_ready(roster, indexes, &group, &demand);
             routed.extend(self.dispatcher.assign_routed(demand));
+            routed.extend(self.dispatch_gated_suspect(machine, &group));
             groups.insert(group, ready);
         }
         if groups.is_empty() {
@@ -263,6 +264,21 @@ impl LeaderTerm {
         };
         let plain = self.dispatcher.step(now.instant, Event::Ready { groups });
         plain.into_iter().chain(routed).filter_map(dispatch).collect()
+    }
+
+    /// The demand omits suspected poison jobs behind a gate, which the real leader quarantines. This leader has no
+    /// quarantine, so it dispatches them one at a time.
+    fn dispatch_gated_suspect(&mut self, machine: &StateMachine, group: &NodeGroup) -> Option<Intent> {
+        let (roster, indexes) = (self.dispatcher.roster(), machine.tables().indexes());
+        if roster.reserved(group) > 0 || !indexes.ready(group)?.has_suspects() {
+            return None;
+        }
+        let has_suspect =
+            |session| !indexes.next_gated_runs(session, Some(RunClass::SuspectedPoison), 1).is_empty();
+        let (session, ..) =
+            roster.free_trackers(group).into_iter().find(|(session, ..)| has_suspect(*session))?;
+        self.dispatcher.reserve(session, 1);
+        Some(Intent::Dispatch { session, runs_max: 1 })
     }
 
     /// Refreshes the execution counts from the tables, which may be ahead of the replies processed here.

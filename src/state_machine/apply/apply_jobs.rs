@@ -1,17 +1,21 @@
 //! Makes jobs match their definitions and records them as members of a job set. Every definition is planned before
 //! anything is written, so that one refusal leaves all jobs unchanged.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSpec};
+use raftsman_domain::{JobId, JobSpec, TaskId};
 
 use super::common::idempotency;
-use super::{submit, update};
+use super::{change_gate, resume, submit, suspend, update};
 use crate::lifecycle::active::is_active;
-use crate::lifecycle::{gates, revision_history, start};
-use crate::query::job_set::{Decision, Planner, Step, definition_hash};
-use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, SetMemberRow};
+use crate::lifecycle::{revision_history, start};
+use crate::query::job_set::{Decision, Planner, Step, has_same_work, pending_gates};
+use crate::schema::command::{JobOperation, JobRef, RequestKey};
+use crate::schema::job_set::{
+    AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow,
+};
+use crate::schema::key::Key;
 use crate::schema::reply::Reply;
 use crate::schema::row::{JobRow, LoggedOperation, Recurrence, Requester, StoredReply};
 use crate::tables::base_store::BaseError;
@@ -23,7 +27,11 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ApplyJobs) -> Result<Repl
         let results = if decisions.iter().any(|decision| decision.step == Step::Refuse) {
             decisions.into_iter().map(|decision| decision.plan.result).collect()
         } else {
-            let executed = decisions.into_iter().map(|decision| execute(change, command, decision));
+            let executed = command
+                .jobs
+                .iter()
+                .zip(decisions)
+                .map(|(definition, decision)| execute(change, command, definition, decision));
             executed.collect::<Result<Vec<AppliedJob>, BaseError>>()?
         };
         Ok(StoredReply::Applied(results))
@@ -33,17 +41,20 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ApplyJobs) -> Result<Repl
 /// Plans against the state before the command. That is valid because no two definitions share a key or a job.
 fn decide(change: &Change<'_>, command: &ApplyJobs) -> Result<Vec<Decision>, BaseError> {
     let rows = change.rows_before();
-    let planner =
-        Planner { rows, set: &command.set, take_over: command.take_over, definitions: &command.jobs };
-    let mut claimed = BTreeSet::<JobId>::new();
-    for definition in &command.jobs {
-        claimed.extend(rows.find_job(&definition.spec.node_group, &definition.spec.task_id)?);
-    }
+    let planner = Planner {
+        rows,
+        set: &command.set,
+        take_over: command.take_over,
+        definitions: &[],
+        assumed: &BTreeMap::new(),
+    };
+    let planner = Planner { definitions: &planner.declaring(&command.jobs)?, ..planner };
+    let mut claimed = planner.claimed(&command.jobs)?;
     let (mut keys, mut decisions) = (BTreeSet::new(), Vec::with_capacity(command.jobs.len()));
     for definition in &command.jobs {
         let mut decision = planner.decide(definition, |job| claimed.contains(&job))?;
         claimed.extend(decision.plan.result.job);
-        if !keys.insert((&definition.spec.node_group, &definition.spec.task_id)) {
+        if !definition.task_ids().all(|task| keys.insert((&definition.spec.node_group, task))) {
             let problem = "an earlier job has the same node group and task id; remove one of the two";
             decision.plan.result.outcome = ApplyOutcome::Refused(ApplyRefusal::Invalid(problem.to_owned()));
             decision.step = Step::Refuse;
@@ -56,27 +67,67 @@ fn decide(change: &Change<'_>, command: &ApplyJobs) -> Result<Vec<Decision>, Bas
 fn execute(
     change: &mut Change<'_>,
     command: &ApplyJobs,
+    definition: &JobDefinition,
     decision: Decision,
 ) -> Result<AppliedJob, BaseError> {
-    let Decision { plan, step, hash } = decision;
+    let Decision { mut plan, step, hash, recorded } = decision;
     let spec = &plan.desired;
     // An unchanged job also restores its gate, if that was deleted.
     if plan.result.outcome != ApplyOutcome::Ended {
-        gates::declare(change, spec)?;
+        let pending = pending_gates(definition, &|key| change.get(key))?;
+        pending.iter().try_for_each(|gate| change_gate::put_declared(change, gate))?;
     }
-    let (outcome, id) = match (step, &plan.stored) {
-        (Step::Keep(member), _) => {
-            if plan.needs_write {
-                change.put_set_member(&spec.node_group, &spec.task_id, member)?;
-            }
-            return Ok(plan.result);
+    if let Some(old_task) = &plan.renamed_from {
+        let holder = change.task_key(&spec.node_group, old_task)?;
+        change.delete(Key::SetMember(spec.node_group.clone(), old_task.clone()))?;
+        change.delete(Key::TaskKey(spec.node_group.clone(), old_task.clone()))?;
+        if let Some((id, old)) =
+            holder.or(plan.member.as_ref().map(|member| member.job)).zip(plan.stored.take())
+        {
+            rename(change, command, (id, &old), &spec.task_id)?;
+            plan.stored = change.job(id)?;
         }
+    }
+    let create = |change: &mut Change<'_>| match definition.extension.suspended || plan.suspends == Some(true)
+    {
+        true => create_suspended(change, command, spec),
+        false => submit::create_job(change, spec),
+    };
+    let (outcome, id) = match (step, &plan.stored) {
+        (Step::Keep(member), _) => match plan.result.job {
+            Some(id) if plan.renamed_from.is_some() || plan.suspends.is_some() => (plan.result.outcome, id),
+            _ => {
+                if plan.needs_write {
+                    change.put_set_member(&spec.node_group, &spec.task_id, member)?;
+                }
+                return Ok(plan.result);
+            }
+        },
         (Step::Refuse, _) => return Ok(plan.result),
-        (Step::Revise(id), Some(old)) => revise(change, command, (id, old.as_ref()), spec)?,
+        (Step::Revise(id), Some(old)) => {
+            // Settling the due occurrences can end the job, in which case the rules for ended jobs apply.
+            update::settle_due_occurrences(change, id, old, spec)?;
+            if is_active(change, id)? {
+                record(change, command, (id, old), spec)?;
+                update::revise(change, id, old, spec)?;
+                (ApplyOutcome::Updated, id)
+            } else if definition.extension.expired || has_same_work(change.feature_level(), &old.spec, spec) {
+                (ApplyOutcome::Ended, id)
+            } else {
+                (ApplyOutcome::Created, create(change)?)
+            }
+        }
         (Step::Replace(id), Some(old)) => {
             record(change, command, (id, old.as_ref()), spec)?;
             update::move_task_key(change, id, &old.spec, spec)?;
-            submit::replace(change, id, old, spec)?;
+            let mut old = JobRow::clone(old);
+            // Resuming the job afterwards would skip the first occurrence of a schedule that starts now.
+            if plan.suspends == Some(false) {
+                old.suspended = None;
+                let requester = Requester::of(&command.request, &reason(command));
+                change.log_job(id, LoggedOperation::Resumed, requester)?;
+            }
+            submit::replace(change, id, &old, spec)?;
             (ApplyOutcome::Updated, id)
         }
         (Step::Restart(id), Some(old)) => {
@@ -85,33 +136,63 @@ fn execute(
             restart_schedule(change, id)?;
             (ApplyOutcome::Updated, id)
         }
-        (Step::Create, _) | (_, None) => (ApplyOutcome::Created, submit::create_job(change, spec)?),
+        (Step::Create, _) | (_, None) => (ApplyOutcome::Created, create(change)?),
     };
+    if let Some(suspends) = plan.suspends.filter(|_| outcome == ApplyOutcome::Updated) {
+        let operation = JobOperation {
+            request: RequestKey::None,
+            job: JobRef::Id(id),
+            expected_revision: 0,
+            reason: reason(command),
+        };
+        let switch = if suspends { suspend::apply } else { resume::apply };
+        switch(change, &operation)?;
+    }
     let job = change.job(id)?;
     let revision = job.as_ref().map_or(0, |job| job.revision);
-    let member = SetMemberRow { set: Some(command.set.clone()), job: id, revision, definition: Some(hash) };
+    let member = SetMemberRow {
+        set: Some(command.set.clone()),
+        job: id,
+        revision,
+        definition: Some(hash),
+        extension: recorded,
+    };
     change.put_set_member(&spec.node_group, &spec.task_id, member)?;
     let suspended = job.is_some_and(|job| job.suspended.is_some());
     Ok(AppliedJob { outcome, job: Some(id), revision, suspended, joined: plan.result.joined })
 }
 
-/// Updates a job in place. Settling its due occurrences can end it, in which case the rules for ended jobs apply.
-fn revise(
+/// Gives an active or ended job another task id. That is a revision of its own, which changes nothing else.
+fn rename(
     change: &mut Change<'_>,
     command: &ApplyJobs,
     (id, old): (JobId, &JobRow),
+    task: &TaskId,
+) -> Result<(), BaseError> {
+    let spec = Arc::new(JobSpec { task_id: task.clone(), ..JobSpec::clone(&old.spec) });
+    record(change, command, (id, old), &spec)?;
+    change.put_task_key(&spec, id)?;
+    update::revise(change, id, old, &spec)
+}
+
+/// Creates a job that is suspended from the start, so that not even its first occurrence becomes due.
+fn create_suspended(
+    change: &mut Change<'_>,
+    command: &ApplyJobs,
     spec: &Arc<JobSpec>,
-) -> Result<(ApplyOutcome, JobId), BaseError> {
-    update::settle_due_occurrences(change, id, old, spec)?;
-    if is_active(change, id)? {
-        record(change, command, (id, old), spec)?;
-        update::revise(change, id, old, spec)?;
-        return Ok((ApplyOutcome::Updated, id));
-    }
-    if definition_hash(&old.spec) == definition_hash(spec) {
-        return Ok((ApplyOutcome::Ended, id));
-    }
-    Ok((ApplyOutcome::Created, submit::create_job(change, spec)?))
+) -> Result<JobId, BaseError> {
+    let (id, now) = (JobId(change.new_id()), change.now());
+    change.put_new_job(id, JobRow { suspended: Some(now), ..start::first_revision(now, Arc::clone(spec)) });
+    change.put_task_key(spec, id)?;
+    change.count(&spec.node_group, |group| group.submitted += 1)?;
+    change.log_job(id, LoggedOperation::Suspended, Requester::of(&command.request, &reason(command)))?;
+    start::start_schedule(
+        change,
+        id,
+        spec,
+        start::StartingPoint { suspended: true, ..start::StartingPoint::new_job() },
+    )?;
+    Ok(id)
 }
 
 /// Writes the job's next revision to the job log and the revision history.
@@ -121,16 +202,19 @@ fn record(
     (id, old): (JobId, &JobRow),
     spec: &JobSpec,
 ) -> Result<(), BaseError> {
-    let reason = match command.reason.as_str() {
-        "" => format!("applied from job set {}", command.set),
-        reason => format!("applied from job set {}: {reason}", command.set),
-    };
     change.log_job(
         id,
         LoggedOperation::Updated(old.revision + 1),
-        Requester::of(&command.request, &reason),
+        Requester::of(&command.request, &reason(command)),
     )?;
     revision_history::record(change, (id, old), spec, &command.reason, Some(&command.set))
+}
+
+fn reason(command: &ApplyJobs) -> String {
+    match command.reason.as_str() {
+        "" => format!("applied from job set {}", command.set),
+        reason => format!("applied from job set {}: {reason}", command.set),
+    }
 }
 
 /// Starts the schedule of a pruned job again. It reuses the periodic row that counts the job's remaining runs.

@@ -2,13 +2,14 @@
 //! index applies the new limits to the runs that wait.
 
 use raftsman_domain::gate::limits::OVERRIDES_MAX;
-use raftsman_domain::{FieldError, GateKey, GateLimits, KeyLimits};
+use raftsman_domain::{FieldError, GateKey, GateLimits, JobGate, JobSet, JobSpec, KeyLimits};
 
 use crate::index::gates::GateState;
 use crate::lifecycle::gates;
-use crate::query::references;
+use crate::query::references::{self, Declaration};
 use crate::schema::gate::{ChangeGate, GateChange, GateRow};
 use crate::schema::key::Key;
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::{Rejection, Reply};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -18,8 +19,29 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ChangeGate) -> Result<Rep
     let existing = change.indexes().gates().get(group, name).and_then(|state| Some((state, &**state.row()?)));
     match (&command.change, existing) {
         (GateChange::Set { limits, expected_revision }, _) => {
-            set(change, command, existing, (*limits, *expected_revision))
+            set(change, command, existing, (*limits, *expected_revision), None)
         }
+        (GateChange::Apply { set: owner, limits, take_over }, _) => {
+            match existing.filter(|_| !take_over).and_then(|(_, row)| other_controller(row, owner, limits)) {
+                Some(problem) => {
+                    Ok(conflict(format!("gate {name} {problem}; apply it with take_over (`--take-over`)")))
+                }
+                None => set(change, command, existing, (*limits, None), Some(owner)),
+            }
+        }
+        (GateChange::Prune { set, is_named }, Some((state, row))) if row.job_set() == Some(set) => {
+            let usage = state.usage();
+            if !is_named && !row.is_overridden() && usage.active_runs + usage.halted_keys == 0 {
+                return delete(change, command, state);
+            }
+            // Declarations control the gate again, unless an operator has overridden it.
+            let mut released =
+                GateRow { declared: !row.is_overridden(), ..gates::next_revision(Some(row), row.limits) };
+            released.extension.owner = None;
+            gates::put_limits(change, (group, name), released)?;
+            Ok(Reply::Changed(true))
+        }
+        (GateChange::Prune { .. }, _) => Ok(Reply::Changed(false)),
         (_, None) => Ok(Reply::Rejected(Rejection::UnknownGate(group.clone(), name.clone()))),
         (GateChange::SetKey { key, limits }, Some(gate)) => set_key(change, command, gate, (key, *limits)),
         (GateChange::Release { key }, Some((state, _))) => {
@@ -33,11 +55,44 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ChangeGate) -> Result<Rep
     }
 }
 
+/// Applies the declarations that an update has changed, and that of the `named` gate. The others only restore a missing
+/// gate, because another job may have declared newer limits since.
+pub(super) fn declare_after_update(
+    change: &mut Change<'_>,
+    (old, new): (&JobSpec, &JobSpec),
+    named: Option<&JobGate>,
+) -> Result<(), BaseError> {
+    let mut pending = references::pending_declarations(new, &|key| change.get(key))?;
+    if change.feature_level() >= COMPOSITION {
+        pending.retain(|it| {
+            it.current.is_none()
+                || references::declaration(old, it.group, it.name) != Some(it.limits)
+                || named.is_some_and(|gate| (&new.node_group, &gate.name) == (it.group, it.name))
+        });
+    }
+    gates::keeping_halt(change, pending).iter().try_for_each(|declaration| put_declared(change, declaration))
+}
+
+pub(super) fn put_declared(change: &mut Change<'_>, it: &Declaration<'_>) -> Result<(), BaseError> {
+    let row = GateRow { declared: true, ..gates::next_revision(it.current.as_deref(), it.limits) };
+    gates::put_limits(change, (it.group, it.name), row)
+}
+
+/// Explains why a job set may not give a gate these limits without taking it over.
+fn other_controller(row: &GateRow, set: &JobSet, limits: &GateLimits) -> Option<String> {
+    match row.job_set() {
+        Some(other) if other != set => Some(format!("belongs to job set {other}")),
+        _ => (row.is_overridden() && row.limits != *limits)
+            .then(|| "has limits that an operator set".to_owned()),
+    }
+}
+
 fn set(
     change: &mut Change<'_>,
     command: &ChangeGate,
     existing: Option<(&GateState, &GateRow)>,
     (limits, expected_revision): (GateLimits, Option<u64>),
+    owner: Option<&JobSet>,
 ) -> Result<Reply, BaseError> {
     let (name, revision) = (&command.name, existing.map_or(0, |(_, row)| row.revision));
     if let Err(errors) = limits.check() {
@@ -48,8 +103,14 @@ fn set(
             "gate {name} has revision {revision}, not {expected}; read it again and retry"
         )));
     }
+    let mut next = gates::next_revision(existing.map(|(_, row)| row), limits);
+    if let Some(set) = owner {
+        next.extension.owner = Some((set.clone(), limits));
+    }
     match existing {
-        Some((_, row)) if !row.declared && row.limits == limits => return Ok(Reply::Changed(false)),
+        Some((_, row)) if !row.declared && row.limits == limits && row.extension == next.extension => {
+            return Ok(Reply::Changed(false));
+        }
         Some((state, row)) if !row.limits.has_mode_of(&limits) && state.usage().active_runs > 0 => {
             return Ok(conflict(format!(
                 "gate {name} {}, which cannot change while it has {} active runs; wait for them, or use a new gate",
@@ -64,8 +125,7 @@ fn set(
             }
         }
     }
-    let row = gates::next_revision(existing.map(|(_, row)| row), limits);
-    gates::put_limits(change, (&command.node_group, name), row)?;
+    gates::put_limits(change, (&command.node_group, name), next)?;
     Ok(Reply::Changed(true))
 }
 

@@ -10,7 +10,7 @@ use raftsman_domain::{Action, RunId, Timestamp};
 
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::requeue::end_attempt;
-use crate::lifecycle::workflow::output;
+use crate::lifecycle::workflow::{output, replacement};
 use crate::lifecycle::{revision, suspension};
 use crate::schema::command::{Complete, Completion};
 use crate::schema::reply::{CompleteReply, Reply};
@@ -76,7 +76,9 @@ fn retry_or_end(
     match live.stop {
         Some(StopReason::Cancel) => return end_with(change, run, live, FinalState::Cancelled, result),
         Some(StopReason::Terminate) => return end_with(change, run, live, FinalState::Failed, result),
-        None if live.superseded => return end_with(change, run, live, FinalState::Failed, result),
+        None if live.superseded || replacement::forbids_retry(change, &live)? => {
+            return end_with(change, run, live, FinalState::Failed, result);
+        }
         None => {}
     }
     // The newest revision decides whether and when to retry, even if the job was updated during this
@@ -91,7 +93,7 @@ fn retry_or_end(
     let delay = result.outcome.retry_after.unwrap_or_else(|| spec.retry.delay(run, live.retries + 1));
     let until = change.now() + delay;
     let is_suspended = suspension::is_suspended(change, run.job, &live)?;
-    if is_suspended && live.periodic {
+    if is_suspended && live.periodic && !spec.is_on_demand() {
         let failed = RunEnd::without_result(FinalState::Failed, "its job was suspended");
         return end::end_run(
             change,

@@ -1,6 +1,6 @@
 //! Deletes a job and its history. The job disappears from queries at once, and later `Expire` commands remove
-//! its rows in bounded batches. Waiting runs are cancelled first. A job with an executing run cannot be
-//! deleted.
+//! its rows and the children of its runs in bounded batches. Waiting runs are cancelled first. A job with an
+//! executing run cannot be deleted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

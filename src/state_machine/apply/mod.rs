@@ -41,12 +41,14 @@ mod set_target;
 mod set_token;
 mod silence_alarm;
 mod stats;
+mod stop_workflow;
 mod submit;
 mod suspend;
 mod terminate;
 mod tick;
 mod tracker_offline;
 mod tracker_online;
+mod tracker_stopping;
 mod trigger;
 mod undrain;
 mod update;
@@ -67,6 +69,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::Submit(submit) => submit::apply(change, submit),
         Command::Cancel(cancel) => cancel::apply(change, cancel),
         Command::Terminate(terminate) => terminate::apply(change, terminate),
+        Command::StopWorkflow(stop) => stop_workflow::apply(change, stop),
         Command::Retry(retry) => retry::apply(change, retry, &StepChoices::default()),
         Command::Dismiss(dismiss) => dismiss::apply(change, dismiss),
         Command::Suspend(operation) => suspend::apply(change, operation),
@@ -97,6 +100,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::DeleteGroup(delete) => delete_group::apply(change, delete),
         Command::PauseQueue(pause) => pause_queue::apply(change, pause),
         Command::ResumeQueue(resume) => resume_queue::apply(change, resume),
+        Command::TrackerStopping(it) => tracker_stopping::apply(change, it),
         Command::Drain(drain) => drain::apply(change, drain),
         Command::Undrain(undrain) => undrain::apply(change, undrain),
         Command::SetSlots(slots) => set_slots::apply(change, slots),

@@ -4,10 +4,11 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::Timestamp;
+use raftsman_domain::{Millis, MisfirePolicy, Timestamp};
 
 use crate::lifecycle::{end, occurrences};
 use crate::schema::command::{JobPlan, Plan, SkippedRange};
+use crate::schema::level::COMPOSITION;
 use crate::schema::limits::PLAN_AHEAD_MAX;
 use crate::schema::reply::{Rejection, Reply};
 use crate::schema::row::{PeriodicRow, Recurrence, SkipReason};
@@ -41,7 +42,14 @@ fn apply_job_plan(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseE
     }
     let is_misfire =
         |range: SkippedRange| change.now().since(range.last + row.extension.delay) > spec.misfire_after;
-    if !plan.skipped.is_none_or(is_misfire) {
+    // An occurrence that a calendar has moved into the past stands at the first free time, which hides how late it is.
+    let is_moved = |range: SkippedRange| {
+        change.feature_level() >= COMPOSITION
+            && spec.extension.shift != 0
+            && spec.misfire == MisfirePolicy::Skip
+            && range.last == plan.after + Millis::new(1)
+    };
+    if !plan.skipped.is_none_or(|range| is_misfire(range) || is_moved(range)) {
         return Ok(false);
     }
     row.resumed = None;

@@ -1,16 +1,20 @@
 //! Removes jobs from a job set and ends their schedules. Unlike a cancellation, it lets every run finish that is due,
 //! executing or waiting for a retry. It ends only jobs that the set applied.
 
-use raftsman_domain::{JobId, NodeGroup, TaskId};
+use raftsman_domain::{NodeGroup, TaskId};
 
 use super::cancel;
 use super::common::idempotency;
+use crate::lifecycle::stop::cancel_run;
 use crate::lifecycle::{end, occurrences, revision_history};
 use crate::query::job_set::applied_job;
 use crate::schema::job_set::{PruneJobs, SetMemberRow};
 use crate::schema::key::Key;
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::Reply;
-use crate::schema::row::{JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply};
+use crate::schema::row::{
+    ActiveRun, ActiveState, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
+};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -29,12 +33,15 @@ fn prune(
     task: &TaskId,
 ) -> Result<bool, BaseError> {
     let member = change.set_member(group, task)?;
-    let Some(member) = member.filter(|member| member.set.as_ref() == Some(&command.set)) else {
+    let Some(mut member) = member.filter(|member| member.set.as_ref() == Some(&command.set)) else {
         return Ok(false);
     };
     let mut is_remembered = false;
     if let Some(job) = applied_job(change.rows_before(), group, task)? {
-        let is_stopped = end_schedule(change, command, job.id)?;
+        member.extension.pruned_while_suspended = change.feature_level() >= COMPOSITION
+            && job.row.suspended.is_some()
+            && !member.extension.declared_suspended;
+        let is_stopped = end_schedule(change, command, &member)?;
         // Retention finds the row by the job's current key. A one-shot job that gets its run needs no row: if it
         // returns to the files, it is an ended job like any other.
         is_remembered = job.row.spec.node_group == *group && (is_stopped || job.row.spec.is_periodic());
@@ -48,9 +55,14 @@ fn prune(
 }
 
 /// Returns whether the job had a schedule left to end.
-fn end_schedule(change: &mut Change<'_>, command: &PruneJobs, id: JobId) -> Result<bool, BaseError> {
+fn end_schedule(
+    change: &mut Change<'_>,
+    command: &PruneJobs,
+    member: &SetMemberRow,
+) -> Result<bool, BaseError> {
+    let id = member.job;
     occurrences::settle_all_due(change, id)?;
-    let Some(row) = change.periodic(id)? else { return cancel_unless_due(change, command, id) };
+    let Some(row) = change.periodic(id)? else { return cancel_unless_due(change, command, member) };
     // A due one-shot revision that waits for the runs of older revisions counts as a due run.
     let now = change.now();
     let is_due = change.job(id)?.is_some_and(|job| job.spec.one_shot_due(now) == Some(now));
@@ -60,13 +72,34 @@ fn end_schedule(change: &mut Change<'_>, command: &PruneJobs, id: JobId) -> Resu
     }
     change.log_job(id, LoggedOperation::Cancelled, Requester::of(&command.request, &reason(command)))?;
     end::store_or_end_recurrence(change, id, PeriodicRow { recurrence, ..PeriodicRow::clone(&row) })?;
+    // Nothing would resume the held runs of an on-demand job, and they would be stale if it returned.
+    if change.job(id)?.is_some_and(|job| job.spec.is_on_demand()) {
+        for (run, live) in change.active_runs(id)? {
+            if matches!(live.state, ActiveState::Suspended { .. }) {
+                cancel_run(change, run, &live)?;
+            }
+        }
+    }
     Ok(true)
 }
 
 /// Cancels a one-shot job whose time has not come. Returns whether it did.
-fn cancel_unless_due(change: &mut Change<'_>, command: &PruneJobs, id: JobId) -> Result<bool, BaseError> {
+fn cancel_unless_due(
+    change: &mut Change<'_>,
+    command: &PruneJobs,
+    member: &SetMemberRow,
+) -> Result<bool, BaseError> {
+    let id = member.job;
     let now = change.now();
-    if !change.active_runs(id)?.iter().any(|(_, run)| run.executions == 0 && run.due > now) {
+    // No file would ever resume a run that the files had suspended.
+    let is_held_back = |run: &ActiveRun| {
+        member.extension.declared_suspended && matches!(run.state, ActiveState::Suspended { .. })
+    };
+    if !change
+        .active_runs(id)?
+        .iter()
+        .any(|(_, run)| run.executions == 0 && (run.due > now || is_held_back(run)))
+    {
         return Ok(false);
     }
     let reason = reason(command);

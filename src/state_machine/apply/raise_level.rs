@@ -1,8 +1,9 @@
 //! Raises the feature level. All replicas switch at the same log entry.
 
+use crate::lifecycle::workflow::control;
 use crate::schema::command::RaiseLevel;
 use crate::schema::key::Key;
-use crate::schema::level::{FIRST, HISTORY_BYTES, NEWEST};
+use crate::schema::level::{COMPOSITION, FIRST, HISTORY_BYTES, NEWEST};
 use crate::schema::limits::Limits;
 use crate::schema::reply::Reply;
 use crate::tables::base_store::BaseError;
@@ -17,6 +18,9 @@ pub(super) fn apply(change: &mut Change<'_>, raise: &RaiseLevel) -> Result<Reply
     let rises = raise.to > change.feature_level();
     if raise.to >= HISTORY_BYTES && is_new_cluster(change)? {
         change.set_limits(Limits::of_new_cluster());
+    }
+    if change.feature_level() < COMPOSITION && raise.to >= COMPOSITION {
+        control::revisit_all(change)?;
     }
     if rises {
         change.set_feature_level(raise.to);

@@ -2,11 +2,11 @@
 //! during the suspension are skipped and recorded as one range with a count. For a repeat job they are
 //! counted here; for a cron job the leader's next plan reports them.
 
-use raftsman_domain::{JobId, JobSpec};
+use raftsman_domain::{JobId, JobSpec, RunId};
 
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::is_active;
-use crate::lifecycle::workflow::control;
+use crate::lifecycle::workflow::{approval, control};
 use crate::lifecycle::{end, occurrences, suspension};
 use crate::schema::command::JobOperation;
 use crate::schema::effect::Effect;
@@ -20,7 +20,10 @@ use crate::tables::transaction::Change;
 pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {
         match job_lookup::find_with_revision(change, command)? {
-            Ok((id, job)) => resume(change, id, &job, command).map(StoredReply::Operation),
+            Ok((id, job)) => match approval::rejection(change, RunId { job: id, number: 0 })? {
+                Some(rejection) => Ok(StoredReply::Rejected(rejection)),
+                None => resume(change, id, &job, command).map(StoredReply::Operation),
+            },
             Err(result) => Ok(result),
         }
     })
@@ -44,10 +47,15 @@ fn resume(
     change.put_job(id, JobRow { suspended: None, ..job.clone() })?;
     change.log_job(id, LoggedOperation::Resumed, Requester::of(&command.request, &command.reason))?;
     for (run, live) in change.active_runs(id)? {
+        let mut live = ActiveRun::clone(&live);
+        if live.extension.approve_by.is_some() {
+            live.extension.approve_by = None;
+            change.put_active(run, live.clone())?;
+        }
         if live.parent_state().is_some() {
-            control::store(change, run, ActiveRun::clone(&live))?;
+            control::store(change, run, live)?;
         } else {
-            suspension::resume_run(change, run, ActiveRun::clone(&live))?;
+            suspension::resume_run(change, run, live)?;
         }
     }
     if let Some(row) = change.periodic(id)? {

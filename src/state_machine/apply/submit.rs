@@ -7,11 +7,12 @@ use raftsman_domain::{Debounce, JobId, JobSpec, OnConflict, RunId};
 use super::update;
 use crate::apply::common::{audit_records, idempotency};
 use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::workflow::replacement;
 use crate::lifecycle::{active, gates, occurrences, revision, revision_history, start, suspension};
 use crate::schema::command::Submit;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
-use crate::schema::level::{EXTENSIONS, GATES};
+use crate::schema::level::{COMPOSITION, EXTENSIONS, GATES};
 use crate::schema::reply::{Reply, SubmitReply};
 use crate::schema::row::{
     ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
@@ -122,14 +123,17 @@ pub(super) fn create_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result
     Ok(job)
 }
 
-/// Settles the due occurrences of the existing job first. That can end the job, in which case the submission
-/// creates a new one.
+/// Settles the due occurrences of the existing job first, unless its schedule continues. That can end the job,
+/// in which case the submission creates a new one.
 fn replace_or_accept(
     change: &mut Change<'_>,
     job: JobId,
     spec: &Arc<JobSpec>,
 ) -> Result<SubmitReply, BaseError> {
-    occurrences::settle_before_new_schedule(change, job, spec)?;
+    let is_tuning = only_tunes_schedule(change, job, spec)?;
+    if !is_tuning {
+        occurrences::settle_before_new_schedule(change, job, spec)?;
+    }
     let holder = active::task_key_holder(change, &spec.node_group, &spec.task_id)?;
     let Some(job) = holder else { return accept(change, spec) };
     let Some(old) = change.job(job)? else { return accept(change, spec) };
@@ -137,11 +141,37 @@ fn replace_or_accept(
     match spec.extension.debounce.zip(mergeable_run(change, (job, &old), spec)?) {
         Some((debounce, run)) => {
             update::revise(change, job, &old, spec)?;
+            drop_overrides(change, run)?;
             postpone(change, run, spec, debounce)?;
+        }
+        None if is_tuning => {
+            // The submit may omit a first time that has passed.
+            let spec = JobSpec { schedule: old.spec.schedule.clone(), ..JobSpec::clone(spec) };
+            update::revise(change, job, &old, &Arc::new(spec))?;
+        }
+        // Callers wait for the runs that they triggered, so a redeployment must not supersede them.
+        None if spec.is_on_demand() && crate::lifecycle::manual_run::accepts_triggers(change, job)? => {
+            update::revise(change, job, &old, spec)?;
         }
         None => replace(change, job, &old, spec)?,
     }
     Ok(SubmitReply::Replaced(job, old.revision + 1))
+}
+
+/// Whether a periodic job would be unchanged, except for its metadata, priority and run timeout. Such a replacement acts as
+/// an update, so that it neither restarts the schedule nor drops a run.
+fn only_tunes_schedule(change: &Change<'_>, id: JobId, new: &JobSpec) -> Result<bool, BaseError> {
+    if change.feature_level() < COMPOSITION || !new.is_periodic() {
+        return Ok(false);
+    }
+    let (Some(job), Some(row)) = (change.job(id)?, change.periodic(id)?) else { return Ok(false) };
+    let untuned = |spec: &JobSpec| {
+        let mut spec = JobSpec { priority: 0, run_timeout: None, ..spec.clone() };
+        spec.extension.clear_metadata();
+        spec
+    };
+    let is_scheduled = !matches!(row.recurrence, Recurrence::Stopped { .. });
+    Ok(is_scheduled && untuned(new).is_equivalent_to(&untuned(&job.spec), change.now()))
 }
 
 fn is_held_by_debounced_job(change: &Change<'_>, spec: &JobSpec) -> Result<bool, BaseError> {
@@ -165,6 +195,15 @@ fn mergeable_run(
     Ok(runs.find(|(_, live)| live.executions == 0 && !live.manual).map(|(run, _)| run))
 }
 
+/// Gives a run the input of the submit that merges into it, even if an earlier trigger brought its own.
+fn drop_overrides(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    let overridden = change.active_run(run)?.filter(|live| live.extension.overrides.is_some());
+    let Some(live) = overridden.filter(|_| change.feature_level() >= COMPOSITION) else { return Ok(()) };
+    let mut live = ActiveRun::clone(&live);
+    live.extension.overrides = None;
+    change.put_active(run, live)
+}
+
 /// Makes a debounced run due after the delay, but no later than its maximum wait. A run that is already ready keeps its
 /// place in the queue.
 fn postpone(
@@ -183,6 +222,7 @@ fn postpone(
         _ => return Ok(()),
     };
     live.start_by = spec.start_deadline.map(|deadline| live.due + deadline);
+    gates::on_merge(change, run, &mut live);
     if matches!(live.state, ActiveState::Ready { .. }) {
         change.effect(Effect::Ready(live.node_group.clone()));
     }
@@ -229,10 +269,16 @@ pub(super) fn replace(
     } else {
         start::start_schedule(change, job, spec, from)?;
     }
-    if let Some(old_row) = old_row.filter(|row| !row.extension.delay.is_zero())
+    let continues = occurrences::continues_plan(change, &old.spec, spec);
+    let is_shifted = continues && spec.extension.shift != 0;
+    if let Some(old_row) = old_row.filter(|row| is_shifted || !row.extension.delay.is_zero())
         && let Some(mut row) = change.periodic(job)?.map(Arc::unwrap_or_clone)
     {
-        row.keep_delayed(&old_row, updated);
+        if continues {
+            row.continue_from(&old_row, (&old.spec, spec), updated);
+        } else {
+            row.keep_delayed(&old_row, updated);
+        }
         change.put_periodic(job, row)?;
     }
     Ok(())
@@ -249,8 +295,8 @@ fn supersede(change: &mut Change<'_>, job: JobId, old: &JobRow) -> Result<u32, B
         if live.is_in_flight() {
             executing += 1;
             revision::retain_spec(change, job, old, &live)?;
-            change
-                .put_active(run, ActiveRun { superseded: true, periodic: true, ..ActiveRun::clone(&live) })?;
+            let live = ActiveRun { superseded: true, periodic: true, ..ActiveRun::clone(&live) };
+            replacement::store(change, run, live)?;
         } else {
             let skipped = FinalState::Skipped { reason: SkipReason::Superseded, last: live.due, count: 1 };
             let final_state = if live.executions == 0 { skipped } else { FinalState::Failed };

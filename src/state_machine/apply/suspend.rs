@@ -12,6 +12,7 @@ use crate::lifecycle::active::is_active;
 use crate::lifecycle::workflow::control;
 use crate::lifecycle::{occurrences, suspension};
 use crate::schema::command::JobOperation;
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::{OperationReply, Reply};
 use crate::schema::row::{ActiveRun, JobRow, LoggedOperation, PeriodicRow, Requester, StoredReply};
 use crate::tables::base_store::BaseError;
@@ -57,6 +58,15 @@ fn suspend(change: &mut Change<'_>, id: JobId, command: &JobOperation) -> Result
 fn stop_planning(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let Some(row) = change.periodic(id)? else { return Ok(()) };
     let mut row = PeriodicRow { suspended: true, resumed: None, ..PeriodicRow::clone(&row) };
+    if change.feature_level() >= COMPOSITION
+        && let Some(calendar) = change.indexes().calendars().of(&row)
+    {
+        // A later change of the calendar must not add occurrences before the suspension.
+        row.follow(calendar);
+        if row.is_planned_beyond(change.now()) {
+            row.extension.complete_until = change.now();
+        }
+    }
     row.discard_look_ahead();
     change.put_periodic(id, row)
 }

@@ -29,6 +29,13 @@ pub(super) fn apply(change: &mut Change<'_>, terminate: &Terminate) -> Result<Re
             }
             // A workflow has no execution, so the id of its steps stands in for one.
             (None, Some(workflow)) => ExecutionId(workflow.node),
+            // Cancelling an on-demand job would end all of its runs, so this is how one waiting run is withdrawn.
+            (None, None) if change.job(run.job)?.is_some_and(|job| job.spec.is_on_demand()) => {
+                let why = Requester::of(&terminate.request, &terminate.reason);
+                change.log_operation(run, LoggedOperation::Cancelled, why)?;
+                crate::lifecycle::stop::cancel_run(change, run, &live)?;
+                return Ok(StoredReply::Terminating(ExecutionId::from_u64(0)));
+            }
             (None, None) => return Ok(StoredReply::Rejected(Rejection::NotExecuting(run))),
         };
         let stop = live.stop.or(Some(StopReason::Terminate));

@@ -5,6 +5,7 @@
 use raftsman_domain::RunId;
 
 use crate::index::active::Waiter;
+use crate::lifecycle::workflow::approval;
 use crate::lifecycle::{due, end, gates, occurrences, routing};
 use crate::schema::limits::DUE_PER_ENTRY_MAX;
 use crate::schema::reply::Reply;
@@ -44,9 +45,12 @@ pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
     Ok(Reply::Done)
 }
 
-/// Skips a ready run that was not dispatched before its start deadline.
+/// Skips a ready run that was not dispatched before its start deadline, or a child that was not approved in time.
 fn skip_overdue_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
     let Some(live) = change.active_run(run)? else { return Ok(()) };
+    if live.awaits_approval() {
+        return approval::expire(change, run, ActiveRun::clone(&live));
+    }
     end::skip_after_deadline(change, run, ActiveRun::clone(&live))
 }
 

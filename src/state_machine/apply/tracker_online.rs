@@ -39,7 +39,7 @@ pub(super) fn apply(
     if let Some(old) = existing.as_ref().filter(|old| old.session != session) {
         take_over(change, old.session, session, online)?;
     }
-    let (incarnation, state) = (online.incarnation, TrackerState::Online);
+    let (incarnation, state) = (online.incarnation, same.map_or(TrackerState::Online, |row| row.state));
     let (capacity, kinds) = (online.capacity, online.kinds.clone());
     let (drained, slots) = existing.as_ref().map_or((None, None), |row| (row.drained.clone(), row.slots));
     // A request to exit applies only to the process that received it. A restarted process stays online, but

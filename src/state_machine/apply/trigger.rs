@@ -3,6 +3,8 @@
 //! A periodic job gets a manual run in addition to its scheduled ones. A finished job gets a new run, as for
 //! a manual retry. An active one-shot job has only one run, so that run is made ready now.
 //!
+//! An on-demand job gets a new run for each trigger, which waits while the job is suspended.
+//!
 //! A trigger can override the payload and params of its run. The run keeps them for all its attempts.
 
 use std::sync::Arc;
@@ -10,6 +12,7 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, JobSpec, RunId, RunOverrides};
 
 use crate::apply::common::{idempotency, job_lookup};
+use crate::lifecycle::workflow::approval;
 use crate::lifecycle::{manual_retry, manual_run};
 use crate::schema::command::JobOperation;
 use crate::schema::effect::Effect;
@@ -32,7 +35,11 @@ pub(super) fn apply(
             Ok(found) => found,
             Err(result) => return Ok(result),
         };
+        if let Some(rejection) = approval::rejection(change, RunId { job: id, number: 0 })? {
+            return Ok(StoredReply::Rejected(rejection));
+        }
         let result = match overrides {
+            _ if job.spec.is_on_demand() => trigger_on_demand(change, id, &job, overrides)?,
             Some(overrides) => trigger_with(change, id, &job, overrides)?,
             None => trigger(change, id, &job)?,
         };
@@ -45,6 +52,27 @@ pub(super) fn apply(
         }
         Ok(result)
     })
+}
+
+fn trigger_on_demand(
+    change: &mut Change<'_>,
+    id: JobId,
+    job: &JobRow,
+    overrides: Option<&Arc<RunOverrides>>,
+) -> Result<StoredReply, BaseError> {
+    if !manual_run::accepts_triggers(change, id)? {
+        return Ok(StoredReply::Rejected(Rejection::Workflow(format!(
+            "on-demand job {id} was cancelled or pruned; submit or apply it again before you trigger it"
+        ))));
+    }
+    let problem = overrides.and_then(|overrides| overrides_problem(&job.spec, overrides));
+    if let Some(problem) = problem.or_else(|| job.spec.gate_key_from_param(overrides.map(Arc::as_ref)).err())
+    {
+        return Ok(StoredReply::Rejected(Rejection::InvalidOverrides(problem)));
+    }
+    let extension = ActiveRunExtension { overrides: overrides.cloned(), ..ActiveRunExtension::default() };
+    let created = manual_run::create(change, id, job, extension)?;
+    Ok(created.map_or_else(StoredReply::Rejected, |run| OperationReply::Triggered(run).into()))
 }
 
 fn trigger_with(

@@ -6,7 +6,8 @@
 //! unchanged schedule is left alone, and a plan that is in flight for it stays valid. Occurrences that are
 //! already due are first settled under the old revision. Only a replacement can change the job type.
 //!
-//! The calendar, shift, start, end and spread are part of the schedule.
+//! The calendar, shift, start, end and spread are part of the schedule. A cron job that keeps its expression
+//! also keeps its delayed occurrences and the progress of its shift.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,11 +18,12 @@ use raftsman_domain::{
 
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::{self, is_active};
+use crate::lifecycle::workflow::correction;
 use crate::lifecycle::{end, gates, occurrences, revision, revision_history, start, suspension};
 use crate::schema::command::Update;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
-use crate::schema::level::JOB_SETS;
+use crate::schema::level::{COMPOSITION, JOB_SETS};
 use crate::schema::reply::{Reply, UpdateReply};
 use crate::schema::row::{
     ActiveRun, ActiveState, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
@@ -47,7 +49,8 @@ fn update_job(
     patch: &JobPatch,
 ) -> Result<UpdateReply, BaseError> {
     let Some(old) = change.job(id)? else { return Ok(UpdateReply::NotFound) };
-    if !is_active(change, id)? {
+    let is_correction = !is_active(change, id)? && correction::is_possible(change, id, &old)?;
+    if !is_correction && !is_active(change, id)? {
         return Ok(UpdateReply::AlreadyFinished(id, job_lookup::last_final_state(change, id)?));
     }
     if ![0, old.revision].contains(&update.expected_revision) {
@@ -61,6 +64,9 @@ fn update_job(
             return Ok(UpdateReply::Invalid(problems.join("; ")));
         }
     };
+    if is_correction && let Some(problem) = correction::problem(&old.spec, &spec) {
+        return Ok(UpdateReply::Invalid(problem));
+    }
     if let Some(holder) = conflicting_job(change, id, &spec)? {
         return Ok(UpdateReply::KeyTaken(holder));
     }
@@ -68,7 +74,7 @@ fn update_job(
         return Ok(UpdateReply::Refused(Box::new(rejection)));
     }
     settle_due_occurrences(change, id, &old, &spec)?;
-    if !is_active(change, id)? {
+    if !is_correction && !is_active(change, id)? {
         return Ok(UpdateReply::AlreadyFinished(id, job_lookup::last_final_state(change, id)?));
     }
     let operation = LoggedOperation::Updated(old.revision + 1);
@@ -80,7 +86,8 @@ fn update_job(
         .is_some_and(|(old, new)| old.key != new.key && (&old.name, old.limits) == (&new.name, new.limits));
     let declares_gate = patch.extension.gate.is_some() && !changes_only_key;
     if declares_gate || patch.extension.workflow.is_some() || patch.node_group.is_some() {
-        gates::declare(change, &spec)?;
+        let named = spec.extension.gate.as_deref().filter(|_| declares_gate);
+        super::change_gate::declare_after_update(change, (&old.spec, &spec), named)?;
     }
     Ok(UpdateReply::Updated(id, old.revision + 1))
 }
@@ -101,7 +108,10 @@ pub(super) fn settle_due_occurrences(
     old: &JobRow,
     new: &JobSpec,
 ) -> Result<(), BaseError> {
-    if has_same_times(&old.spec, new) {
+    skip_expired_runs(change, id)?;
+    let keeps_plan = occurrences::continues_plan(change, &old.spec, new)
+        && old.spec.extension.spread == new.extension.spread;
+    if keeps_plan || has_same_times(&old.spec, new) {
         return occurrences::settle(change, id, usize::MAX).map(drop);
     }
     if has_same_grid(&old.spec, new) {
@@ -112,11 +122,40 @@ pub(super) fn settle_due_occurrences(
     match change.periodic(id)? {
         Some(row) if row.suspended => {
             let mut row = PeriodicRow::clone(&row);
-            occurrences::skip_suspended(change, id, &old.spec, &mut row, change.now())?;
+            // An occurrence that the spread is still delaying has not been missed.
+            let keeps_delayed = change.feature_level() >= COMPOSITION && has_same_grid(&old.spec, new);
+            // An end in the future does not affect what has been missed, so the job need not end before it is resumed.
+            let ends = [old.spec.extension.end, new.extension.end];
+            if keeps_delayed && ends.into_iter().flatten().all(|end| end > change.now()) {
+                return Ok(());
+            }
+            let until = if keeps_delayed { change.now() - row.extension.delay } else { change.now() };
+            occurrences::skip_suspended(change, id, &old.spec, &mut row, until)?;
+            // A job whose end passed while it was suspended is still active, so a later end continues it.
+            if change.feature_level() >= COMPOSITION
+                && old.spec.extension.end.is_some()
+                && new.extension.end.is_none_or(|end| end > change.now())
+            {
+                return change.put_periodic(id, row);
+            }
             end::store_or_end_recurrence(change, id, row)
         }
         Some(_) | None => Ok(()),
     }
+}
+
+/// Skips the ready runs of a periodic job whose start deadline has passed, as a `Tick` does before it settles occurrences.
+/// Otherwise they would count as an active previous cycle.
+fn skip_expired_runs(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    if change.feature_level() < COMPOSITION || change.periodic(id)?.is_none_or(|row| row.is_exhausted()) {
+        return Ok(());
+    }
+    for (run, live) in change.active_runs(id)? {
+        if matches!(live.state, ActiveState::Ready { .. }) && live.is_too_late(change.now()) {
+            end::skip_after_deadline(change, run, ActiveRun::clone(&live))?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether both revisions have the same occurrences and delay them equally.
@@ -217,6 +256,7 @@ fn revise_run(
     (job, follows_schedule): (&JobRow, bool),
 ) -> Result<(), BaseError> {
     let now = change.now();
+    let is_exempt = !follows_schedule && revision::is_exempt_from_deadline(change, run, &live)?;
     if follows_schedule
         && job.spec.job_type() == JobType::TriggerTime
         && let Some(due) = job.spec.one_shot_due(now)
@@ -228,6 +268,7 @@ fn revise_run(
         live.schedule_revision = job.schedule_revision;
     }
     revision::adopt(&mut live, &job.spec, job.revision);
+    live.start_by.take_if(|_| is_exempt);
     if matches!(live.state, ActiveState::Ready { .. }) {
         change.effect(Effect::Ready(live.node_group.clone()));
     }
@@ -255,6 +296,7 @@ fn revised_periodic_row(
     let starts = (old.extension.start, new.extension.start);
     match (&new.schedule, &old.schedule) {
         _ if has_same_grid(old, new) => {}
+        _ if occurrences::continues_plan(change, old, new) => row.continue_from(old_row, (old, new), now),
         (Schedule::Repeat(new), Schedule::Repeat(old)) => {
             row.recurrence = revised_interval(&row, (old, new), starts, now)
         }

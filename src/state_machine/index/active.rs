@@ -54,7 +54,7 @@ pub struct Indexes {
     /// The number of waiting runs of each node group.
     waiting_runs: BTreeMap<NodeGroup, usize>,
     ready: BTreeMap<NodeGroup, ReadyGroup>,
-    /// The ready runs that have a start deadline, by that deadline.
+    /// The ready runs and pending approvals that have a deadline, by that deadline.
     start_by: BTreeSet<(Timestamp, RunId)>,
     executing: IdMap<ExecutionId, (RunId, SessionId)>,
     by_session: BTreeMap<SessionId, IdMap<ExecutionId, ()>>,
@@ -69,6 +69,7 @@ pub struct Indexes {
     /// The API tokens. They are in memory because every request checks one.
     tokens: BTreeMap<TokenId, Arc<TokenRow>>,
     needs_plan: BTreeSet<JobId>,
+    on_demand: BTreeSet<JobId>,
     /// Per-group counts of the active runs and jobs that no other index counts by group.
     by_group: BTreeMap<NodeGroup, GroupCounters>,
     feedback: BTreeMap<NodeGroup, FeedbackGroup>,
@@ -175,7 +176,7 @@ impl Indexes {
         self.workflows.next(now, &self.paused, turn, || self.gates.first_workflow(&self.paused))
     }
 
-    /// The ready runs that can no longer start at `now`, in order.
+    /// The ready runs and pending approvals that can no longer start at `now`, in order.
     pub fn too_late(&self, now: Timestamp) -> impl Iterator<Item = RunId> {
         self.start_by.iter().take_while(move |(start_by, _)| *start_by < now).map(|(_, run)| *run)
     }
@@ -347,6 +348,11 @@ impl Indexes {
         self.tokens.iter()
     }
 
+    /// The active on-demand jobs. They wait without being due at any time.
+    pub(crate) fn on_demand(&self) -> impl Iterator<Item = JobId> {
+        self.on_demand.iter().copied()
+    }
+
     /// The jobs whose look-ahead is short, in the order of their ids, and then those whose calendar has changed.
     pub fn needs_plan(&self) -> impl Iterator<Item = JobId> {
         let outdated = self.calendars.outdated().filter(|job| !self.needs_plan.contains(job));
@@ -362,7 +368,8 @@ impl Indexes {
         self.feedback.iter()
     }
 
-    /// The unresolved dead runs of a node group that ended at or after `since`, newest first. Children are not among them.
+    /// The unresolved dead runs of a node group that ended at or after `since`, newest first, and the failed children
+    /// that are retained for their logs.
     pub fn dead_since(&self, group: &NodeGroup, since: Timestamp) -> impl Iterator<Item = RunId> {
         self.dead_runs.ended_since(group, since)
     }
@@ -400,6 +407,7 @@ impl Indexes {
             ("offline", self.offline == other.offline),
             ("paused", self.paused == other.paused),
             ("tokens", self.tokens == other.tokens),
+            ("on demand", self.on_demand == other.on_demand),
             ("needs plan", self.needs_plan == other.needs_plan),
             ("feedback", self.feedback == other.feedback),
             ("feedback ages", self.feedback_ages == other.feedback_ages),
@@ -564,7 +572,10 @@ impl Indexes {
                     self.start_by.insert((start_by, run));
                 }
             }
-            ActiveState::Suspended { .. } => self.count(&active.node_group, |of| of.suspended += 1),
+            ActiveState::Suspended { .. } => {
+                self.count(&active.node_group, |of| of.suspended += 1);
+                self.start_by.extend(active.approval_deadline().map(|deadline| (deadline, run)));
+            }
             // The workflow index holds the parents.
             ActiveState::Parent(_) => {}
             ActiveState::Executing { execution, session, .. } => {
@@ -601,7 +612,12 @@ impl Indexes {
                 }
             }
             ActiveState::Ready { .. } => self.remove_ready(run, active),
-            ActiveState::Suspended { .. } => self.count(&active.node_group, |of| of.suspended -= 1),
+            ActiveState::Suspended { .. } => {
+                self.count(&active.node_group, |of| of.suspended -= 1);
+                if let Some(deadline) = active.approval_deadline() {
+                    self.start_by.remove(&(deadline, run));
+                }
+            }
             ActiveState::Parent(_) => {}
             ActiveState::Executing { execution, session, .. } => {
                 self.executing.remove(execution);
@@ -673,6 +689,9 @@ impl Indexes {
         if let Some(at) = row.due_at() {
             self.waiting.insert(&row.node_group, (at, 0, Waiter::Occurrence(job)));
         }
+        if row.extension.on_demand {
+            self.on_demand.insert(job);
+        }
         if row.needs_plan() {
             self.needs_plan.insert(job);
         }
@@ -685,6 +704,7 @@ impl Indexes {
             self.waiting.remove(&row.node_group, (at, 0, Waiter::Occurrence(job)));
         }
         self.needs_plan.remove(&job);
+        self.on_demand.remove(&job);
     }
 }
 

@@ -34,6 +34,13 @@ impl DeadRuns {
         newest_first.take_while(move |(ended, _)| *ended >= since).map(|(_, run)| *run)
     }
 
+    /// Like [`DeadRuns::ended_since`], but oldest first.
+    pub(crate) fn oldest_since(&self, group: &NodeGroup, since: Timestamp) -> impl Iterator<Item = RunId> {
+        let runs =
+            self.0.get(group).into_iter().flat_map(move |runs| runs.range((since, RunId::default())..));
+        runs.map(|(_, run)| *run)
+    }
+
     /// The node group in which the run ended, which differs from its job's if the job has moved since.
     pub(crate) fn group_of(&self, ended: Timestamp, run: RunId) -> Option<&NodeGroup> {
         self.0.iter().find(|(_, runs)| runs.contains(&(ended, run))).map(|(group, _)| group)

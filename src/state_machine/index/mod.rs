@@ -5,6 +5,7 @@ pub(crate) mod calendars;
 pub(crate) mod dead_runs;
 pub(crate) mod gates;
 pub(crate) mod pins;
+mod queued_children;
 mod ready;
 pub(crate) mod retained_runs;
 pub mod routes;

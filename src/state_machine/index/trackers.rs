@@ -73,7 +73,7 @@ impl Member {
     }
 
     pub(super) fn is_available(&self) -> bool {
-        self.row.as_ref().is_some_and(|row| row.is_online() && row.drained.is_none())
+        self.row.as_ref().is_some_and(|row| row.is_online() && !row.is_draining())
     }
 
     pub(super) fn matches(&self, kind: &Kind, required: &Labels) -> bool {

@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use raftsman_domain::{NodeGroup, Position, RunId, Timestamp};
 
+use super::queued_children::QueuedChildren;
 use super::ready::ReadyRank;
 use crate::schema::row::{ActiveRun, ActiveState};
 
@@ -19,11 +20,13 @@ pub struct WorkflowIndex {
     deadlines: BTreeSet<(Timestamp, RunId)>,
     /// Pairs of a parent and one of its active children.
     children: BTreeSet<(RunId, RunId)>,
+    pub(crate) queued_children: QueuedChildren,
 }
 
 impl WorkflowIndex {
     /// Updates the index after a run changed from `old` to `new`.
     pub(crate) fn update(&mut self, run: RunId, old: Option<&ActiveRun>, new: Option<&ActiveRun>) {
+        self.queued_children.update(old, new);
         let parent = |live: Option<&ActiveRun>| Some(live?.extension.child.as_ref()?.parent);
         match (parent(old), parent(new)) {
             (None, Some(parent)) => _ = self.children.insert((parent, run)),

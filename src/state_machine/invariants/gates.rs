@@ -4,21 +4,23 @@
 use std::collections::BTreeSet;
 
 use super::{AllRows, Violation};
+use crate::lifecycle::manual_run;
 use crate::schema::key::Key;
 use crate::schema::row::Row;
 use crate::tables::state::Tables;
 
 /// A run that has begun has its gate, and an ordered key has at most one such run. A run that has not begun has the gate
-/// and key of its job.
+/// and key of its job, which an on-demand job can take from a param of the run.
 pub(super) fn runs_match_their_gates(tables: &Tables, rows: &AllRows, violations: &mut Vec<Violation>) {
     let mut begun = BTreeSet::new();
     for (run, live) in &rows.active {
         let gate = live.extension.gate.as_deref();
         let row = gate.and_then(|gate| tables.indexes().gates().get(&live.node_group, &gate.name)?.row());
-        let wanted = rows.spec_of(run.job, live).and_then(|spec| spec.extension.gate.as_deref());
+        let overrides = live.extension.overrides.as_deref();
+        let wanted = rows.spec_of(run.job, live).and_then(|spec| manual_run::gate_of(spec, overrides));
         let problem = match (gate, row) {
             _ if live.executions == 0 => {
-                if gate.map(|it| (&it.name, &it.key)) == wanted.map(|it| (&it.name, &it.key)) {
+                if gate.map(|it| (&it.name, &it.key)) == wanted.as_ref().map(|it| (&it.name, &it.key)) {
                     continue;
                 }
                 "it has not begun, but its gate or key differs from that of its job"

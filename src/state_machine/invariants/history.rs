@@ -49,6 +49,12 @@ pub(super) fn finished_index_mirrors_history(rows: &AllRows, violations: &mut Ve
 
 pub(super) fn protected_runs_are_dead(rows: &AllRows, violations: &mut Vec<Violation>) {
     for (_, _, run) in &rows.dead_runs {
+        // A failed child is protected for its log. It has no job row while it is being deleted.
+        let may_be_child = rows.jobs.get(&run.job).is_none_or(|job| job.spec.extension.parent.is_some());
+        let final_state = rows.history.get(run).map(|row| row.final_state);
+        if may_be_child && matches!(final_state, Some(FinalState::Failed | FinalState::Dead)) {
+            continue;
+        }
         if rows
             .history
             .get(run)

@@ -12,7 +12,10 @@ pub(super) fn members_refer_to_their_jobs(rows: &AllRows, violations: &mut Vec<V
         let problem = match rows.jobs.get(&member.job) {
             None if is_pruned => "was pruned and is gone, but its membership remains",
             None => continue,
-            Some(job) if job.spec.task_id != *task => "is a member under another task id",
+            // A job that has left its member behind by a move can be renamed in its new node group.
+            Some(job) if job.spec.task_id != *task && (is_pruned || job.revision == member.revision) => {
+                "is a member under another task id"
+            }
             Some(job) if job.revision < member.revision => {
                 "was applied at a revision that it has not reached"
             }

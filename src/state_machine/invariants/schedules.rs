@@ -43,6 +43,11 @@ pub(super) fn periodic_rows_count_their_runs(rows: &AllRows, violations: &mut Ve
         if job.is_some_and(|job| job.spec.node_group != periodic.node_group) {
             violations.push(Violation::Job(*id, "its periodic row has a different node group".into()));
         }
+        if !periodic.is_exhausted()
+            && job.is_some_and(|job| job.spec.is_on_demand() != periodic.extension.on_demand)
+        {
+            violations.push(Violation::Job(*id, "its periodic row disagrees about running on demand".into()));
+        }
         recurrence_is_consistent(*id, periodic, violations);
     }
 }

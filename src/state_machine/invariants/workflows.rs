@@ -173,6 +173,9 @@ pub(super) fn running_steps_meet_their_conditions(rows: &AllRows, violations: &m
             violations.push(Violation::Tree(id.tree.0, text));
         }
         for (step, row) in rows.trees.steps(id, workflow) {
+            if row.state.has_ended() && workflow.extension.item_cursors.contains_key(&row.slot) {
+                violations.push(step_violation(id, row, "has ended but still has an item cursor"));
+            }
             let before: Vec<StepState> =
                 step.predecessors().filter_map(|name| workflow.step(name)).map(|row| row.state).collect();
             let holds = match step.when {

@@ -31,6 +31,7 @@ pub(crate) fn release(
     let bytes = history_size::of_run(change, run, &new, change.job(run.job)?.as_deref())?;
     change.update_history(run, old, new)?;
     let Some(group) = remove(change, run, ended)? else { return Ok(()) };
+    super::workflow::failed_children::on_root_released(change, run)?;
     change.retained_runs().include(&group, ended);
     change.put_finished_alone(&group, ended, run, bytes)
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use raftsman_domain::{Action, JobId, RunId};
 
 use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
+use crate::lifecycle::workflow::failed_children;
 use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, HistoryExtension};
 use crate::schema::finished_index::FinishedBatch;
@@ -80,10 +81,14 @@ pub(crate) fn end_run(
     }
     let bytes = history_size::of_run(change, run, &history, newest.as_deref())?;
     change.put_history(run, history)?;
-    if final_state == FinalState::Dead && change.feature_level() >= EXTENSIONS && !is_child {
+    let is_kept = failed_children::on_run_ended(change, run, &live.extension, (final_state, live.created))?;
+    if is_kept || final_state == FinalState::Dead && change.feature_level() >= EXTENSIONS && !is_child {
         dead_queue::protect(change, &live.node_group, run);
     } else {
         change.put_finished(&live.node_group, run, bytes)?;
+    }
+    if let Some((links, job)) = live.extension.allocated().zip(newest.as_ref()) {
+        super::backfill::on_run_ended(change, (run, &job.spec), links, final_state)?;
     }
     if let Some(original) = live.extension.resolves {
         manual_retry::on_retry_ended(change, run, original, live.executions)?;

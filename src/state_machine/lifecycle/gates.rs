@@ -4,15 +4,18 @@
 use std::sync::Arc;
 
 use raftsman_domain::{
-    GateHold, GateKey, GateLimits, GateName, JobGate, JobId, JobSpec, NodeGroup, Position, RunId, Timestamp,
+    Action, GateHold, GateKey, GateLimits, GateName, JobGate, JobId, JobSpec, JobType, NodeGroup, Position,
+    RunId, Timestamp,
 };
 
+use super::suspension;
 use crate::index::gates::GateTimer;
 use crate::query::references::{self, Declaration};
 use crate::schema::gate::{GateKeyRow, GateRow, RunGate, TokenBucket};
 use crate::schema::key::Key;
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::Rejection;
-use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row};
+use crate::schema::row::{ActiveRun, AttemptEnd, FinalState, HistoryRow, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -63,6 +66,7 @@ pub(crate) fn declare<'a>(
     spec: &'a JobSpec,
 ) -> Result<Vec<Declaration<'a>>, BaseError> {
     let pending = references::pending_declarations(spec, &|key| change.get(key))?;
+    let pending = keeping_halt(change, pending);
     for Declaration { group, name, limits, current } in &pending {
         let row = GateRow { declared: true, ..next_revision(current.as_deref(), *limits) };
         put_limits(change, (group, name), row)?;
@@ -70,10 +74,27 @@ pub(crate) fn declare<'a>(
     Ok(pending)
 }
 
+/// Leaves `halt_on_failure` on where it is on. A declaration cannot distinguish between omitting it and turning it off, and
+/// the jobs of other keys rely on it.
+pub(crate) fn keeping_halt<'a>(
+    change: &Change<'_>,
+    mut pending: Vec<Declaration<'a>>,
+) -> Vec<Declaration<'a>> {
+    pending.retain_mut(|Declaration { limits, current, .. }| {
+        let Some(current) = current.as_ref().filter(|_| change.feature_level() >= COMPOSITION) else {
+            return true;
+        };
+        limits.halt_on_failure |= current.limits.halt_on_failure;
+        *limits != current.limits
+    });
+    pending
+}
+
 /// Returns the row of a gate whose limits an operator sets.
 pub(crate) fn next_revision(old: Option<&GateRow>, limits: GateLimits) -> GateRow {
     let (revision, bucket) = old.map_or((1, TokenBucket::default()), |old| (old.revision + 1, old.bucket));
-    GateRow { limits, revision, declared: false, bucket }
+    let extension = old.map(|old| old.extension.clone()).unwrap_or_default();
+    GateRow { limits, revision, declared: false, bucket, extension }
 }
 
 /// Stores a new revision of a gate, and counts the gate if it is new.
@@ -152,6 +173,9 @@ pub(crate) fn on_run_ended(
     let found =
         gate_of(change, live)?.filter(|(_, row)| row.limits.ordered && live.extension.child.is_none());
     let Some((gate, row)) = found else { return Ok(None) };
+    if final_state == FinalState::Failed && is_ended_by_suspension(change, run, live)? {
+        return Ok(Some(Arc::clone(gate)));
+    }
     let failed = match final_state {
         _ if live.superseded || !row.limits.halt_on_failure => None,
         FinalState::Failed | FinalState::Dead => Some(run),
@@ -162,6 +186,41 @@ pub(crate) fn on_run_ended(
         edit_key(change, id, |row| _ = row.halted_by.get_or_insert(failed))?;
     }
     Ok(Some(Arc::clone(gate)))
+}
+
+/// Whether a run of a periodic job would get another attempt if its job were not suspended. Like the occurrences that the
+/// suspension skips, it does not halt its key.
+fn is_ended_by_suspension(change: &Change<'_>, run: RunId, live: &ActiveRun) -> Result<bool, BaseError> {
+    let is_final = |end| matches!(end, AttemptEnd::Completed(Action::ExecuteSuccess | Action::ExecuteFailed));
+    Ok(change.feature_level() >= COMPOSITION
+        && live.periodic
+        && live.stop.is_none()
+        && live.attempts.last().is_some_and(|attempt| !is_final(attempt.end))
+        && suspension::is_suspended(change, run.job, live)?)
+}
+
+/// Gives the run of a real-time job the place of its submit, even if a debounce or an execution of the replaced revision
+/// makes it due later.
+#[inline]
+pub(crate) fn on_submit(change: &Change<'_>, run: RunId, new: &mut ActiveRun) -> Result<(), BaseError> {
+    if let Some(gate) = new.extension.gate.as_deref().filter(|_| change.feature_level() >= COMPOSITION)
+        && let Some(job) = change.job(run.job)?
+        && job.spec.job_type() == JobType::RealTime
+        && job.schedule_since < new.due
+    {
+        new.extension.gate =
+            Some(Arc::new(RunGate { position: Some((job.schedule_since, run)), ..gate.clone() }));
+    }
+    Ok(())
+}
+
+/// Moves a debounced run to the place of the submit that postpones it, unless it has taken the place of another run.
+pub(crate) fn on_merge(change: &Change<'_>, run: RunId, live: &mut ActiveRun) {
+    if let Some(gate) = live.extension.gate.as_deref().filter(|_| change.feature_level() >= COMPOSITION)
+        && gate.position.is_none_or(|(_, owner)| owner == run)
+    {
+        live.extension.gate = Some(Arc::new(RunGate { position: Some((change.now(), run)), ..gate.clone() }));
+    }
 }
 
 /// Returns the gate of a run that takes the place of this finished run in its key's order.
@@ -198,7 +257,11 @@ pub(crate) fn on_manual_run(
     let Some(failed) = halted_by.filter(|failed| failed.job == job) else { return Ok(()) };
     let place = change.history_row(failed)?.and_then(|row| of_successor(failed, &row)?.position);
     let position = place.or(Some((Timestamp::ZERO, failed)));
-    if new.periodic && gate.position != position {
+    // A run is not marked as periodic once the schedule has ended, but it still stands for one occurrence.
+    let is_periodic = new.periodic
+        || change.feature_level() >= COMPOSITION
+            && change.job(job)?.is_some_and(|job| job.spec.is_periodic());
+    if is_periodic && gate.position != position {
         return Ok(());
     }
     edit_key(change, (&new.node_group, &gate.name, &gate.key), |row| row.halted_by = None)?;

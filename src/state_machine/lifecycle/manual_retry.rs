@@ -93,7 +93,9 @@ pub(crate) fn allow_several_runs(change: &mut Change<'_>, id: JobId, job: &JobRo
     let (revision, schedule_revision, number) = (job.revision, job.schedule_revision, job.next_number);
     let from = start::StartingPoint { revision, schedule_revision, number, active_runs, suspended: false };
     let row = start::new_periodic_row(change.now(), &job.spec, Recurrence::Stopped { restart: false }, from);
-    let settled = last_occurrence(change, id)?.unwrap_or(row.settled);
+    // All runs of an on-demand job are manual, so the search would read its whole history.
+    let last = if job.spec.is_on_demand() { None } else { last_occurrence(change, id)? };
+    let settled = last.unwrap_or(row.settled);
     change.put_periodic(id, PeriodicRow { settled, ..row })
 }
 

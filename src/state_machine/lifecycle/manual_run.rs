@@ -1,14 +1,19 @@
 //! Creates manual runs. A manual run is due now, uses the newest revision, and is additional to a periodic
 //! job's occurrences.
+//!
+//! An on-demand job has only manual runs. They are its regular work, so they obey its suspension and start deadline.
 
-use raftsman_domain::{JobId, RunId};
+use std::sync::Arc;
 
-use crate::lifecycle::{active, gates, start};
+use raftsman_domain::{JobId, JobSpec, RunId, RunOverrides};
+
+use crate::lifecycle::{active, backfill, gates, start};
 use crate::schema::effect::Effect;
 use crate::schema::extension::ActiveRunExtension;
+use crate::schema::gate::RunGate;
 use crate::schema::limits::ACTIVE_RUNS_MAX;
 use crate::schema::reply::Rejection;
-use crate::schema::row::{ActiveState, JobRow, PeriodicRow};
+use crate::schema::row::{ActiveRun, ActiveState, JobRow, PeriodicRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -31,6 +36,11 @@ pub(crate) fn create(
     if periodic.as_ref().is_some_and(|row| row.active_runs >= ACTIVE_RUNS_MAX) {
         return Ok(Err(Rejection::TooManyActive(id)));
     }
+    let refreshed = match backfill::adopt_newest_revision(change, id, job)? {
+        Ok(refreshed) => refreshed,
+        Err(rejection) => return Ok(Err(rejection)),
+    };
+    let job = refreshed.as_ref().unwrap_or(job);
     let number = match &periodic {
         Some(row) => {
             let (next_number, active_runs) = (row.next_number + 1, row.active_runs + 1);
@@ -45,8 +55,9 @@ pub(crate) fn create(
     change.put_task_key(&job.spec, id)?;
     let (run, now) = (RunId { job: id, number }, change.now());
     let revisions = (job.revision, job.schedule_revision);
-    let overlaps =
-        job.spec.rely_on_previous_cycle && periodic.as_ref().is_some_and(|row| row.active_runs > 0);
+    let overlaps = job.spec.rely_on_previous_cycle
+        && !job.spec.is_on_demand()
+        && periodic.as_ref().is_some_and(|row| row.active_runs > 0);
     let mut new_run = start::new_run(now, &job.spec, revisions, now, ActiveState::Ready { since: now });
     // In an ordered gate, a retry goes before the later runs of its job instead of waiting for them.
     let is_queued =
@@ -57,18 +68,43 @@ pub(crate) fn create(
     let ActiveRunExtension { planned, resolves, overrides, resumption, gate, .. } = extension;
     let is_workflow = new_run.extension.is_workflow || resumption.is_some();
     let fresh = ActiveRunExtension::clone(&new_run.extension);
-    let gate =
-        fresh.gate.clone().map(|new| gate.filter(|original| original.is_same_key(&new)).unwrap_or(new));
+    let gate = gate_of(&job.spec, overrides.as_deref())
+        .map(|new| gate.filter(|original| original.is_same_key(&new)).unwrap_or(new));
     new_run.extension =
         ActiveRunExtension { planned, resolves, overrides, resumption, is_workflow, gate, ..fresh }.into();
     new_run.periodic = periodic.is_some();
-    (new_run.start_by, new_run.manual, new_run.despite_suspend) = (None, true, job.suspended.is_some());
+    new_run.start_by = new_run.start_by.filter(|_| has_start_deadline(&job.spec, &new_run));
+    let is_held = job.suspended.is_some() && job.spec.is_on_demand();
+    (new_run.manual, new_run.despite_suspend) = (true, job.suspended.is_some() && !is_held);
+    if is_held {
+        new_run.state = ActiveState::Suspended { until: None };
+    }
     gates::on_manual_run(change, id, &mut new_run)?;
     change.put_new_active(run, new_run);
-    if !is_queued {
+    if !is_queued && !is_held {
         change.effect(Effect::Ready(job.spec.node_group.clone()));
     }
     Ok(Ok(run))
+}
+
+/// Whether this is an on-demand job that was neither cancelled nor pruned.
+pub(crate) fn accepts_triggers(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
+    Ok(change.periodic(id)?.is_some_and(|row| row.extension.on_demand && !row.is_exhausted()))
+}
+
+/// Whether the job's start deadline applies to this manual run. It never applies to a manual retry.
+pub(crate) fn has_start_deadline(spec: &JobSpec, run: &ActiveRun) -> bool {
+    spec.is_on_demand() && run.extension.planned.is_none()
+}
+
+/// Returns the gate of a run with these overrides. A trigger must supply the param of the key, but a later update can name
+/// one that the run lacks. Such runs share the unresolved key.
+pub(crate) fn gate_of(spec: &JobSpec, overrides: Option<&RunOverrides>) -> Option<Arc<RunGate>> {
+    let mut gate = gates::of_spec(spec)?;
+    if let Ok(Some(key)) = spec.gate_key_from_param(overrides) {
+        Arc::make_mut(&mut gate).key = key;
+    }
+    Some(gate)
 }
 
 /// A child has exactly one run, because its parent has already recorded the outcome.

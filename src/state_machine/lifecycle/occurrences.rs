@@ -16,6 +16,7 @@ use raftsman_domain::{JobId, JobSpec, JobType, Millis, MisfirePolicy, RunId, Tim
 use super::{end, start};
 use crate::schema::command::SkippedRange;
 use crate::schema::effect::Effect;
+use crate::schema::level::COMPOSITION;
 use crate::schema::limits::ACTIVE_RUNS_MAX;
 use crate::schema::row::{ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason};
 use crate::tables::base_store::BaseError;
@@ -60,6 +61,11 @@ pub(crate) fn settle_before_new_schedule(
         settler.until = change.now();
     }
     settler.settle_all(change)
+}
+
+/// Whether the new revision continues the plan of the old one, with [`PeriodicRow::continue_from`].
+pub(crate) fn continues_plan(change: &Change<'_>, old: &JobSpec, new: &JobSpec) -> bool {
+    change.feature_level() >= COMPOSITION && old.job_type() == JobType::Cron && old.schedule == new.schedule
 }
 
 /// Returns a copy of the row that no longer holds what was planned for after a change of its calendar.

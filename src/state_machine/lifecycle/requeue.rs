@@ -7,8 +7,9 @@ use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::{revision, suspension};
 use crate::schema::command::ReclaimReason;
 use crate::schema::effect::Effect;
+use crate::schema::level::COMPOSITION;
 use crate::schema::limits::ATTEMPTS_RETAINED;
-use crate::schema::row::{ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, StopReason};
+use crate::schema::row::{ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, SkipReason, StopReason};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -69,12 +70,16 @@ pub(crate) fn return_execution(change: &mut Change<'_>, run: RunId, began: bool)
         Some(StopReason::Terminate) => {
             end::end_run(change, run, live, RunEnd::without_result(FinalState::Failed, "terminated"))
         }
-        None if live.superseded => end::end_run(
-            change,
-            run,
-            live,
-            RunEnd::without_result(FinalState::Failed, "a newer revision of the job came"),
-        ),
+        None if live.superseded => {
+            // A run that never started ends as if the replacement had found it waiting.
+            let final_state = if live.executions == 0 && change.feature_level() >= COMPOSITION {
+                FinalState::Skipped { reason: SkipReason::Superseded, last: live.due, count: 1 }
+            } else {
+                FinalState::Failed
+            };
+            let end = RunEnd::without_result(final_state, "a newer revision of the job came");
+            end::end_run(change, run, live, end)
+        }
         None => make_ready(change, run, live),
     }
 }

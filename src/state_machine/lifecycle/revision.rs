@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId};
 
-use super::gates;
 use crate::schema::key::Key;
+use crate::schema::level::COMPOSITION;
 use crate::schema::row::{ActiveRun, JobRow, OldSpecRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -45,9 +45,22 @@ pub(crate) fn adopt_newest(
     live: &mut ActiveRun,
 ) -> Result<(), BaseError> {
     let Some(job) = change.job(run.job)?.filter(|job| job.revision != live.revision) else { return Ok(()) };
+    let is_exempt = is_exempt_from_deadline(change, run, live)?;
     release_spec(change, run.job, live.revision)?;
     adopt(live, &job.spec, job.revision);
+    live.start_by.take_if(|_| is_exempt);
     Ok(())
+}
+
+/// Whether a trigger has lifted the start deadline of a run. A newer revision must not bring it back.
+pub(crate) fn is_exempt_from_deadline(
+    change: &Change<'_>,
+    run: RunId,
+    live: &ActiveRun,
+) -> Result<bool, BaseError> {
+    Ok(change.feature_level() >= COMPOSITION
+        && live.start_by.is_none()
+        && change.spec_of(run.job, live.revision)?.start_deadline.is_some())
 }
 
 /// Copies the fields that a run caches from a specification. The due time does not change. Neither do the
@@ -57,7 +70,7 @@ pub(crate) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
     live.revision = revision;
     if live.executions == 0 {
         live.node_group = spec.node_group.clone();
-        let gate = gates::of_spec(spec);
+        let gate = super::manual_run::gate_of(spec, live.extension.overrides.as_deref());
         // A retry keeps its position as long as it keeps its key.
         if !gate.as_ref().zip(live.extension.gate.as_ref()).is_some_and(|(new, old)| new.is_same_key(old)) {
             live.extension.gate = gate;
@@ -71,6 +84,7 @@ pub(crate) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
     live.feedback_to = spec.feedback_group().cloned();
     live.start_by = spec
         .start_deadline
-        .filter(|_| !live.manual)
+        .filter(|_| !live.manual || super::manual_run::has_start_deadline(spec, live))
         .map(|deadline| live.due + live.extension.delay + deadline);
+    super::workflow::approval::follow_revision(live, spec);
 }

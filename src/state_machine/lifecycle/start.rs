@@ -98,6 +98,7 @@ pub(crate) fn periodic_extension(
         calendar_revision: calendar.map_or(0, |row| row.revision),
         delay: Millis::new(fields.spread.map_or(0, offset)),
         end: fields.end.filter(|_| spec.job_type() == JobType::Repeat),
+        on_demand: fields.on_demand,
         ..PeriodicExtension::default()
     })
 }
@@ -137,6 +138,7 @@ fn create_one_shot_run(
     }
     let revisions = (from.revision, from.schedule_revision);
     let mut live = new_run(change.now(), spec, revisions, due, state);
+    gates::on_submit(change, run, &mut live)?;
     if run.number > 0 && spec.schedule == Schedule::RealTime {
         gates::on_replacement(change, run, &mut live)?;
     }

@@ -15,9 +15,9 @@ pub(crate) fn is_suspended(change: &Change<'_>, job: JobId, live: &ActiveRun) ->
     Ok(suspended && !live.despite_suspend)
 }
 
-/// Suspends a waiting or ready run. The run of a periodic job ends instead.
+/// Suspends a waiting or ready run. The run of a cron or repeat job ends instead.
 pub(crate) fn suspend_run(change: &mut Change<'_>, id: RunId, mut live: ActiveRun) -> Result<(), BaseError> {
-    if live.periodic {
+    if live.periodic && !change.job(id.job)?.is_some_and(|job| job.spec.is_on_demand()) {
         return end_periodic_run(change, id, live);
     }
     live.state = suspended_state(&live.state);

@@ -1,23 +1,31 @@
-//! Finds the backfills of a periodic job, and the scheduled times that they have completed.
+//! Finds the backfills of a periodic job, and the scheduled times that they have completed or are working on.
 //!
 //! A backfill is an ordinary job, so only its names connect it with the periodic job. Its task id is
 //! `TASK-backfill-HASHNUMBER`, where the hash covers the job and the range. Each backfill of a range has its own number,
 //! because a task key leads only to its last holder. Its description starts with the id of the periodic job.
 
+mod definition;
+
 use std::collections::BTreeSet;
 use std::ops::{Bound, Range};
+use std::sync::Arc;
 
-use raftsman_domain::{Children, JobId, JobSpec, TaskId, Timestamp};
+use raftsman_domain::{Children, JobId, JobSpec, RunId, TaskId, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::listing::Order;
 use super::lookup::{RunState, RunView};
 use crate::schema::key::Key;
-use crate::schema::row::Row;
-use crate::schema::workflow::TreePart;
+use crate::schema::row::{FinalState, JobRow, Row};
+use crate::schema::workflow::{TreePart, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
+pub use definition::backfill_job;
+
+/// Separates the job's task id from the suffix.
+const TASK_INFIX: &str = "-backfill-";
+const DESCRIPTION_START: &str = "Backfill of job ";
 /// The part of the job's task id that fits into 64 characters together with the suffix.
 const TASK_PREFIX_CHARS: usize = 38;
 /// The maximum work of the search for completed times, counted in rows of children.
@@ -28,6 +36,46 @@ const WORK_PER_BACKFILL: usize = 50;
 const TIMES_PER_ROW: usize = 16;
 /// The number of most recent runs of a backfill that are searched for one that started.
 const RUNS_MAX: usize = 16;
+
+/// The scheduled times of a job that need no further backfill.
+#[derive(Debug, Default)]
+pub struct CoveredTimes {
+    pub succeeded: BTreeSet<Timestamp>,
+    /// The times that an active run or backfill is executing or is going to execute.
+    pub in_progress: BTreeSet<Timestamp>,
+}
+
+/// Locates the children of a backfill that has started.
+pub(crate) struct BackfillChildren {
+    pub(crate) times: Arc<Vec<Timestamp>>,
+    workflow: WorkflowId,
+    slot: u32,
+    /// The run that worked on the children last, and the number of children that it has reached.
+    reached: (RunId, u32),
+}
+
+/// Whether a job with this task id can be a backfill or one of its children.
+pub(crate) fn has_backfill_name(spec: &JobSpec) -> bool {
+    spec.task_id.as_str().contains(TASK_INFIX)
+}
+
+/// Returns the scheduled times of a backfill, or `None` for any other job.
+fn planned_times(spec: &JobSpec) -> Option<&Arc<Vec<Timestamp>>> {
+    let step = spec.extension.workflow.as_ref()?.steps.first()?;
+    if let Children::PlannedTimes(times) = &step.fan_out.children { Some(times) } else { None }
+}
+
+/// Returns the periodic job that a backfill names in its description.
+pub(crate) fn named_source(backfill: &JobSpec) -> Option<JobId> {
+    planned_times(backfill)?;
+    backfill.extension.description.strip_prefix(DESCRIPTION_START)?.split(' ').next()?.parse().ok()
+}
+
+/// Whether every token that reaches the backfill also reaches the job. A description can be updated, so it must not lead to
+/// any other job.
+pub(crate) fn shares_scope(backfill: &JobSpec, job: &JobSpec) -> bool {
+    (&backfill.node_group, &backfill.kind) == (&job.node_group, &job.kind)
+}
 
 /// Returns the description of a backfill of `job`.
 pub fn description(job: JobId, range: &Range<Timestamp>) -> String {
@@ -62,61 +110,142 @@ impl Rows<'_> {
         Ok(task_id(spec, &format!("{stem}{number:04x}")))
     }
 
-    /// Returns the scheduled times in `range` that a retained backfill of the job has completed successfully, or `None`
-    /// if there is too much to search.
-    pub fn backfilled_times(
+    /// Returns the scheduled times in `range` that the job's retained runs and backfills cover, or `None` if there is too
+    /// much to search. An active backfill of exactly this range is not counted as in progress, because a submit finds it.
+    pub fn covered_times(
         &self,
         (job, spec): (JobId, &JobSpec),
         range: &Range<Timestamp>,
-    ) -> Result<Option<BTreeSet<Timestamp>>, BaseError> {
-        let ((from, to), prefix) = (task_keys(spec, ""), description_prefix(job));
-        let (mut times, mut work) = (BTreeSet::new(), 0);
+    ) -> Result<Option<CoveredTimes>, BaseError> {
+        let Some(succeeded) = self.succeeded_times(job, range)? else { return Ok(None) };
+        let mut covered = CoveredTimes { succeeded, in_progress: BTreeSet::new() };
+        let (from, to) = (Key::Active(RunId { job, number: 0 }), Key::Active(RunId::of_whole(job)));
         for row in self.scan(Bound::Included(&from), &to) {
-            let (_, Row::TaskKey(backfill)) = row? else { continue };
-            work += WORK_PER_BACKFILL;
-            // Other jobs can have the same start of their task id.
-            if self.job_row(backfill)?.is_some_and(|row| row.spec.extension.description.starts_with(&prefix))
+            if let (_, Row::Active(run)) = row?
+                && range.contains(&run.planned())
             {
-                work += self.add_completed_times(backfill, range, &mut times)?;
+                covered.in_progress.insert(run.planned());
+            }
+        }
+        let (same_range, mut work) = (self.backfill_task_id((job, spec), range)?, 0);
+        for backfill in self.backfill_candidates((job, spec), WORK_MAX / WORK_PER_BACKFILL + 1)? {
+            work += WORK_PER_BACKFILL;
+            if let Some(row) = self.job_row(backfill)?.filter(|row| named_source(&row.spec) == Some(job)) {
+                let mut found = CoveredTimes::default();
+                work += self.read_coverage((backfill, &row), range, &mut found)?;
+                covered.succeeded.extend(found.succeeded);
+                if (&row.spec.node_group, &row.spec.task_id) != (&spec.node_group, &same_range) {
+                    covered.in_progress.extend(found.in_progress);
+                }
             }
             if work > WORK_MAX {
                 return Ok(None);
             }
         }
-        Ok(Some(times))
+        Ok(Some(covered))
     }
 
-    /// Adds the times in `range` whose child succeeded in any run of the backfill. Returns the work that it took.
-    fn add_completed_times(
+    /// Returns the last scheduled time in the job's retained history.
+    pub fn last_scheduled_time(&self, job: JobId) -> Result<Option<Timestamp>, BaseError> {
+        let (from, to) = (Key::History(RunId { job, number: 0 }), Key::History(RunId::of_whole(job)));
+        for row in self.scan_back(&from, &to).take(WORK_MAX) {
+            if let (_, Row::History(row)) = row?
+                && !row.manual
+            {
+                let FinalState::Skipped { last, .. } = row.final_state else { return Ok(Some(row.due)) };
+                return Ok(Some(last));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns up to `limit` jobs that are named like backfills of this one, also from before it was moved or renamed. Other
+    /// jobs can have the same start of their task id, so the caller must check [`named_source`].
+    pub(crate) fn backfill_candidates(
         &self,
-        backfill: JobId,
-        range: &Range<Timestamp>,
-        completed: &mut BTreeSet<Timestamp>,
-    ) -> Result<usize, BaseError> {
-        let runs = self.runs(backfill, Order::Newest, None, RUNS_MAX)?.rows;
-        let Some(id) = runs.iter().find_map(RunView::workflow) else { return Ok(0) };
-        let Some((definition, progress)) = self.definition(id)?.zip(self.workflow(id)?) else { return Ok(0) };
-        let Some((step, row)) = definition.steps.first().zip(progress.steps.first()) else { return Ok(0) };
-        let Children::PlannedTimes(times) = &step.fan_out.children else { return Ok(0) };
-        let [first, end] = [range.start, range.end].map(|limit| times.partition_point(|time| *time < limit));
-        let [from, to] = [first, end].map(|index| {
-            Key::Tree(id.tree, TreePart::Child(id.node, row.slot, u32::try_from(index).unwrap_or(u32::MAX)))
-        });
-        if first < end {
-            for child in self.scan(Bound::Included(&from), &to) {
-                if let (Key::Tree(_, TreePart::Child(_, _, index)), Row::Child(child)) = child?
-                    && child.has_succeeded()
-                {
-                    completed.extend(times.get(index as usize).copied());
+        (job, spec): (JobId, &JobSpec),
+        limit: usize,
+    ) -> Result<Vec<JobId>, BaseError> {
+        let mut names = BTreeSet::from([task_keys(spec, "")]);
+        if let Some(row) = self.job_row(job)? {
+            names.extend(self.revisions_since(job, &row, 1)?.iter().map(|old| task_keys(&old.spec, "")));
+        }
+        let mut found = Vec::new();
+        for (from, to) in &names {
+            for row in self.scan(Bound::Included(from), to).take(limit - found.len()) {
+                if let (_, Row::TaskKey(backfill)) = row? {
+                    found.push(backfill);
                 }
             }
         }
-        Ok(times.len() / TIMES_PER_ROW + end.saturating_sub(first))
+        Ok(found)
+    }
+
+    /// Reads the times in `range` that one backfill covers. Returns the work that it took.
+    fn read_coverage(
+        &self,
+        (backfill, job): (JobId, &JobRow),
+        range: &Range<Timestamp>,
+        covered: &mut CoveredTimes,
+    ) -> Result<usize, BaseError> {
+        let Some(times) = planned_times(&job.spec) else { return Ok(0) };
+        let [first, end] = [range.start, range.end].map(|limit| times.partition_point(|time| *time < limit));
+        let work = times.len() / TIMES_PER_ROW + end.saturating_sub(first);
+        if first >= end {
+            return Ok(work);
+        }
+        let runs = self.runs(backfill, Order::Newest, None, RUNS_MAX)?.rows;
+        let continuing =
+            runs.iter().find(|run| matches!(&run.state, RunState::Active(run) if run.stop.is_none()));
+        if continuing.is_some() {
+            covered.in_progress.extend(&times[first..end]);
+        }
+        let Some(id) = runs.iter().find_map(RunView::workflow) else { return Ok(work) };
+        let Some(children) = self.backfill_children(id)? else { return Ok(work) };
+        let [from, to] = [first, end].map(|index| children.key(index));
+        for child in self.scan(Bound::Included(&from), &to) {
+            let (Key::Tree(_, TreePart::Child(_, _, index)), Row::Child(child)) = child? else { continue };
+            let Some(time) = times.get(index as usize) else { continue };
+            let (run, reached) = children.reached;
+            if child.end.is_none() {
+                covered.in_progress.insert(*time);
+            } else if child.has_succeeded() {
+                covered.in_progress.remove(time);
+                covered.succeeded.insert(*time);
+            } else if index < reached && continuing.is_some_and(|active| active.id == run) {
+                // The child failed in the active run, which will not repeat it.
+                covered.in_progress.remove(time);
+            }
+        }
+        Ok(work)
+    }
+
+    pub(crate) fn backfill_children(&self, id: WorkflowId) -> Result<Option<BackfillChildren>, BaseError> {
+        let Some((definition, progress)) = self.definition(id)?.zip(self.workflow(id)?) else {
+            return Ok(None);
+        };
+        let Some((step, row)) = definition.steps.first().zip(progress.steps.first()) else { return Ok(None) };
+        let Children::PlannedTimes(times) = &step.fan_out.children else { return Ok(None) };
+        let (times, reached) = (Arc::clone(times), (progress.run, row.next));
+        Ok(Some(BackfillChildren { times, workflow: id, slot: row.slot, reached }))
+    }
+}
+
+impl BackfillChildren {
+    /// Whether the backfill has a successful child for this scheduled time.
+    pub(crate) fn has_completed(&self, rows: &Rows<'_>, time: Timestamp) -> Result<bool, BaseError> {
+        let Ok(index) = self.times.binary_search(&time) else { return Ok(false) };
+        Ok(matches!(rows.get(&self.key(index))?, Some(Row::Child(child)) if child.has_succeeded()))
+    }
+
+    fn key(&self, index: usize) -> Key {
+        let index = u32::try_from(index).unwrap_or(u32::MAX);
+        Key::Tree(self.workflow.tree, TreePart::Child(self.workflow.node, self.slot, index))
     }
 }
 
 fn description_prefix(job: JobId) -> String {
-    format!("Backfill of job {job} from ")
+    format!("{DESCRIPTION_START}{job} from ")
 }
 
 /// Returns the half-open range of the task keys whose suffix starts with `stem` and continues in hexadecimal digits.
@@ -127,5 +256,5 @@ fn task_keys(spec: &JobSpec, stem: &str) -> (Key, Key) {
 
 fn task_id(spec: &JobSpec, suffix: &str) -> TaskId {
     let prefix: String = spec.task_id.as_str().chars().take(TASK_PREFIX_CHARS).collect();
-    TaskId::new(format!("{prefix}-backfill-{suffix}")).expect("the id is short and its prefix is valid")
+    TaskId::new(format!("{prefix}{TASK_INFIX}{suffix}")).expect("the id is short and its prefix is valid")
 }

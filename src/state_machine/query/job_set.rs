@@ -1,7 +1,10 @@
 //! Decides what applying a job definition does. Dry runs and `apply` use the same rules, which
 //! docs/decisions/job-sets.md explains.
 
-use std::collections::BTreeMap;
+mod gates;
+mod work_hash;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -10,13 +13,18 @@ use raftsman_domain::{
     Timestamp,
 };
 
-use super::references;
-use crate::schema::job_set::{AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow};
+use crate::schema::job_set::{
+    AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition, MemberExtension, SetMemberRow,
+};
 use crate::schema::key::Key;
+use crate::schema::level::COMPOSITION;
 use crate::schema::row::{ActiveRun, JobRow, OldSpecRow, PeriodicRow, Recurrence, Row, StopReason};
 use crate::tables::base_store::BaseError;
 use crate::tables::digest::Digest;
 use crate::tables::row_reader::Rows;
+
+pub(crate) use gates::pending_gates;
+pub(crate) use work_hash::work_hash;
 
 /// What applying one definition would do.
 #[derive(Clone, Debug)]
@@ -30,6 +38,12 @@ pub struct JobPlan {
     pub member: Option<Box<SetMemberRow>>,
     /// False if applying would write nothing at all.
     pub needs_write: bool,
+    /// The task id whose job and membership the definition takes.
+    pub renamed_from: Option<TaskId>,
+    /// `Some(true)` if the job is suspended by the apply, and `Some(false)` if it is resumed.
+    pub suspends: Option<bool>,
+    /// Whether the job counts as ended only because nothing tells any more what has changed in its definition.
+    pub is_assumed_ended: bool,
 }
 
 /// Compares a definition with the stored job and its membership.
@@ -42,22 +56,7 @@ pub fn plan_job(
     definition: &JobDefinition,
     take_over: bool,
 ) -> Result<JobPlan, BaseError> {
-    plan_job_among(rows, set, definition, &[], take_over)
-}
-
-/// Like [`plan_job`], but the gates that the request's `definitions` declare count as existing.
-///
-/// # Errors
-/// Fails if the disk fails.
-pub fn plan_job_among(
-    rows: &Rows<'_>,
-    set: &JobSet,
-    definition: &JobDefinition,
-    definitions: &[JobDefinition],
-    take_over: bool,
-) -> Result<JobPlan, BaseError> {
-    let planner = Planner { rows, set, take_over, definitions };
-    Ok(planner.decide(definition, |_| false)?.plan)
+    Planner { rows, set, take_over, definitions: &[], assumed: &BTreeMap::new() }.plan(definition)
 }
 
 /// A plan with the details that only the state machine needs.
@@ -67,6 +66,8 @@ pub(crate) struct Decision {
     pub(crate) step: Step,
     /// The value for [`SetMemberRow::definition`].
     pub(crate) hash: u64,
+    /// The value for [`SetMemberRow::extension`].
+    pub(crate) recorded: MemberExtension,
 }
 
 /// How the stored job is made to match its definition.
@@ -84,16 +85,53 @@ pub(crate) enum Step {
 }
 
 /// Plans the definitions of one request.
-#[derive(Debug)]
-pub(crate) struct Planner<'a, 'r> {
-    pub(crate) rows: &'a Rows<'r>,
-    pub(crate) set: &'a JobSet,
-    pub(crate) take_over: bool,
-    /// All definitions of the request. The gates that they declare count as existing.
-    pub(crate) definitions: &'a [JobDefinition],
+#[derive(Clone, Copy, Debug)]
+pub struct Planner<'a, 'r> {
+    pub rows: &'a Rows<'r>,
+    pub set: &'a JobSet,
+    pub take_over: bool,
+    /// The result of [`Planner::declaring`] for the request. The gates that they declare count as existing.
+    pub definitions: &'a [JobDefinition],
+    /// For a dry run: the gates and calendars that replace the stored ones.
+    pub assumed: &'a BTreeMap<Key, Row>,
 }
 
 impl Planner<'_, '_> {
+    /// Compares a definition with the stored job and its membership.
+    ///
+    /// # Errors
+    /// Fails if the disk fails, as do the other methods.
+    pub fn plan(&self, definition: &JobDefinition) -> Result<JobPlan, BaseError> {
+        Ok(self.decide(definition, |_| false)?.plan)
+    }
+
+    /// Like [`Planner::plan`], but leaves the `claimed` jobs to the definitions whose task keys they hold.
+    pub fn plan_among(
+        &self,
+        definition: &JobDefinition,
+        claimed: &BTreeSet<JobId>,
+    ) -> Result<JobPlan, BaseError> {
+        Ok(self.decide(definition, |job| claimed.contains(&job))?.plan)
+    }
+
+    /// Returns the jobs that hold the task keys of these definitions.
+    pub fn claimed<'d>(
+        &self,
+        definitions: impl IntoIterator<Item = &'d JobDefinition>,
+    ) -> Result<BTreeSet<JobId>, BaseError> {
+        let mut claimed = BTreeSet::new();
+        for definition in definitions {
+            for task in definition.task_ids() {
+                claimed.extend(self.rows.find_job(&definition.spec.node_group, task)?);
+            }
+        }
+        Ok(claimed)
+    }
+
+    fn has_composition(&self) -> bool {
+        self.rows.meta().feature_level >= COMPOSITION
+    }
+
     /// `is_claimed` tells whether another definition of the request uses a job, which is then not moved back.
     pub(crate) fn decide(
         &self,
@@ -102,25 +140,27 @@ impl Planner<'_, '_> {
     ) -> Result<Decision, BaseError> {
         let situation = Situation::read(self.rows, definition, is_claimed)?;
         let mut decided = self.step(&situation);
-        let get = |key: &Key| self.rows.get(key);
         let restores_gate = matches!(decided, Ok((ApplyOutcome::Unchanged, _)))
-            && !references::pending_declarations(&situation.created, &get)?.is_empty();
-        if restores_gate || matches!(decided, Ok((ApplyOutcome::Created | ApplyOutcome::Updated, _))) {
-            let checked = references::check(&situation.created, self.definitions, &get)?;
-            if let Err(rejection) =
-                checked.and_then(|found| found.within_limit(self.rows.meta().extension.gates))
-            {
-                decided = Err(ApplyRefusal::Invalid(rejection.to_string()));
-            }
+            && !self.pending_gates(definition)?.is_empty();
+        if (restores_gate || matches!(decided, Ok((ApplyOutcome::Created | ApplyOutcome::Updated, _))))
+            && let Some(rejection) = self.reference_error(definition)?
+        {
+            decided = Err(ApplyRefusal::Invalid(rejection.to_string()));
         }
-        let (outcome, step) = match decided {
+        let (mut outcome, step) = match decided {
             Ok(decided) => decided,
             Err(refusal) => (ApplyOutcome::Refused(refusal), Step::Refuse),
         };
-        let Situation { member, stored, created, continued, hash, .. } = situation;
+        let suspends = situation.suspends(&outcome);
+        let is_assumed_ended = outcome == ApplyOutcome::Ended && situation.work == Work::Unknown;
+        let Situation { member, stored, created, continued, hash, recorded, renamed_from, .. } = situation;
+        let acts_on_job = suspends.is_some() || renamed_from.is_some();
+        if acts_on_job && outcome == ApplyOutcome::Unchanged {
+            outcome = ApplyOutcome::Updated;
+        }
         let needs_write = match &step {
             Step::Refuse => false,
-            Step::Keep(row) => restores_gate || member.as_deref() != Some(row),
+            Step::Keep(row) => restores_gate || acts_on_job || member.as_deref() != Some(row),
             Step::Create | Step::Revise(_) | Step::Replace(_) | Step::Restart(_) => true,
         };
         let existing = stored.as_ref().filter(|_| !matches!(step, Step::Refuse | Step::Create));
@@ -132,14 +172,26 @@ impl Planner<'_, '_> {
             joined: member.as_ref().is_none_or(|member| member.set.as_ref() != Some(self.set)),
         };
         let desired = Arc::new(if step == Step::Create { created } else { continued });
-        let plan = JobPlan { result, stored: stored.map(|job| job.row), desired, member, needs_write };
-        Ok(Decision { plan, step, hash })
+        let plan = JobPlan {
+            result,
+            stored: stored.map(|job| job.row),
+            desired,
+            member,
+            needs_write,
+            renamed_from,
+            suspends,
+            is_assumed_ended,
+        };
+        Ok(Decision { plan, step, hash, recorded })
     }
 
     fn step(&self, it: &Situation) -> Result<(ApplyOutcome, Step), ApplyRefusal> {
         let owner = it.member.as_ref().and_then(|member| member.set.as_ref());
         if let Some(other) = owner.filter(|owner| *owner != self.set && !self.take_over) {
             return Err(ApplyRefusal::OtherSet(other.clone()));
+        }
+        if let Some(problem) = &it.rename_problem {
+            return Err(ApplyRefusal::Invalid(problem.clone()));
         }
         if let Some(moved) = it.second_copy {
             return Err(ApplyRefusal::Invalid(format!(
@@ -150,11 +202,12 @@ impl Planner<'_, '_> {
         let now = self.rows.meta().now;
         let scheduled = it.stored.as_ref().filter(|job| job.is_scheduled());
         let Some(job) = scheduled else { return self.step_after_end(it) };
-        if it.missing_secret.is_none() && it.continued == *job.row.spec {
-            return Ok((ApplyOutcome::Unchanged, Step::Keep(self.membership(job, it.hash))));
+        let under_old_name = JobSpec { task_id: job.row.spec.task_id.clone(), ..it.continued.clone() };
+        if it.missing_secret.is_none() && under_old_name == *job.row.spec {
+            return Ok((ApplyOutcome::Unchanged, Step::Keep(self.membership(job, it))));
         }
         it.validate()?;
-        if it.continued.job_type() != job.row.spec.job_type() {
+        if !it.continued.has_type_of(&job.row.spec) {
             return match job.is_busy(now) {
                 true => Err(ApplyRefusal::TypeChangeWhileBusy),
                 false => Ok((ApplyOutcome::Updated, Step::Replace(job.id))),
@@ -172,18 +225,25 @@ impl Planner<'_, '_> {
 
     /// Decides about a job that does not exist or whose schedule has ended. It may still have active runs.
     fn step_after_end(&self, it: &Situation) -> Result<(ApplyOutcome, Step), ApplyRefusal> {
+        // Creating an on-demand job starts no run, so it can repeat nothing.
+        if it.created.is_on_demand() && !it.stored.as_ref().is_some_and(StoredJob::is_active) {
+            return it.validate().map(|()| (ApplyOutcome::Created, Step::Create));
+        }
         let member = it.member.as_deref();
         if let Some(member) = member.filter(|member| member.set.is_some() && !it.is_released)
-            && member.definition == Some(it.hash)
+            && (it.work != Work::Changed || it.is_expired)
         {
-            let row = SetMemberRow { set: Some(self.set.clone()), ..member.clone() };
+            let (set, definition) = (Some(self.set.clone()), member.definition.or(Some(it.hash)));
+            let row = SetMemberRow { set, definition, extension: it.recorded, ..member.clone() };
             return Ok((ApplyOutcome::Ended, Step::Keep(row)));
         }
         let is_pruned = |job: &StoredJob| member.is_some_and(|row| row.set.is_none() && row.job == job.id);
-        if let Some(job) = it.stored.as_ref().filter(|job| !is_pruned(job))
-            && definition_hash(&job.row.spec) == definition_hash(&it.continued)
+        if let Some(job) = &it.stored
+            && (it.is_expired
+                || !is_pruned(job)
+                    && has_same_work(self.rows.meta().feature_level, &job.row.spec, &it.continued))
         {
-            return Ok((ApplyOutcome::Ended, Step::Keep(self.membership(job, it.hash))));
+            return Ok((ApplyOutcome::Ended, Step::Keep(self.membership(job, it))));
         }
         it.validate()?;
         let Some(job) = it.stored.as_ref().filter(|job| job.is_active()) else {
@@ -197,16 +257,16 @@ impl Planner<'_, '_> {
                  that run has finished"
                     .to_owned(),
             ))
-        } else if it.continued.job_type() != job.row.spec.job_type() {
+        } else if !it.continued.has_type_of(&job.row.spec) {
             Err(ApplyRefusal::TypeChangeWhileBusy)
         } else {
             Ok((ApplyOutcome::Updated, Step::Restart(job.id)))
         }
     }
 
-    fn membership(&self, job: &StoredJob, hash: u64) -> SetMemberRow {
-        let (set, definition) = (Some(self.set.clone()), Some(hash));
-        SetMemberRow { set, job: job.id, revision: job.row.revision, definition }
+    fn membership(&self, job: &StoredJob, it: &Situation) -> SetMemberRow {
+        let (set, definition) = (Some(self.set.clone()), Some(it.hash));
+        SetMemberRow { set, job: job.id, revision: job.row.revision, definition, extension: it.recorded }
     }
 }
 
@@ -225,6 +285,54 @@ struct Situation {
     continued: JobSpec,
     missing_secret: Option<String>,
     hash: u64,
+    recorded: MemberExtension,
+    work: Work,
+    is_expired: bool,
+    /// The old task id, if the member and the stored job were found under it.
+    renamed_from: Option<TaskId>,
+    rename_problem: Option<String>,
+}
+
+/// How the work of a definition compares with the one that was last applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Work {
+    Same,
+    Changed,
+    /// Some field has changed, but the member has no hash of its work, and the applied revision is gone.
+    Unknown,
+}
+
+impl Work {
+    /// Compares a definition with the member that is stored under `task`.
+    fn compare(
+        rows: &Rows<'_>,
+        (task, member): (&TaskId, &SetMemberRow),
+        spec: &JobSpec,
+    ) -> Result<Work, BaseError> {
+        let same_if = |is_same: bool| Ok(if is_same { Work::Same } else { Work::Changed });
+        let Some(definition) = member.definition else { return Ok(Work::Changed) };
+        if let Some(work) = member.extension.work {
+            return same_if(work == work_hash(spec));
+        }
+        let is_equal = definition == definition_hash(&JobSpec { task_id: task.clone(), ..spec.clone() });
+        if is_equal || rows.meta().feature_level < COMPOSITION {
+            return same_if(is_equal);
+        }
+        let applied = match rows.get(&Key::Revision(member.job, member.revision.saturating_add(1)))? {
+            Some(Row::Revision(next)) => Some(Arc::clone(&next.previous)),
+            _ => rows
+                .job_row(member.job)?
+                .filter(|job| job.revision == member.revision)
+                .map(|job| Arc::clone(&job.spec)),
+        };
+        let now = rows.meta().now;
+        match (applied, &spec.schedule) {
+            (Some(applied), _) => same_if(work_hash(&applied) == work_hash(&continuing(spec, &applied, now))),
+            // No job can have run for a time that has not come.
+            (None, Schedule::TriggerTime(at)) if *at > now => Ok(Work::Changed),
+            (None, _) => Ok(Work::Unknown),
+        }
+    }
 }
 
 impl Situation {
@@ -233,7 +341,9 @@ impl Situation {
         definition: &JobDefinition,
         is_claimed: impl Fn(JobId) -> bool,
     ) -> Result<Situation, BaseError> {
-        let (group, task) = (&definition.spec.node_group, &definition.spec.task_id);
+        let renamed_from = pending_rename(rows, definition)?;
+        let (group, task) =
+            (&definition.spec.node_group, renamed_from.as_ref().unwrap_or(&definition.spec.task_id));
         let member = rows.set_member(group, task)?;
         let holder = rows.find_job(group, task)?;
         let mut stored = holder.map(|id| StoredJob::read(rows, id)).transpose()?.flatten();
@@ -241,13 +351,21 @@ impl Situation {
         if let Some(member) = member.as_ref().filter(|row| row.set.is_some() && holder != Some(row.job))
             && let Some(moved) = StoredJob::read(rows, member.job)?.filter(StoredJob::is_active)
         {
-            if is_claimed(moved.id) || is_member_elsewhere(rows, group, moved.id, &moved.row)? {
+            if is_claimed(moved.id) || is_member_elsewhere(rows, (group, task), moved.id, &moved.row)? {
                 is_released = true;
             } else if stored.as_ref().is_some_and(StoredJob::is_active) {
                 second_copy = Some(moved.id);
             } else {
                 stored = Some(moved);
             }
+        }
+        let mut rename_problem = None;
+        if renamed_from.is_some() {
+            if stored.is_none() {
+                // An ended member has lost its task key if a later job took the key and was deleted.
+                stored = applied_job(rows, group, task)?.filter(|job| job.row.spec.node_group == *group);
+            }
+            rename_problem = check_rename(rows, &definition.spec, stored.as_ref())?;
         }
         let stored_spec = stored.as_ref().map(|job| job.row.spec.as_ref());
         let (created, missing_secret) = with_stored_secrets(definition, stored_spec);
@@ -256,7 +374,53 @@ impl Situation {
             None => created.clone(),
         };
         let hash = definition_hash(&created);
-        Ok(Situation { member, stored, second_copy, is_released, created, continued, missing_secret, hash })
+        let before = member.as_ref().map(|member| member.extension).unwrap_or_default();
+        let is_suspended_by_hand = match stored.as_ref().filter(|job| job.is_active()) {
+            Some(job) => job.row.suspended.is_some() && !before.declared_suspended,
+            None => before.pruned_while_suspended,
+        };
+        let recorded = MemberExtension {
+            work: (rows.meta().feature_level >= COMPOSITION).then(|| work_hash(&created)),
+            declared_suspended: definition.extension.suspended && !is_suspended_by_hand,
+            pruned_while_suspended: false,
+        };
+        let work = member
+            .as_deref()
+            .map_or(Ok(Work::Changed), |member| Work::compare(rows, (task, member), &created))?;
+        let is_expired = definition.extension.expired;
+        Ok(Situation {
+            member,
+            stored,
+            second_copy,
+            is_released,
+            created,
+            continued,
+            missing_secret,
+            hash,
+            recorded,
+            work,
+            is_expired,
+            renamed_from,
+            rename_problem,
+        })
+    }
+
+    /// Returns the value for [`JobPlan::suspends`]. Files resume only a job that they declared suspended.
+    fn suspends(&self, outcome: &ApplyOutcome) -> Option<bool> {
+        let before = self.member.as_ref().map(|member| member.extension).unwrap_or_default();
+        let is_declared = self.recorded.declared_suspended;
+        match outcome {
+            ApplyOutcome::Created => (is_declared || before.pruned_while_suspended).then_some(true),
+            ApplyOutcome::Updated | ApplyOutcome::Unchanged => {
+                let job = self.stored.as_ref()?;
+                if job.row.suspended.is_none() {
+                    return is_declared.then_some(true);
+                }
+                let was_declared = before.declared_suspended && self.member.as_ref()?.job == job.id;
+                (was_declared && !is_declared && !job.row.is_held()).then_some(false)
+            }
+            ApplyOutcome::Ended | ApplyOutcome::Refused(_) => None,
+        }
     }
 
     /// Checks that the definition can be stored.
@@ -269,6 +433,39 @@ impl Situation {
             ApplyRefusal::Invalid(problems.join("; "))
         })
     }
+}
+
+/// Returns the old task id, unless nothing is stored under it or the new one already belongs to a set.
+fn pending_rename(rows: &Rows<'_>, definition: &JobDefinition) -> Result<Option<TaskId>, BaseError> {
+    let Some(old) = &definition.extension.renamed_from else { return Ok(None) };
+    let group = &definition.spec.node_group;
+    let is_done = rows.set_member(group, &definition.spec.task_id)?.is_some_and(|row| row.set.is_some());
+    let exists = rows.set_member(group, old)?.is_some() || rows.find_job(group, old)?.is_some();
+    Ok((exists && !is_done).then(|| old.clone()))
+}
+
+/// Explains why the old job cannot take the task id of `spec`.
+fn check_rename(
+    rows: &Rows<'_>,
+    spec: &JobSpec,
+    old: Option<&StoredJob>,
+) -> Result<Option<String>, BaseError> {
+    if let Some(holder) = rows.find_job(&spec.node_group, &spec.task_id)?
+        && StoredJob::read(rows, holder)?.is_some_and(|job| job.is_active())
+    {
+        return Ok(Some(
+            "another active job has the new task id; cancel it, or remove renamed_from".to_owned(),
+        ));
+    }
+    Ok(old.filter(|job| job.row.spec.node_group != spec.node_group).map(|job| {
+        format!("job {} was moved to another node group; move it back before you rename it", job.id)
+    }))
+}
+
+/// Whether a job that has ended with the specification `old` has done what `new` asks for.
+pub(crate) fn has_same_work(level: u32, old: &JobSpec, new: &JobSpec) -> bool {
+    let hash = if level >= COMPOSITION { work_hash } else { definition_hash };
+    hash(old) == hash(new)
 }
 
 /// Returns the specification of a new job, and the first secret param that has no stored value to keep.
@@ -304,7 +501,7 @@ fn continuing(spec: &JobSpec, stored: &JobSpec, now: Timestamp) -> JobSpec {
     spec
 }
 
-/// Hashes the fields that decide what runs and when. The result is stored, so it must be the same in every release.
+/// Hashes all fields but metadata and secret values. The result is stored, so it must be the same in every release.
 /// The replica digest already has that property, so the specification is hashed as a row.
 pub(crate) fn definition_hash(spec: &JobSpec) -> u64 {
     let mut spec = without_secret_values(&spec.without_actor());
@@ -331,16 +528,19 @@ pub(crate) fn applied_job(
 ) -> Result<Option<StoredJob>, BaseError> {
     let Some(member) = rows.set_member(group, task)?.filter(|row| row.set.is_some()) else { return Ok(None) };
     let Some(job) = StoredJob::read(rows, member.job)? else { return Ok(None) };
-    Ok((!is_member_elsewhere(rows, group, job.id, &job.row)?).then_some(job))
+    Ok((!is_member_elsewhere(rows, (group, task), job.id, &job.row)?).then_some(job))
 }
 
-/// Whether a job that was moved out of `group` has since been applied in its new node group.
+/// Whether a job that was moved out of `group` has since been applied in its new node group, or renamed.
 fn is_member_elsewhere(
     rows: &Rows<'_>,
-    group: &NodeGroup,
+    (group, task): (&NodeGroup, &TaskId),
     id: JobId,
     job: &JobRow,
 ) -> Result<bool, BaseError> {
+    if job.spec.task_id != *task {
+        return Ok(true);
+    }
     if job.spec.node_group == *group {
         return Ok(false);
     }

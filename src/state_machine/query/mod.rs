@@ -1,6 +1,7 @@
 //! Read-only views of the tables: lookups, listings, queue depths and time series.
 
 pub mod backfills;
+pub mod inputs;
 pub(crate) mod job_log_feed;
 pub mod job_set;
 pub(crate) mod job_view;
@@ -13,6 +14,8 @@ pub mod references;
 pub(crate) mod resolution;
 pub mod revisions;
 pub(crate) mod run_history;
+pub(crate) mod step_output;
 pub mod steps;
 pub(crate) mod stop_reason;
 pub mod time_series;
+pub mod work_changes;

@@ -33,12 +33,14 @@ impl Tables {
     }
 
     /// Returns the number of waiting and ready runs of each node group, without reading the disk.
+    /// The children of one root run count as one.
     pub fn backlogs(&self) -> BTreeMap<NodeGroup, u64> {
         let indexes = self.indexes();
         let waiting = indexes.waiting_runs().map(|(group, runs)| (group, runs as u64));
         let ready = indexes.ready_groups().map(|(group, ready)| (group, ready.len() as u64));
         let mut backlogs = BTreeMap::new();
         waiting.chain(ready).for_each(|(group, runs)| *backlogs.entry(group.clone()).or_default() += runs);
+        indexes.workflows().queued_children.discount(&mut backlogs);
         backlogs
     }
 

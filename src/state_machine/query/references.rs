@@ -112,7 +112,11 @@ pub fn pending_declarations<'a>(
     Ok(pending)
 }
 
-fn gate_row(get: &Getter<'_>, group: &NodeGroup, name: &GateName) -> Result<Option<Arc<GateRow>>, BaseError> {
+pub(crate) fn gate_row(
+    get: &Getter<'_>,
+    group: &NodeGroup,
+    name: &GateName,
+) -> Result<Option<Arc<GateRow>>, BaseError> {
     let row = get(&Key::Gate(group.clone(), name.clone()))?;
     Ok(if let Some(Row::Gate(row)) = row { Some(row) } else { None })
 }
@@ -186,7 +190,13 @@ fn add_steps<'a>(
     }
 }
 
-fn declaration(spec: &JobSpec, group: &NodeGroup, name: &GateName) -> Option<GateLimits> {
+/// Returns the gates of a job and of its steps, each with its node group.
+pub fn named_gates(spec: &JobSpec) -> impl Iterator<Item = (&NodeGroup, &JobGate)> {
+    gate_uses(spec).into_iter().map(|it| (it.group, it.gate))
+}
+
+/// Returns the limits with which the job declares a gate.
+pub(crate) fn declaration(spec: &JobSpec, group: &NodeGroup, name: &GateName) -> Option<GateLimits> {
     let uses = gate_uses(spec).into_iter();
     uses.filter(|it| it.group == group && it.gate.name == *name).find_map(|it| it.gate.limits)
 }

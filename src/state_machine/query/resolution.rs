@@ -46,6 +46,18 @@ impl Rows<'_> {
     /// # Errors
     /// Fails if the disk fails.
     pub fn last_dead_run(&self, job: JobId) -> Result<Option<RunId>, BaseError> {
+        self.last_run_where(job, |row| row.final_state == FinalState::Dead)
+    }
+
+    /// Like [`Rows::last_dead_run`], but passes over the runs that were retried or dismissed.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn last_unresolved_run(&self, job: JobId) -> Result<Option<RunId>, BaseError> {
+        self.last_run_where(job, |row| row.final_state == FinalState::Dead && row.resolution().is_none())
+    }
+
+    fn last_run_where(&self, job: JobId, test: fn(&HistoryRow) -> bool) -> Result<Option<RunId>, BaseError> {
         let next = match (self.get(&Key::Periodic(job))?, self.job_row(job)?) {
             (Some(Row::Periodic(row)), _) => row.next_number,
             (_, Some(row)) => row.next_number,
@@ -53,8 +65,7 @@ impl Rows<'_> {
         };
         for number in (next.saturating_sub(DEAD_RUN_LOOKBACK)..next).rev() {
             let run = RunId { job, number };
-            if matches!(self.get(&Key::History(run))?, Some(Row::History(row)) if row.final_state == FinalState::Dead)
-            {
+            if matches!(self.get(&Key::History(run))?, Some(Row::History(row)) if test(&row)) {
                 return Ok(Some(run));
             }
         }

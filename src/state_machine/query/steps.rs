@@ -1,10 +1,10 @@
-//! Reads the steps of a workflow, their children, and the inputs of a child.
+//! Reads the steps of a workflow and their children.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use raftsman_domain::{RunId, StepName, Workflow};
+use raftsman_domain::{RunId, Workflow};
 
 use super::job_view::JobView;
 use super::lookup::{Page, RunState, RunView};
@@ -17,7 +17,7 @@ use crate::tables::row_reader::Rows;
 /// The maximum number of children that one page scans, so that it returns quickly even if matches are rare.
 const SCANNED_MAX: usize = 20_000;
 /// A page ends once the results, errors and keys of its children have this size.
-const PAGE_BYTES: usize = 1 << 20;
+pub(super) const PAGE_BYTES: usize = 1 << 20;
 
 /// The steps of a run.
 #[derive(Clone, Debug)]
@@ -44,15 +44,12 @@ pub enum ChildOutcome {
     Failed,
 }
 
-/// The position of a step in its definition, and the index of one of its children.
-pub type InputCursor = (usize, u32);
-
 impl ChildView {
     pub fn run(&self) -> RunId {
         RunId { job: self.row.job, number: 0 }
     }
 
-    fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         self.row.key.len() + self.row.end.as_ref().map_or(0, |end| end.result.len() + end.error.len())
     }
 }
@@ -202,42 +199,5 @@ impl Rows<'_> {
             children.extend(child.map(|child| (step.slot, child)));
         }
         Ok(children)
-    }
-
-    /// Returns a page of the children of the predecessors of the step at `position`, in the order of the definition.
-    /// `only` selects one predecessor.
-    pub fn inputs(
-        &self,
-        (steps, position): (&StepsView, usize),
-        only: Option<&StepName>,
-        first: InputCursor,
-        limit: usize,
-    ) -> Result<Page<(StepName, ChildView), InputCursor>, BaseError> {
-        let mut page = Page { rows: Vec::new(), next: None };
-        let Some((id, workflow)) = &steps.progress else { return Ok(page) };
-        let predecessors = steps.definition.steps[position].predecessors();
-        let wanted: BTreeSet<&StepName> =
-            predecessors.filter(|name| only.is_none_or(|only| only == *name)).collect();
-        let mut bytes = 0;
-        for (source, step) in workflow.steps.iter().enumerate().skip(first.0) {
-            if !wanted.contains(&step.name) {
-                continue;
-            }
-            let from = if source == first.0 { first.1 } else { 0 };
-            let children = self.step_children((*id, step), None, from, limit - page.rows.len())?;
-            for child in children.rows {
-                if bytes >= PAGE_BYTES {
-                    page.next = Some((source, child.index));
-                    return Ok(page);
-                }
-                bytes += child.bytes();
-                page.rows.push((step.name.clone(), child));
-            }
-            if let Some(index) = children.next {
-                page.next = Some((source, index));
-                break;
-            }
-        }
-        Ok(page)
     }
 }

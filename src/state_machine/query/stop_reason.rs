@@ -56,6 +56,14 @@ impl Tables {
             } else if let Some(halt) = self.workflow(link.workflow)?.and_then(|row| row.halt.clone()) {
                 reason = Some(match halt {
                     Halt::Failure(step) => format!("step {step} of its workflow {run} failed"),
+                    Halt::Parent => format!("its workflow {run} was stopped"),
+                    Halt::Requested => {
+                        let given =
+                            self.given_reason(run, StopReason::Terminate, ExecutionId(link.workflow.node))?;
+                        let detail =
+                            given.filter(|given| !given.is_empty()).map(|given| format!(": {given}"));
+                        format!("its workflow {run} was terminated{}", detail.unwrap_or_default())
+                    }
                     Halt::Timeout => format!("its workflow {run} timed out"),
                     Halt::Restore => format!("its workflow {run} was stopped by a restore"),
                 });

@@ -1,4 +1,4 @@
-//! Suspends the one-shot jobs that have overdue work, so that an operator can resume or cancel them after a restore.
+//! Suspends the one-shot and on-demand jobs that have overdue work, so that an operator can resume or cancel them after a restore.
 
 use raftsman_domain::{JobId, Position, RunId};
 
@@ -7,7 +7,7 @@ use crate::lifecycle::workflow::control;
 use crate::query::overdue::SnapshotState;
 use crate::schema::key::Key;
 use crate::schema::limits::DUE_PER_ENTRY_MAX;
-use crate::schema::row::{ActiveRun, JobRow, LoggedOperation, Requester, Row};
+use crate::schema::row::{ActiveRun, JobRow, LoggedOperation, PeriodicRow, Requester, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -28,16 +28,23 @@ pub(super) fn next_batch(change: &mut Change<'_>, from: RunId) -> Result<Option<
 fn hold(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
     let (Some(active), Some(job)) = (change.active_run(run)?, change.job(run.job)?) else { return Ok(()) };
     // A periodic job cannot have suspended runs, and releasing the held jobs must not undo an operator's suspension.
-    if active.periodic || active.stop.is_some() || suspension::is_suspended(change, run.job, &active)? {
+    let is_scheduled = active.periodic && !job.spec.is_on_demand();
+    if is_scheduled || active.stop.is_some() || suspension::is_suspended(change, run.job, &active)? {
         return Ok(());
     }
     change.put_job(run.job, JobRow { suspended: JobRow::HELD, ..JobRow::clone(&job) })?;
+    if let Some(row) = change.periodic(run.job)? {
+        change.put_periodic(run.job, PeriodicRow { suspended: true, ..PeriodicRow::clone(&row) })?;
+    }
     let requester = Requester { by: None, reason: "held for review by a restore".into() };
     change.log_job(run.job, LoggedOperation::Suspended, requester)?;
-    let active = ActiveRun { despite_suspend: false, ..ActiveRun::clone(&active) };
-    if active.is_in_flight() {
-        control::store(change, run, active)
-    } else {
-        suspension::suspend_run(change, run, active)
+    for (run, active) in change.active_runs(run.job)? {
+        let active = ActiveRun { despite_suspend: false, ..ActiveRun::clone(&active) };
+        if active.is_in_flight() {
+            control::store(change, run, active)?;
+        } else {
+            suspension::suspend_run(change, run, active)?;
+        }
     }
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! Retention cleanup: finds and purges finished runs, ended jobs and other expired rows.
 
+mod deleted_children;
 pub(crate) mod expire;
 mod job_details;
 mod oldest_runs;

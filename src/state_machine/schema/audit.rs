@@ -94,6 +94,8 @@ pub enum JobAuditEvent {
     Replaced(u32),
     /// This dead run was dismissed.
     Dismissed(RunId),
+    /// This run was terminated with its cleanup steps.
+    Stopped(RunId),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -193,7 +195,7 @@ impl AuditEvent {
         match self {
             AuditEvent::Job(_, event) => match event {
                 JobAuditEvent::Cancelled | JobAuditEvent::CancelRequested => "job cancel",
-                JobAuditEvent::Terminated(_) => "job terminate",
+                JobAuditEvent::Terminated(_) | JobAuditEvent::Stopped(_) => "job terminate",
                 JobAuditEvent::Retried(_) => "job retry",
                 JobAuditEvent::Suspended => "job suspend",
                 JobAuditEvent::Resumed => "job resume",
@@ -258,9 +260,10 @@ impl AuditEvent {
     /// whole cluster.
     pub fn target(&self) -> String {
         match self {
-            AuditEvent::Job(_, JobAuditEvent::Terminated(run) | JobAuditEvent::Dismissed(run)) => {
-                run.to_string()
-            }
+            AuditEvent::Job(
+                _,
+                JobAuditEvent::Terminated(run) | JobAuditEvent::Stopped(run) | JobAuditEvent::Dismissed(run),
+            ) => run.to_string(),
             AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => job.id.to_string(),
             AuditEvent::Group(group, _) => group.to_string(),
             AuditEvent::TaskTracker(_, identity, _) => identity.to_string(),

@@ -92,6 +92,9 @@ pub enum Command {
     TrackerOnlineWith(TrackerOnlineWith),
     ChangeGate(Box<ChangeGate>),
     SetCalendar(SetCalendar),
+    /// Like `Terminate`, but the cleanup steps of a workflow still run.
+    StopWorkflow(Terminate),
+    TrackerStopping(TrackerStopping),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.
@@ -249,6 +252,13 @@ pub struct PauseQueue {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResumeQueue {
     pub node_group: NodeGroup,
+}
+
+/// Records whether a TaskTracker is finishing its executions in order to shut down.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrackerStopping {
+    pub session: SessionId,
+    pub stopping: bool,
 }
 
 /// Drains a TaskTracker: it gets no new runs until it is undrained, even if it restarts.

@@ -14,7 +14,10 @@ use raftsman_domain::AlarmRule;
 use raftsman_domain::extension::Extension as _;
 
 use super::command::{JobRef, RequestKey, RetryTarget, RunRef, SetAlarms, Update};
-use super::level::{AUDIT, BACKUPS, DEDUP, EXTENSIONS, FIRST, GATES, JOB_SETS, PURGE, TOKENS, WORKFLOWS};
+use super::job_set::JobDefinition;
+use super::level::{
+    AUDIT, BACKUPS, COMPOSITION, DEDUP, EXTENSIONS, FIRST, GATES, JOB_SETS, PURGE, TOKENS, WORKFLOWS,
+};
 use super::token::SetToken;
 use super::workflow::RetrySteps;
 use crate::Command;
@@ -152,8 +155,10 @@ command_table! {
     Emit               66   WORKFLOWS   Yes           Request     Unneeded       No     No;
     RetrySteps         67   WORKFLOWS   No            Request     OwnKey         Yes    Target;
     TrackerOnlineWith  68   WORKFLOWS   No            Completion  Unneeded       No     No;
-    ChangeGate         69   GATES       No            Request     Wrapped        Yes    No;
-    SetCalendar        70   GATES       No            Request     Wrapped        Yes    No;
+    ChangeGate         69   GATES       Yes           Request     Wrapped        Yes    No;
+    SetCalendar        70   GATES       Yes           Request     Wrapped        Yes    No;
+    StopWorkflow       75   COMPOSITION No            Request     OwnKey         Yes    Target;
+    TrackerStopping    80   COMPOSITION No            Completion  Unneeded       No     No;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -219,7 +224,9 @@ impl Command {
                 RetryTarget::Unresolved(_) => EXTENSIONS,
                 RetryTarget::Run(_) | RetryTarget::LastDead(_) => FIRST,
             },
-            Command::ApplyJobs(apply) => apply.jobs.iter().map(|job| job.spec.level()).max().unwrap_or(FIRST),
+            Command::ApplyJobs(apply) => apply.jobs.iter().map(JobDefinition::level).max().unwrap_or(FIRST),
+            Command::ChangeGate(it) => it.change.level(),
+            Command::SetCalendar(set) => set.extension.level(),
             Command::SetJobAlarms(set) => {
                 set.changes.iter().map(|(change, _)| level_of_rule(change.rule)).max().unwrap_or(FIRST)
             }
@@ -241,7 +248,7 @@ impl Command {
         let key = match self {
             Command::Submit(it) => &it.request,
             Command::Cancel(it) => &it.request,
-            Command::Terminate(it) => &it.request,
+            Command::Terminate(it) | Command::StopWorkflow(it) => &it.request,
             Command::Retry(it) => &it.request,
             Command::RetrySteps(it) => &it.retry.request,
             Command::Dismiss(it) => &it.request,
@@ -273,7 +280,7 @@ impl Command {
     pub(crate) fn target_job(&self) -> Option<JobRef> {
         Some(match self {
             Command::Cancel(cancel) => cancel.job.clone(),
-            Command::Terminate(terminate) => JobRef::Id(terminate.run.job),
+            Command::Terminate(terminate) | Command::StopWorkflow(terminate) => JobRef::Id(terminate.run.job),
             Command::Dismiss(dismiss) => match &dismiss.run {
                 RunRef::Id(run) => JobRef::Id(run.job),
                 RunRef::LastDead(job) => job.clone(),

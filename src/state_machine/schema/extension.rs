@@ -35,6 +35,8 @@ extension! {
         [tag 10, level 10] gate: Option<Arc<RunGate>> = None,
         /// How long after its scheduled time the run may start, because of its job's spread.
         [tag 11, level 10] delay: Millis = Millis::new(0),
+        /// Set until a child is approved: the deadline for that, or [`Timestamp::MAX`] if there is none.
+        [tag 25, level 13] approve_by: Option<Timestamp> = None,
     }
 }
 
@@ -56,6 +58,10 @@ extension! {
         [tag 6, level 10] end: Option<Timestamp> = None,
         /// For a job with a shift: the progress at `settled`, and at each later date of the look-ahead.
         [tag 7, level 10] shift_progress: Vec<ShiftProgress> = Vec::new(),
+        /// Set for an on-demand job, which has no occurrences. The row only counts its runs.
+        [tag 20, level 13] on_demand: bool = false,
+        /// For a job that got its calendar and shift in an edit: until this time, its dates ran without being moved.
+        [tag 8, level 13] unshifted_until: Option<Timestamp> = None,
     }
 }
 
@@ -90,6 +96,8 @@ extension! {
         [tag 7, level 9] resumes: Option<u64> = None,
         /// For a run of an ordered gate: its key, and its position if it was a retry itself.
         [tag 8, level 10] gate: Option<Arc<RunGate>> = None,
+        /// For a run of a deleted workflow: the node, slot and index of the next child to delete.
+        [tag 20, level 13] deletion_cursor: Option<(Position, u32, u32)> = None,
     }
 }
 

@@ -1,8 +1,10 @@
 //! Job sets: the commands that make jobs match their files, and the row that records what was last applied.
 
+use std::fmt;
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, JobSet, JobSpec, NodeGroup, TaskId};
+use raftsman_domain::extension::{Extension as _, extension};
+use raftsman_domain::{GateLimits, GateName, JobId, JobSet, JobSpec, NodeGroup, TaskId};
 use serde::{Deserialize, Serialize};
 
 use super::command::RequestKey;
@@ -23,11 +25,41 @@ pub struct ApplyJobs {
 }
 
 /// The desired specification of one job.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct JobDefinition {
     pub spec: Arc<JobSpec>,
     /// The names of secret params that keep their stored values.
     pub stored_secrets: Vec<String>,
+    pub extension: DefinitionExtension,
+}
+
+extension! {
+    /// Further fields of a [`JobDefinition`].
+    pub struct DefinitionExtension {
+        /// The job's previous task id in the same node group.
+        [tag 1, level 13] renamed_from: Option<TaskId> = None,
+        [tag 2, level 13] suspended: bool = false,
+        /// The limits with which a missing gate is created, if the job names it without declaring it.
+        [tag 3, level 13] fallback_gates: Vec<(NodeGroup, GateName, GateLimits)> = Vec::new(),
+        /// Whether the schedule has no occurrence left. The API decides that, because it takes a calendar to know.
+        [tag 4, level 13] expired: bool = false,
+    }
+}
+
+impl JobDefinition {
+    pub fn new(spec: Arc<JobSpec>, stored_secrets: Vec<String>) -> JobDefinition {
+        JobDefinition { spec, stored_secrets, extension: DefinitionExtension::default() }
+    }
+
+    /// The task ids under which the definition may find its job.
+    pub fn task_ids(&self) -> impl Iterator<Item = &TaskId> {
+        std::iter::once(&self.spec.task_id).chain(&self.extension.renamed_from)
+    }
+
+    /// The lowest feature level that knows every field in use.
+    pub fn level(&self) -> u32 {
+        self.spec.level().max(self.extension.level())
+    }
 }
 
 /// Removes jobs from a set and ends their schedules. Runs that are already due finish.
@@ -78,15 +110,55 @@ pub enum ApplyRefusal {
 }
 
 /// What was last applied under a task key. It outlives the job, so that an ended job is not created again.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SetMemberRow {
     /// `None` once the job was pruned. Such a row is removed together with the job.
     pub set: Option<JobSet>,
     pub job: JobId,
     /// The job's revision after it was last applied.
     pub revision: u32,
-    /// A hash of the fields that decide what runs and when. It excludes the description, owner, tags, notification
-    /// policy and secret values, so that changing those never repeats a job that has ended. `None` if the job was deleted
-    /// while it was active, in which case it is created again.
+    /// A hash of the specification without its metadata and secret values. `None` if the job was deleted while it was
+    /// active, in which case it is created again.
     pub definition: Option<u64>,
+    #[serde(skip)]
+    pub extension: MemberExtension,
+}
+
+extension! {
+    /// Further fields of a [`SetMemberRow`].
+    #[derive(Copy)]
+    pub struct MemberExtension {
+        /// A hash of what runs and when. If it is set, it alone decides whether an ended job is created again.
+        [tag 1, level 13] work: Option<u64> = None,
+        /// Whether the definition declared the job suspended, and nobody had suspended it before.
+        [tag 2, level 13] declared_suspended: bool = false,
+        /// Whether the job was suspended by other means when it was pruned. If it returns, it is suspended again.
+        [tag 3, level 13] pruned_while_suspended: bool = false,
+    }
+}
+
+/// Omits an unused extension, because the golden files record this text.
+impl fmt::Debug for JobDefinition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let JobDefinition { spec, stored_secrets, extension } = self;
+        let mut shown = f.debug_struct("JobDefinition");
+        shown.field("spec", spec).field("stored_secrets", stored_secrets);
+        if !extension.is_empty() {
+            shown.field("extension", extension);
+        }
+        shown.finish()
+    }
+}
+
+/// Omits an unused extension, because the golden files record this text.
+impl fmt::Debug for SetMemberRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let SetMemberRow { set, job, revision, definition, extension } = self;
+        let mut shown = f.debug_struct("SetMemberRow");
+        shown.field("set", set).field("job", job).field("revision", revision).field("definition", definition);
+        if !extension.is_empty() {
+            shown.field("extension", extension);
+        }
+        shown.finish()
+    }
 }

@@ -21,6 +21,7 @@
 //! | 10 | `ChangeGate`: gates; debounce; `SetCalendar`: business calendars; the start, end and spread of periodic jobs; node groups take turns in a `Tick` |
 //! | 11 | The size of finished runs is counted and limited; `Expire` purges log lines in bulk |
 //! | 12 | Silences and routes of the alarms `slow_disk` and `backup_stale`; the audit actions of a restore and a recovery |
+//! | 13 | Data, halts and deadlines cross nested workflows; conditional and optional steps; on-demand jobs; gates, calendars and renames in job sets; edits keep the progress of a schedule |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -52,5 +53,7 @@ pub const HISTORY_BYTES: u32 = 11;
 pub const BATCH_PURGE: u32 = HISTORY_BYTES;
 /// The log may name the alarm rules `slow_disk` and `backup_stale`, and the audit log may name restores and recoveries.
 pub const BACKUPS: u32 = 12;
+/// The rules apply by which workflows, edits, job sets, gates and scopes work together, and the fields that came with them may be set.
+pub const COMPOSITION: u32 = 13;
 /// The highest level that this release supports.
-pub const NEWEST: u32 = 12;
+pub const NEWEST: u32 = 13;

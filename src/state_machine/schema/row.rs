@@ -526,6 +526,8 @@ pub struct Drained {
 pub enum TrackerState {
     Online,
     Offline(OfflineReason),
+    /// The TaskTracker is online, but only finishes its executions before it shuts down.
+    Stopping,
 }
 
 /// A node connected or disconnected.
@@ -823,7 +825,12 @@ impl ActiveRun {
 
 impl TrackerRow {
     pub fn is_online(&self) -> bool {
-        self.state == TrackerState::Online
+        matches!(self.state, TrackerState::Online | TrackerState::Stopping)
+    }
+
+    /// Whether the TaskTracker takes no new runs, because an operator drained it or it is shutting down.
+    pub fn is_draining(&self) -> bool {
+        self.drained.is_some() || self.state == TrackerState::Stopping
     }
 
     /// Returns the effective concurrency: 0 while drained, otherwise the operator's override or the reported

@@ -3,9 +3,12 @@
 //! All rows of a root run and its descendants form a *tree* and share one key prefix. A retry takes over the tree, so
 //! the rows are keyed by ids that do not change from one run to the next.
 
+use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftsman_domain::extension::{Extension as _, extension};
 use raftsman_domain::{ExecutionId, Item, JobId, Position, RunId, StepName, Timestamp, Workflow};
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +55,7 @@ pub struct ParentState {
 }
 
 /// The progress of a workflow.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WorkflowRow {
     /// The run that is working on the steps, or that did so last.
     pub run: RunId,
@@ -64,6 +67,50 @@ pub struct WorkflowRow {
     pub halt: Option<Halt>,
     /// Set if an execution returned the steps. It holds the items of that execution.
     pub returned: Option<ItemBatch>,
+    #[serde(skip)]
+    pub extension: WorkflowExtension,
+}
+
+extension! {
+    /// Fields of a [`WorkflowRow`] from feature level 13 on.
+    pub struct WorkflowExtension {
+        /// The cursors of the steps that are counting their items, or reading them from nested steps, by slot.
+        [tag 1, level 13] item_cursors: BTreeMap<u32, ItemCursor> = BTreeMap::new(),
+        /// The findings of the steps that are counting their items, by slot.
+        [tag 2, level 13] item_findings: BTreeMap<u32, Vec<ItemFindings>> = BTreeMap::new(),
+        /// The slots of kept steps whose children stem from another fan-out than the definition now describes.
+        [tag 3, level 13] outdated_slots: Vec<u32> = Vec::new(),
+    }
+}
+
+/// A position in the depth-first traversal of a step's children and their descendants.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ItemCursor {
+    /// The index of the step's next child.
+    pub child: u32,
+    /// The nested workflows that are being visited, from the outermost to the innermost.
+    pub path: Vec<NestedCursor>,
+    /// The items that are being read.
+    pub batch: Option<ItemBatch>,
+    /// The number of the next item in `batch` or, while the items are counted, their number so far.
+    pub number: u32,
+}
+
+/// The next child to visit in a nested workflow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct NestedCursor {
+    pub node: Position,
+    /// The position of the step in its definition.
+    pub step: u32,
+    pub child: u32,
+}
+
+/// What the count of items has found so far in one of the workflows of [`ItemCursor::path`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ItemFindings {
+    pub has_items: bool,
+    /// Whether a group in it has no items after the failure of an optional step.
+    pub has_failure: bool,
 }
 
 /// Why the steps that run on success are cancelled or blocked.
@@ -74,6 +121,10 @@ pub enum Halt {
     Timeout,
     /// A restore skipped the work in flight. This stops all steps.
     Restore,
+    /// The enclosing workflow has halted. From feature level 13 on.
+    Parent,
+    /// An operator terminated the run with its cleanup steps. From feature level 13 on.
+    Requested,
 }
 
 /// The progress of one step.
@@ -108,7 +159,7 @@ pub struct StepRow {
     pub bytes: u64,
     pub started: Option<Timestamp>,
     pub ended: Option<Timestamp>,
-    /// The cause of the first failure in the current run.
+    /// The cause of the first failure in the current run, or the reason for [`StepState::ConditionUnmet`].
     pub error: String,
 }
 
@@ -126,6 +177,10 @@ pub enum StepState {
     Skipped,
     /// The workflow was stopped while the step was running.
     Cancelled,
+    /// The step's `only_if` did not hold, or that of a step whose result or items it needs.
+    ConditionUnmet,
+    /// The step failed, but it is optional.
+    FailureIgnored,
 }
 
 /// A parent's own record of a child, which outlives the child's job.
@@ -223,7 +278,10 @@ impl StepState {
 
     /// Whether successors that run on success may start.
     pub fn is_success(self) -> bool {
-        matches!(self, StepState::Succeeded | StepState::Skipped)
+        matches!(
+            self,
+            StepState::Succeeded | StepState::Skipped | StepState::ConditionUnmet | StepState::FailureIgnored
+        )
     }
 
     /// Whether successors that run on failure may start.
@@ -233,6 +291,11 @@ impl StepState {
 }
 
 impl StepRow {
+    /// Whether any child succeeded while the step did not store results.
+    pub fn has_discarded_results(&self) -> bool {
+        !self.keeps_results && self.succeeded > 0
+    }
+
     pub fn pending(name: StepName, slot: u32) -> StepRow {
         StepRow {
             name,
@@ -267,6 +330,20 @@ impl WorkflowRow {
     }
 }
 
+/// Shows the extension only if it is used, so that it changes no golden file.
+impl fmt::Debug for WorkflowRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let WorkflowRow { run, started, steps, next_slot, halt, returned, extension } = self;
+        let mut shown = f.debug_struct("WorkflowRow");
+        shown.field("run", run).field("started", started).field("steps", steps);
+        shown.field("next_slot", next_slot).field("halt", halt).field("returned", returned);
+        if !extension.is_empty() {
+            shown.field("extension", extension);
+        }
+        shown.finish()
+    }
+}
+
 impl ChildRow {
     pub fn has_succeeded(&self) -> bool {
         self.end.as_ref().is_some_and(|end| end.final_state == FinalState::Succeeded)
@@ -274,6 +351,19 @@ impl ChildRow {
 }
 
 impl ActiveRun {
+    /// The error of a child whose approval has expired.
+    pub const APPROVAL_EXPIRED: &str = "it was not approved before its deadline";
+
+    /// Whether the run is a child that has been neither approved nor triggered. It is false below feature level 13.
+    pub fn awaits_approval(&self) -> bool {
+        self.extension.approve_by.is_some() && !self.despite_suspend
+    }
+
+    /// The last moment at which a pending approval can be granted.
+    pub fn approval_deadline(&self) -> Option<Timestamp> {
+        self.extension.approve_by.filter(|at| *at != Timestamp::MAX && self.awaits_approval())
+    }
+
     /// Returns the state of a run that waits for its children.
     pub fn parent_state(&self) -> Option<&ParentState> {
         if let ActiveState::Parent(state) = &self.state { Some(state) } else { None }

@@ -344,7 +344,9 @@ impl Model {
             Command::Cancel(cancel) => {
                 self.deduplicate(&cancel.request, |model| Reply::Cancelled(model.cancel(&cancel.job)))
             }
-            Command::Terminate(it) => self.deduplicate(&it.request, |model| model.terminate(it.run)),
+            Command::Terminate(it) | Command::StopWorkflow(it) => {
+                self.deduplicate(&it.request, |model| model.terminate(it.run))
+            }
             Command::Retry(it) => self.deduplicate(&it.request, |model| match &it.target {
                 RetryTarget::Run(run) => model.retry(*run),
                 RetryTarget::Unresolved(run) => model.retry_unresolved(*run),
@@ -480,6 +482,7 @@ impl Model {
             Command::ChangeGate(_) | Command::SetCalendar(_) => {
                 unreachable!("the model has no gates or calendars")
             }
+            Command::TrackerStopping(_) => unreachable!("the model has no sticky keys or broadcasts"),
             Command::SetJobAlarms(_) => unreachable!("the model has no alarms about jobs"),
         }
     }

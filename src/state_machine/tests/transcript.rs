@@ -521,6 +521,7 @@ fn tracker((key, row): &(Key, Row)) -> String {
     let (Key::Tracker(group, identity), Row::Tracker(row)) = (key, row) else { return format!("{key:?}") };
     let state = match row.state {
         TrackerState::Online => "online".into(),
+        TrackerState::Stopping => "stopping".into(),
         TrackerState::Offline(reason) => format!("offline {reason:?}"),
     };
     let drained = row.drained.as_ref().map_or(String::new(), |drained| {

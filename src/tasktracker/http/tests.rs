@@ -91,6 +91,7 @@ async fn long_response_is_truncated_in_the_middle() {
         call(&format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len())).await;
     assert_eq!(outcome.action, Action::ExecuteSuccess);
     assert!(outcome.result.len() <= limits::RESULT_BYTES_MAX);
+    assert!(raftsman_domain::Outcome::is_cut(&outcome.result));
     let result = std::str::from_utf8(&outcome.result).expect("no character is cut");
     assert!(result.starts_with("begun成") && result.ends_with("成done") && result.contains(" bytes cut "));
 }

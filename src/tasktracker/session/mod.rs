@@ -247,6 +247,9 @@ impl Session {
         self.lines.restart();
         self.samples.restart();
         self.heartbeats.restart();
+        if let Some(draining) = &mut self.draining {
+            draining.reported = true;
+        }
         effects.push(Effect::Send(ToCluster::Hello(pb::Hello {
             node_group: self.info.node_group.clone(),
             identity: self.info.identity.clone(),
@@ -330,10 +333,6 @@ impl Session {
             if limits.biz_log_bytes_max > 0 {
                 effects.push(Effect::LimitLines(limits.biz_log_bytes_max.into()));
             }
-        }
-        if let Some(draining) = &mut self.draining {
-            // The hello has already reported the drain.
-            draining.reported = true;
         }
     }
 

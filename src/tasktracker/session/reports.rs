@@ -89,7 +89,13 @@ impl Session {
         let Some(draining) = &self.draining else { return };
         let attached = self.phase == Phase::Attached;
         let timed_out = now >= plus(draining.until, LEAVE_TIMEOUT);
-        let all_reported = self.unacknowledged.is_empty() && (!attached || draining.reported);
+        let may_leave = match self.phase {
+            Phase::Attached => draining.reported,
+            // The hello registers the TaskTracker, so leaving before the welcome would keep it online.
+            Phase::Greeting { .. } => false,
+            Phase::Detached => true,
+        };
+        let all_reported = self.unacknowledged.is_empty() && may_leave;
         if self.has_left || !self.running.is_empty() || !(all_reported || timed_out) {
             return;
         }

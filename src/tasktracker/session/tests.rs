@@ -437,6 +437,30 @@ fn drain_started_while_disconnected_is_reported_in_the_hello() {
 }
 
 #[test]
+fn drain_between_hello_and_welcome_waits_for_the_welcome_to_leave() {
+    let greeting = |timeout| {
+        let mut scenario = Scenario::new(1);
+        scenario.on(Event::Opened);
+        assert_eq!(scenario.on(Event::Drain { timeout: Millis::from_secs(timeout) }), "");
+        scenario
+    };
+    assert_eq!(greeting(60).welcome(1), "leave; leave done; finished");
+    assert_eq!(greeting(60).on(Event::StreamLost), "finished");
+    assert!(greeting(60).advance_to(60_000).ends_with("5000: finished"));
+    assert_eq!(greeting(0).advance_to(3000), "2000: finished");
+}
+
+#[test]
+fn drain_between_hello_and_welcome_is_reported_while_jobs_run() {
+    let mut scenario = Scenario::attached(2);
+    scenario.push(5, 1);
+    scenario.on(Event::StreamLost);
+    scenario.on(Event::Opened);
+    scenario.on(Event::Drain { timeout: Millis::from_secs(5) });
+    assert_eq!(scenario.welcome(1), "leave");
+}
+
+#[test]
 fn rejection_determines_whether_to_reconnect() {
     let reject = |reason: Reason, seconds: Option<i64>| {
         let mut scenario = Scenario::attached(1);

@@ -114,7 +114,8 @@ pub(super) fn spawn_marked<T>(directory: &str, spawn: impl FnOnce() -> T) -> T {
     spawned
 }
 
-/// Marks a process that has just started, and thereby all its future children.
+/// Marks a process that has just started, and thereby all its future children. A child that it has already started
+/// carries only the environment variable. A supervisor has no such gap, because it uses [`spawn_marked`].
 #[cfg(target_os = "linux")]
 pub(super) fn mark_process(process: rustix::process::Pid, directory: &str) {
     use rustix::process::{Resource, Rlimit, getrlimit, prlimit};

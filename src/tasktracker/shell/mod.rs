@@ -10,6 +10,7 @@
 
 #[cfg(target_os = "linux")]
 mod channel;
+mod input_cache;
 #[cfg(target_os = "linux")]
 mod leftovers;
 mod marker;
@@ -44,6 +45,7 @@ use spawn::{LaunchOptions, Processes};
 use supervisor_pool::SupervisorPool;
 use workflow_files::WorkflowFiles;
 
+pub(super) use input_cache::InputCache;
 #[cfg(target_os = "linux")]
 pub(super) use leftovers::stop_leftovers;
 #[cfg(target_os = "linux")]
@@ -204,7 +206,7 @@ impl ShellRunner {
             run.wait(OutputReader::new(following), self.grace, self.background).await.context(cannot_run)?
         };
         // Releasing the processes removes the directory, so the files are opened first.
-        let (status, written) = (processes.status(), workflow_files.open_written());
+        let (status, written) = (processes.status(), workflow_files.finish());
         processes.release();
         let result = self.outcome(status, &context, output)?;
         if let Some(written) = written? {
@@ -429,8 +431,10 @@ mod tests {
         for daemon in ["setsid sh -c", "(setsid sh -c", "env -i setsid sh -c", "(env -i setsid sh -c"] {
             let (alive, grace) = (LivenessLock::new(), Duration::from_millis(100));
             let end = if daemon.starts_with('(') { "&);" } else { "&" };
+            // Without a supervisor, the limit that marks a process is set just after the process has started.
+            let marked = "while grep -q 'file locks *unlimited' /proc/$$/limits; do sleep 0.01; done";
             let script = format!(
-                "{}; {daemon} 'trap \"\" TERM; echo begun; sleep 1000' {end} wait; sleep 1000",
+                "{}; {marked}; {daemon} 'trap \"\" TERM; echo begun; sleep 1000' {end} wait; sleep 1000",
                 alive.lock()
             );
             let (_, took) = stopped(&script, grace).await;

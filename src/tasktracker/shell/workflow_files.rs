@@ -10,8 +10,9 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use raftsman_domain::Item;
 use raftsman_domain::workflow::limits::EMIT_BYTES_MAX;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, BufWriter};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
+use super::input_cache::{BorrowedCopy, write_inputs};
 use crate::workflow::{STEP_TEXT_BYTES_MAX, return_step_text};
 use crate::{JobContext, JobError, JobResult, StepParser};
 
@@ -22,7 +23,7 @@ const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// The largest item with a byte order mark, a tab and CR LF.
 const LINE_BYTES_MAX: usize = EMIT_BYTES_MAX + 6;
 /// Each read or write of a file is a trip to a blocking thread, so the buffers are large.
-const BUFFER_BYTES: usize = 256 << 10;
+pub(super) const BUFFER_BYTES: usize = 256 << 10;
 
 /// The paths of one run's files.
 #[derive(Debug)]
@@ -30,6 +31,7 @@ pub(super) struct WorkflowFiles {
     items: String,
     steps: String,
     inputs: String,
+    borrowed_inputs: Option<BorrowedCopy>,
 }
 
 /// The files that a script has written. They stay readable after their directory is removed.
@@ -42,14 +44,19 @@ pub(super) struct WrittenFiles {
 impl WorkflowFiles {
     /// Chooses the paths and, if the job is a step, writes its inputs.
     pub(super) async fn prepare(directory: &str, context: &JobContext) -> JobResult<WorkflowFiles> {
-        let mut inputs = "/dev/null".to_owned();
+        let (mut inputs, mut borrowed_inputs) = ("/dev/null".to_owned(), None);
         if context.step().is_some() {
             inputs = format!("{directory}/inputs");
-            Box::pin(write_inputs(&inputs, context))
+            borrowed_inputs = Box::pin(write_inputs(&inputs, context))
                 .await
                 .with_context(|| format!("cannot write ${INPUTS}"))?;
         }
-        Ok(WorkflowFiles { items: format!("{directory}/items"), steps: format!("{directory}/steps"), inputs })
+        Ok(WorkflowFiles {
+            items: format!("{directory}/items"),
+            steps: format!("{directory}/steps"),
+            inputs,
+            borrowed_inputs,
+        })
     }
 
     pub(super) fn variables(&self) -> [(String, String); 3] {
@@ -57,8 +64,11 @@ impl WorkflowFiles {
             .map(|(name, path)| (name.to_owned(), path.clone()))
     }
 
-    /// Opens the files that the script has written, if there are any.
-    pub(super) fn open_written(&self) -> JobResult<Option<WrittenFiles>> {
+    /// Returns the inputs to the cache, and opens the files that the script has written, if there are any.
+    pub(super) fn finish(self) -> JobResult<Option<WrittenFiles>> {
+        if let Some(copy) = self.borrowed_inputs {
+            copy.give_back(&self.inputs);
+        }
         let (items, steps) = (open(&self.items, ITEMS)?, open(&self.steps, STEPS)?);
         Ok((items.is_some() || steps.is_some()).then_some(WrittenFiles { items, steps }))
     }
@@ -91,15 +101,6 @@ impl WrittenFiles {
         }
         Ok(())
     }
-}
-
-async fn write_inputs(path: &str, context: &JobContext) -> JobResult {
-    let file = tokio::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).await?;
-    let (mut file, mut inputs) = (BufWriter::with_capacity(BUFFER_BYTES, file), context.inputs());
-    while let Some(input) = inputs.next().await? {
-        file.write_all(input.json_line().as_bytes()).await?;
-    }
-    Ok(file.flush().await?)
 }
 
 fn open(path: &str, variable: &str) -> JobResult<Option<File>> {

@@ -18,7 +18,9 @@ impl WorkflowCalls {
         self.emits.push((request.first, request.items.len()));
         match self.faults.pop_front() {
             Some(reason) => Err(RpcError::not_applied(reason, "injected")),
-            None => Ok(pb::EmitResponse { items: request.first + request.items.len() as u32 }),
+            None => {
+                Ok(pb::EmitResponse { items: request.first + request.items.len() as u32, feature_level: 0 })
+            }
         }
     }
 }
@@ -31,7 +33,7 @@ pub(super) fn inputs_page(page_token: &str) -> pb::ReadInputsResponse {
         "second" => (Vec::new(), "third"),
         _ => (input(1), ""),
     };
-    pb::ReadInputsResponse { inputs, next_page_token: next.into() }
+    pb::ReadInputsResponse { inputs, next_page_token: next.into(), ..Default::default() }
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -81,6 +83,33 @@ async fn batches_are_retried_and_committed_before_the_success_is_reported() {
     let (result, emits) = run_producer(&[Reason::Busy, Reason::OutcomeUnknown]).await;
     assert_eq!((result.action(), &result.result[..]), (pb::Action::ExecuteSuccess, &b"[0,1]"[..]));
     assert_eq!(emits, [(0, 1000), (0, 1000), (0, 1000), (1000, 1000), (2000, 1)]);
+}
+
+#[tokio::test]
+async fn returned_step_fails_if_an_older_jobtracker_ignores_its_options() {
+    async fn plan(context: JobContext, _: Produce) -> JobResult {
+        context.return_steps([pb::Step { optional: Some(true), ..Default::default() }]).await;
+        Ok(())
+    }
+    let mut node = FakeNode::start().await;
+    node.leadership.announce(node.server.address, 1);
+    let _tracker = Tracker::start(&[&node], |builder| builder.register(plan));
+    let mut session = node.session().await;
+    session.hello().await;
+    session.welcome(1).await;
+    let job = pb::JobPush {
+        execution: 5 << 20,
+        term: 1,
+        kind: "produce".into(),
+        payload: "0".into(),
+        ..Default::default()
+    };
+    session.send(FromCluster::Push(pb::Push { jobs: vec![job] })).await;
+    let result = session.result().await;
+    assert!(
+        result.action() == pb::Action::ExecuteFailed && result.error.contains("feature level 13"),
+        "{result:?}"
+    );
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use raftsman_domain::Outcome;
 use raftsman_protocol::pb;
 use serde::de::DeserializeOwned;
 
@@ -34,11 +35,24 @@ impl Input {
         self.state == pb::RunState::Succeeded
     }
 
+    /// Whether a part of the result was removed, because it exceeded the limit of 64 KiB.
+    pub fn is_cut(&self) -> bool {
+        Outcome::is_cut(&self.result)
+    }
+
     /// Decodes the result of a typed runner.
     ///
     /// # Errors
-    /// [`JobError::Fail`] if the result is not valid JSON for `T`, because a retry would read the same result.
+    /// [`JobError::Fail`] if the result was cut or is not valid JSON for `T`, because a retry would read the same
+    /// result.
     pub fn result<T: DeserializeOwned>(&self) -> JobResult<T> {
+        // A cut within a JSON string leaves valid JSON.
+        if self.is_cut() {
+            return Err(JobError::fail(format!(
+                "the result of child {} of step {} was cut to 64 KiB; return a reference to the data instead",
+                self.index, self.step
+            )));
+        }
         serde_json::from_slice(&self.result).map_err(|error| {
             JobError::fail(format!(
                 "cannot decode the result of child {} of step {}: {error}",
@@ -50,7 +64,7 @@ impl Input {
     /// Returns the line that scripts and HTTP services receive for this input, including its line feed.
     #[cfg(feature = "cli")]
     pub(crate) fn json_line(&self) -> String {
-        let line = serde_json::json!({
+        let mut line = serde_json::json!({
             "step": self.step,
             "index": self.index,
             "key": self.key,
@@ -58,6 +72,9 @@ impl Input {
             "result": String::from_utf8_lossy(&self.result),
             "error": self.error,
         });
+        if self.is_cut() {
+            line["cut"] = true.into();
+        }
         format!("{line}\n")
     }
 }
@@ -92,22 +109,37 @@ impl Inputs {
     /// # Errors
     /// If the step is not a predecessor, or the execution is stopped while the cluster is unreachable.
     pub async fn next(&mut self) -> JobResult<Option<Input>> {
-        while self.page.is_empty() {
-            let Some(page_token) = self.page_token.clone() else { break };
-            let context = &self.context;
-            let request = pb::ReadInputsRequest {
-                node_group: context.node_group().into(),
-                identity: context.tasktracker().into(),
-                execution: context.fencing_token(),
-                step: self.step.clone(),
-                page_size: PAGE_SIZE,
-                page_token,
-            };
-            let page =
-                context.link.read_inputs(context, request).await.map_err(|error| error.to_job_error())?;
-            self.page = page.inputs.into();
-            self.page_token = Some(page.next_page_token).filter(|token| !token.is_empty());
+        while self.page.is_empty() && self.page_token.is_some() {
+            self.read_page(PAGE_SIZE).await?;
         }
         Ok(self.page.pop_front().map(Input::from))
+    }
+
+    /// Reads the first `count` inputs ahead. If more follow, it returns an id that only executions with the same inputs
+    /// share.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn id_if_longer_than(&mut self, count: i32) -> JobResult<Option<String>> {
+        let id = self.read_page(count).await?;
+        let parent = self.context.parent().filter(|_| self.page_token.is_some());
+        // Earlier releases send no id. There, the inputs depend only on the parent's run and the step.
+        Ok(parent.map(|parent| if id.is_empty() { format!("{} {}", parent.run_id, parent.step) } else { id }))
+    }
+
+    /// Reads the next page, if there is one, and returns its `inputs_id`.
+    async fn read_page(&mut self, page_size: i32) -> JobResult<String> {
+        let Some(page_token) = self.page_token.clone() else { return Ok(String::new()) };
+        let context = &self.context;
+        let request = pb::ReadInputsRequest {
+            node_group: context.node_group().into(),
+            identity: context.tasktracker().into(),
+            execution: context.fencing_token(),
+            step: self.step.clone(),
+            page_size,
+            page_token,
+        };
+        let page = context.link.read_inputs(context, request).await.map_err(|error| error.to_job_error())?;
+        self.page = page.inputs.into();
+        self.page_token = Some(page.next_page_token).filter(|token| !token.is_empty());
+        Ok(page.inputs_id)
     }
 }

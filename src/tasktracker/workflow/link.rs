@@ -4,11 +4,13 @@
 //! stop. The session asks for that before the cluster gives the run to another TaskTracker.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use pb::task_tracker_service_client::TaskTrackerServiceClient;
 use raftsman_connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, MESSAGE_BYTES_MAX, Target};
+use raftsman_protocol::workflow::{STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_step_options};
 use raftsman_protocol::{Reason, RpcError, is_connection_lost, pb};
 use tonic::{Response, Status};
 
@@ -24,6 +26,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct WorkflowLink {
     pub(crate) identity: String,
     destination: Destination,
+    #[cfg(feature = "cli")]
+    pub(crate) input_cache: Arc<crate::shell::InputCache>,
 }
 
 #[derive(Debug)]
@@ -36,6 +40,7 @@ enum Destination {
 #[derive(Debug, Default)]
 pub(crate) struct InMemory {
     pub(crate) inputs: Vec<pb::Input>,
+    pub(crate) inputs_read: AtomicUsize,
     pub(crate) emitted: Mutex<Vec<pb::EmitRequest>>,
 }
 
@@ -59,11 +64,20 @@ impl LinkError {
 
 impl WorkflowLink {
     pub(crate) fn to_cluster(identity: &str, connection: ClusterConnection) -> Arc<WorkflowLink> {
-        Arc::new(WorkflowLink { identity: identity.into(), destination: Destination::Cluster(connection) })
+        WorkflowLink::new(identity, Destination::Cluster(connection))
     }
 
     pub(crate) fn in_memory(identity: &str, memory: Arc<InMemory>) -> Arc<WorkflowLink> {
-        Arc::new(WorkflowLink { identity: identity.into(), destination: Destination::Memory(memory) })
+        WorkflowLink::new(identity, Destination::Memory(memory))
+    }
+
+    fn new(identity: &str, destination: Destination) -> Arc<WorkflowLink> {
+        Arc::new(WorkflowLink {
+            identity: identity.into(),
+            destination,
+            #[cfg(feature = "cli")]
+            input_cache: Arc::default(),
+        })
     }
 
     pub(super) async fn emit(&self, context: &JobContext, request: pb::EmitRequest) -> Result<(), LinkError> {
@@ -73,7 +87,14 @@ impl WorkflowLink {
                     let request = request.clone();
                     async move { TaskTrackerServiceClient::new(channel).emit(request).await }
                 };
-                retry(connection, context, "send the items or steps", call).await?;
+                let level = retry(connection, context, "send the items or steps", call).await?.feature_level;
+                // An older JobTracker ignores these options. Failing the execution discards the steps.
+                if level < STEP_OPTIONS_LEVEL && uses_step_options(&request.steps) {
+                    return Err(LinkError::Rejected(format!(
+                        "{STEP_OPTIONS} need feature level {STEP_OPTIONS_LEVEL}; \
+                         finish the upgrade of the cluster"
+                    )));
+                }
             }
             Destination::Memory(memory) => memory.emitted.lock().push(request),
         }
@@ -96,9 +117,15 @@ impl WorkflowLink {
                 retry(connection, context, "read the inputs", call).await
             }
             Destination::Memory(memory) => {
-                let mut inputs = memory.inputs.clone();
-                inputs.retain(|input| request.step.is_empty() || input.step == request.step);
-                Ok(pb::ReadInputsResponse { inputs, next_page_token: String::new() })
+                let first: usize = request.page_token.parse().unwrap_or(0);
+                let is_wanted = |input: &&pb::Input| request.step.is_empty() || input.step == request.step;
+                let mut rest = memory.inputs.iter().filter(is_wanted).skip(first);
+                let inputs: Vec<_> =
+                    rest.by_ref().take(request.page_size.unsigned_abs() as usize).cloned().collect();
+                memory.inputs_read.fetch_add(inputs.len(), Ordering::Relaxed);
+                let next_page_token =
+                    rest.next().map(|_| (first + inputs.len()).to_string()).unwrap_or_default();
+                Ok(pb::ReadInputsResponse { inputs, next_page_token, ..Default::default() })
             }
         }
     }

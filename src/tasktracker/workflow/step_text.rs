@@ -100,6 +100,19 @@ struct JsonStep {
     labels: BTreeMap<String, String>,
     sticky: bool,
     gate: Option<JsonGate>,
+    only_if: Option<JsonCondition>,
+    optional: Option<bool>,
+    secrets: Option<Vec<String>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct JsonCondition {
+    param: Option<String>,
+    result_of: Option<String>,
+    field: String,
+    equals: Option<String>,
+    not_equals: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -170,8 +183,23 @@ impl JsonStep {
             labels: self.labels,
             sticky: self.sticky,
             gate: self.gate.map(JsonGate::into_gate),
+            only_if: self.only_if.map(JsonCondition::into_condition),
+            optional: self.optional,
+            secrets: self.secrets.map(|names| pb::StepSecrets { names }),
             ..Default::default()
         })
+    }
+}
+
+impl JsonCondition {
+    /// Two alternatives that are both given count as missing, which the JobTracker rejects.
+    fn into_condition(self) -> pb::StepCondition {
+        use pb::step_condition::{Comparison, Operand};
+        pb::StepCondition {
+            operand: self.param.map(Operand::Param).xor(self.result_of.map(Operand::ResultOf)),
+            field: self.field,
+            comparison: self.equals.map(Comparison::Equals).xor(self.not_equals.map(Comparison::NotEquals)),
+        }
     }
 }
 

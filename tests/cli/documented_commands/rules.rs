@@ -26,6 +26,7 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman job steps --task-id nightly-close", CLOSE),
     ("raftsman job explain --task-id nightly-close", CLOSE),
     ("raftsman job approve --task-id deploy", DEPLOY),
+    ("raftsman job terminate --task-id deploy", DEPLOY),
     ("raftsman gate show exports", "raftsman gate set exports -g trade --concurrency 4"),
     ("raftsman gate release orders", "raftsman gate set orders -g trade --ordered --on-failure halt"),
     ("raftsman gate delete", "raftsman gate set old-exports -g trade"),

@@ -77,6 +77,30 @@ fn diff_reports_differences_in_its_exit_code() {
 }
 
 #[test]
+fn gates_calendars_renames_and_suspensions_are_applied_exported_and_pruned() {
+    let dev = DevCluster::start();
+    let file = "set: team
+defaults: {node_group: reports, kind: sh}
+gates: [{name: db, limits: {concurrency: 2}}]
+calendars: [{name: office, days: [{date: 2090-05-01, name: Labour Day}]}]
+jobs: [{task_id: a, suspended: true, gate: {name: db}, cron: {expression: '0 0 0 2 * ? 2090', calendar: office}}]";
+    check(&dev, "diff", file, (1, "+ gate reports/db"));
+    check(&dev, "apply", file, (0, "gates and calendars: 2 created"));
+    let job = stored(&dev, "a");
+    assert_eq!(job["state"], "SUSPENDED");
+    check(&dev, "diff --prune", &dev.succeed(&words("job export")), (0, "no differences"));
+    let file =
+        file.replace("a, suspended: true", "b, renamed_from: a").replace("concurrency: 2", "concurrency: 3");
+    check(&dev, "diff", &file, (1, "limits.concurrency: 2 -> 3"));
+    check(&dev, "apply --prune -o json", &file, (0, "\"gate\": \"db\""));
+    let renamed = stored(&dev, "b");
+    assert_eq!((&renamed["job_id"], renamed["state"].as_str()), (&job["job_id"], Some("WAITING")));
+    check(&dev, "diff --prune --allow-empty", "set: other", (0, "no file names (team)"));
+    check(&dev, "apply --prune --allow-empty --all-sets", "set: other", (0, "2 pruned"));
+    check(&dev, "diff", &file, (1, "gates and calendars: 2 created"));
+}
+
+#[test]
 fn only_apply_needs_the_values_of_secrets() {
     assert_eq!(with_file(&unused_address(), "apply --check", EVERY_FIELD, "").0, 0);
     let dev = DevCluster::start();

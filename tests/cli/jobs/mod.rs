@@ -2,6 +2,7 @@
 
 mod bulk;
 mod metadata;
+mod on_demand;
 
 use crate::support::DevCluster;
 

@@ -9,3 +9,4 @@ mod secret_params;
 mod tls;
 mod token_lifetime;
 mod token_scope;
+mod workflow_scope;

@@ -32,16 +32,20 @@ impl Worker<'_> {
         json!({ "node_group": "trade", "identity": "w1", "start_number": "7" })
     }
 
-    /// Polls for the next job, completes it with `action`, and returns it.
-    async fn run(&mut self, action: &str) -> Value {
-        let job = wait::until_async("a job", async || {
+    async fn next_job(&mut self) -> Value {
+        wait::until_async("a job", async || {
             self.polls += 1;
             let mut poll = self.identity();
             (poll["capacity"], poll["poll_number"]) = (1.into(), self.polls.into());
             let mut response = post(self.cluster, "/v1/poll", &self.token, poll).await;
             response["jobs"].as_array_mut().and_then(Vec::pop)
         })
-        .await;
+        .await
+    }
+
+    /// Polls for the next job, completes it with `action`, and returns it.
+    async fn run(&mut self, action: &str) -> Value {
+        let job = self.next_job().await;
         let mut done = self.identity();
         done["results"] = json!([{ "execution": job["execution"], "action": action }]);
         post(self.cluster, "/v1/complete", &self.token, done).await;
@@ -108,5 +112,33 @@ async fn only_the_tasktracker_that_runs_a_job_receives_its_secrets() {
         format!("{:?}", machine.tables().job_row(id).expect("the disk works"))
     });
     assert!(row.contains("password") && !row.contains(SECRET), "{row}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn printed_secret_is_masked_with_and_without_a_session_and_after_a_rotation() {
+    let (cluster, admin) = cluster_with_auth(1).await;
+    let mut worker = Worker { cluster: &cluster, token: admin.clone(), polls: 0 };
+    // Only the first start number has a session.
+    for start in ["7", "8"] {
+        let job = json!({ "task_id": start, "node_group": "trade", "kind": "k", "secret_params": { "key": SECRET } });
+        post(&cluster, "/v1/jobs", &admin, job).await;
+        let job = worker.next_job().await;
+        let (execution, path) = (&job["execution"], format!("/v1/jobs/{}", job["job_id"].as_str().unwrap()));
+        let rotation = json!({ "job": { "secret_params": { "key": "rotated" } } });
+        post(&cluster, &format!("{path}/update"), &admin, rotation).await;
+        let lines = json!({ "execution": execution, "lines": [{ "number": "1", "text": format!("+ login {SECRET}") }] });
+        let result = json!({ "execution": execution, "action": "EXECUTE_FAILED", "error": format!("bad key {SECRET}") });
+        for (call, field, value) in [("/v1/report", "logs", lines), ("/v1/complete", "results", result)] {
+            let mut body = worker.identity();
+            (body["start_number"], body[field]) = (start.into(), json!([value]));
+            post(&cluster, call, &admin, body).await;
+        }
+        let (_, log) =
+            send_from_client_ip(&cluster, 0, (Method::GET, &format!("{path}/logs")), &admin, Value::Null)
+                .await;
+        let log = log.to_string();
+        assert!(log.contains("+ login ***") && log.contains("bad key ***") && !log.contains(SECRET), "{log}");
+    }
     cluster.stop().await;
 }

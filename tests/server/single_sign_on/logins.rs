@@ -1,7 +1,7 @@
 //! Tests which logins are accepted, and the access that they give.
 
 use raftsman_test_kit::wait;
-use reqwest::Method;
+use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::{CONSOLE, Setup, whoami};
@@ -230,5 +230,40 @@ async fn response_must_name_its_issuer_if_the_provider_announces_that() {
     let setup = Setup::start(1, &[]).await;
     setup.provider.behaviour().discovery = json!({ "authorization_response_iss_parameter_supported": true });
     assert_rejected(setup.login(Value::Null).await, "401 the response lacks the issuer");
+    setup.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn user_info_outage_fails_the_logins_whose_role_depends_on_it() {
+    let setup = Setup::start(1, &[]).await;
+    for status in [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE] {
+        setup.provider.behaviour().user_info_outage = Some(status);
+        for groups in [Value::Null, json!(["staff"])] {
+            assert_rejected(setup.login(json!({ "groups": groups })).await, "502 the identity provider");
+        }
+        assert_eq!(whoami(&setup.login(Value::Null).await.unwrap()).await, "ops-user ADMIN");
+    }
+    setup.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_may_be_restricted_to_one_of_the_listed_methods() {
+    let setup = Setup::start(1, &[]).await;
+    setup.provider.behaviour().discovery =
+        json!({ "token_endpoint_auth_methods_supported": ["client_secret_basic", "client_secret_post"] });
+    assert_eq!(whoami(&setup.login(Value::Null).await.unwrap()).await, "ops-user ADMIN");
+    setup.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn person_cannot_silence_or_pause_under_another_name() {
+    let setup = Setup::start(1, &[]).await;
+    let person = setup.login(Value::Null).await.unwrap();
+    for (client, expected) in [(&person, "ops-user"), (&setup.admin, "ann")] {
+        client.ok("SilenceAlarm", json!({ "rule": "no_leader", "span": "3600s", "by": "ann" })).await;
+        assert_eq!(client.ok("ListAlarms", json!({})).await["silences"][0]["by"], expected);
+        let paused = client.ok("PauseGroup", json!({ "node_group": expected, "by": "ann" })).await;
+        assert_eq!(paused["hold"]["by"], expected);
+    }
     setup.cluster.stop().await;
 }

@@ -29,6 +29,7 @@ pub(super) struct Behaviour {
     pub(super) discovery: Value,
     /// Null makes the endpoint fail.
     pub(super) user_info: Value,
+    pub(super) user_info_outage: Option<StatusCode>,
     /// Keys are numbered, and the number is their id.
     pub(super) signing_key: u8,
     pub(super) published_keys: Vec<u8>,
@@ -140,6 +141,7 @@ async fn serve(State(provider): State<MockProvider>, request: Request) -> Respon
         "/userinfo" if authorization == "Bearer opaque" && !behaviour.user_info.is_null() => {
             behaviour.user_info.to_string().into_response()
         }
+        "/userinfo" => behaviour.user_info_outage.unwrap_or(StatusCode::NOT_FOUND).into_response(),
         _ => StatusCode::NOT_FOUND.into_response(),
     };
     let now = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(behaviour.clock_ahead_seconds);

@@ -82,9 +82,13 @@ impl Model {
     /// started.
     pub(super) fn return_execution(&mut self, execution: Id, began: bool) {
         let Some((at, _)) = self.executing.remove(&execution) else { return };
+        let skips_unstarted = self.is_level_13;
         let run = self.run(at).expect("every execution has a run");
         run.executions -= u64::from(!began);
         match (run.stop, run.superseded) {
+            (Stop::No, true) if skips_unstarted && run.executions == 0 => {
+                self.finish(at, FinalState::Skipped)
+            }
             (Stop::Cancel, _) => self.finish(at, FinalState::Cancelled),
             (Stop::Terminate, _) | (Stop::No, true) => self.finish(at, FinalState::Failed),
             (Stop::No, false) => self.ready_or_held(at),

@@ -50,6 +50,8 @@ pub(crate) struct Model {
     is_level_7: bool,
     /// The feature level is 8 or higher: a run that fails may raise an alarm, which takes an id.
     is_level_8: bool,
+    /// The feature level is 13 or higher: a superseded run that is returned before it started is skipped.
+    is_level_13: bool,
     ids: IdAllocator,
 }
 
@@ -338,6 +340,7 @@ impl Model {
                 let level = raise.get("to").and_then(Value::as_u64).unwrap_or_default();
                 self.is_level_7 |= level >= 7;
                 self.is_level_8 |= level >= 8;
+                self.is_level_13 |= level >= 13;
                 recorded.cloned().unwrap_or(Reply::Switched(true))
             }
             // No job of these workloads has a gate or a calendar. `jst workflows` checks them.
@@ -348,7 +351,7 @@ impl Model {
             | Command::SetCalendar(_) => recorded.cloned().unwrap_or(Reply::Switched(true)),
             Command::Once { action, .. } => self.perform(action, recorded)?,
             // With the default limits, nothing in a test run is old enough to expire.
-            Command::Expire {} | Command::Stats {} => Reply::Done {},
+            Command::Expire {} | Command::Stats {} | Command::TrackerStopping {} => Reply::Done {},
             Command::SetLimits(limits) => {
                 if let Some(refused @ Reply::Refused(_)) = recorded {
                     return Ok(refused.clone());

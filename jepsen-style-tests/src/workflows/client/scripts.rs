@@ -137,7 +137,7 @@ impl WorkflowClient {
             Change::SetGate(limits) => {
                 let limits = Some(gate_limits(limits));
                 let request =
-                    pb::SetGateRequest { node_group, name, limits, expected_revision: None, idempotency };
+                    pb::SetGateRequest { node_group, name, limits, idempotency, ..Default::default() };
                 call!(self, GateServiceClient.set_gate(request)).committed
             }
             Change::Override { key, concurrency } => {

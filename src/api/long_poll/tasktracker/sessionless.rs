@@ -16,16 +16,18 @@ use tonic::Status;
 
 use super::TaskTrackerKey;
 use super::bridge::ack_all_lines;
+use crate::auth::masked_output::{mask_lines, mask_results};
 use crate::common::handler_support::{invalid_argument, mismatch_status, propose_command};
 use crate::streams::session_messages::{from_tracker, result_ack};
 
 pub(super) async fn complete(
     tracker: &JobTracker,
     key: &TaskTrackerKey,
-    results: Vec<ExecutionResult>,
+    mut results: Vec<ExecutionResult>,
 ) -> Result<Vec<pb::CompletedAnswer>, Status> {
     let executions: Vec<ExecutionId> = results.iter().map(|result| result.execution).collect();
     let foreign = foreign_executions(tracker, key, &executions);
+    mask_results(tracker, &mut results);
     let own = results.into_iter().filter(|result| !foreign.contains(&result.execution));
     let completion = |result: ExecutionResult| Completion {
         execution: result.execution,
@@ -51,9 +53,10 @@ pub(super) async fn report(
     let acks = logs.iter().map(ack_all_lines).collect();
     let parsed =
         from_tracker(Message::BizLogs(pb::BizLogs { executions: logs })).map_err(invalid_argument)?;
-    let Some(FromTracker::BizLogs(lines)) = parsed else { return Ok(acks) };
+    let Some(FromTracker::BizLogs(mut lines)) = parsed else { return Ok(acks) };
     let executions: Vec<ExecutionId> = lines.iter().map(|lines| lines.execution).collect();
     let foreign = foreign_executions(tracker, key, &executions);
+    mask_lines(tracker, &mut lines);
     let own = lines.into_iter().filter(|lines| !foreign.contains(&lines.execution));
     let lines: Vec<_> =
         own.map(|LogLines { execution, first, lines }| ExecutionLines { execution, first, lines }).collect();

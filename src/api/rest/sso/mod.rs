@@ -26,7 +26,7 @@ use raftsman_jobtracker::sso::{
 };
 use raftsman_jobtracker::{AuthError, Caller, JobTracker, TokenText};
 use raftsman_net::listener::ConnectionInfo;
-use raftsman_net::oidc::{AuthorizationResponse, Cause, Claims, OidcError, Prompt, Provider};
+use raftsman_net::oidc::{AuthorizationResponse, Cause, Claims, OidcError, Prompt, Provider, UserInfoOutage};
 use serde_json::json;
 
 use crate::auth::cookies::{self, CookieWriter, SameSite};
@@ -173,18 +173,29 @@ impl OidcLogin {
             error: visit.parameter("error"),
             error_description: visit.parameter("error_description"),
         };
-        let sufficient = |claims: &Claims| {
-            let lacks_email = self.sso.roles.names_emails() && claims.text("email").is_none();
-            claims.list(&self.oidc.groups_claim).is_some() && self.name(claims).is_some() && !lacks_email
-        };
+        let lacks_email = |claims: &Claims| self.sso.roles.names_emails() && claims.text("email").is_none();
+        let lacks_groups = |claims: &Claims| claims.list(&self.oidc.groups_claim).is_none();
+        let sufficient =
+            |claims: &Claims| !lacks_groups(claims) && !lacks_email(claims) && self.name(claims).is_some();
         let redirect_url = login.console.redirect_url().as_str();
         let claims = self.provider.finish(&login.attempt, redirect_url, response, sufficient).await;
-        let claims = claims.inspect_err(|error| {
+        let (claims, outage) = claims.inspect_err(|error| {
             if error.cause == Cause::Login && response.code.is_some() {
                 self.limit.count_failure(visit.address());
             }
         })?;
-        let request = self.session_request(&claims, visit)?;
+        let affects_role = lacks_email(&claims) || self.sso.roles.names_groups() && lacks_groups(&claims);
+        let request = match (self.session_request(&claims, visit), outage.filter(|_| affects_role)) {
+            (Ok(request), _) if request.is_of_admin() => request,
+            // A session would keep too low a role for hours after the outage.
+            (_, Some(UserInfoOutage::Reported(error)))
+            | (Err(_), Some(UserInfoOutage::Unreachable(error))) => {
+                let text =
+                    format!("the identity provider did not supply the claims that decide your role: {error}");
+                return Err(LoginError::new(StatusCode::BAD_GATEWAY, text));
+            }
+            (request, _) => request?,
+        };
         let token = self.tracker.start_login_session(&self.sso, request, visit.address()).await?;
         if let (Some(replaced), Some(subject)) = (&login.replaces, claims.text("sub")) {
             self.tracker.end_replaced_session(replaced.clone(), subject, visit.address()).await;

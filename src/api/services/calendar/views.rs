@@ -1,51 +1,13 @@
-//! Converts calendars from and to their messages, and lists the days of a month with the runs on each.
+//! Converts calendars to their messages, and lists the days of a month with the runs on each.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::civil::Date;
 use raftsman_calendar::PreparedCron;
-use raftsman_domain::{CalendarDay, CalendarName, Day, FieldError, JobId, Schedule, Timestamp, WorkCalendar};
+use raftsman_domain::{CalendarName, Day, FieldError, JobId, Schedule, Timestamp, WorkCalendar};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::schema::calendar::CalendarRow;
 use raftsman_state_machine::schema::row::JobRow;
-
-/// Returns the calendar that a request describes.
-pub(super) fn parse_calendar(request: &pb::SetCalendarRequest) -> Result<WorkCalendar, Vec<FieldError>> {
-    let mut days = BTreeMap::new();
-    for (position, day) in request.days.iter().enumerate() {
-        let invalid = |problem: String| vec![FieldError::new(format!("days[{position}].date"), problem)];
-        let date: Day = day.date.parse().map_err(|error: FieldError| invalid(error.problem))?;
-        if days.insert(date, CalendarDay { working: day.working, name: day.name.clone() }).is_some() {
-            return Err(invalid(format!("is {date}, which is listed twice; give each date once")));
-        }
-    }
-    let covered_until = match request.covered_until.as_str() {
-        "" => days.last_key_value().and_then(|(last, _)| Day::new(last.date().last_of_year())),
-        text => Some(
-            text.parse()
-                .map_err(|error: FieldError| vec![FieldError::new("covered_until", error.problem)])?,
-        ),
-    };
-    let calendar =
-        WorkCalendar { weekend: parse_weekend(request).map_err(|error| vec![error])?, days, covered_until };
-    calendar.check().map(|()| calendar)
-}
-
-fn parse_weekend(request: &pb::SetCalendarRequest) -> Result<u8, FieldError> {
-    let add = |mask: u8, day: &i32| match day {
-        1..=7 => Ok(mask | (1 << (day - 1))),
-        _ => Err(FieldError::new("weekend", format!("has the day {day}; give 1 (Monday) to 7 (Sunday)"))),
-    };
-    match (request.no_weekend, request.weekend.is_empty()) {
-        (true, true) => Ok(0),
-        (true, false) => {
-            Err(FieldError::new("weekend", "cannot be combined with no_weekend; remove one of them"))
-        }
-        (false, true) => Ok(WorkCalendar::WEEKEND_DEFAULT),
-        (false, false) => request.weekend.iter().try_fold(0, add),
-    }
-}
 
 /// Returns the first day of a month such as `2026-10`, or of the current month if the text is empty.
 pub(super) fn parse_month(text: &str, now: Timestamp) -> Result<Date, FieldError> {
@@ -74,10 +36,17 @@ pub(super) fn summary(name: &CalendarName, row: &CalendarRow, jobs: usize) -> pb
         holidays: number(calendar.days.len() - workdays),
         workdays: number(workdays),
         jobs: number(jobs),
+        job_set: row.extension.set.as_ref().map(ToString::to_string).unwrap_or_default(),
     }
 }
 
-pub(super) fn day(calendar: &WorkCalendar, date: Date) -> pb::CalendarDay {
+/// Returns a calendar with its days.
+pub(crate) fn with_days(name: &CalendarName, row: &CalendarRow, jobs: usize) -> pb::Calendar {
+    let days = row.calendar.days.keys().map(|listed| day(&row.calendar, listed.date())).collect();
+    pb::Calendar { days, ..summary(name, row, jobs) }
+}
+
+fn day(calendar: &WorkCalendar, date: Date) -> pb::CalendarDay {
     let name = calendar.listed(date).map(|day| day.name.clone()).unwrap_or_default();
     pb::CalendarDay { date: date.to_string(), working: calendar.is_working_day(date), name }
 }

@@ -69,6 +69,11 @@ fn command(command: &Command) -> Value {
                 "request": request(&args.request), "run": text(args.run), "reason": args.reason,
             }})
         }
+        Command::StopWorkflow(args) => {
+            json!({"stop_workflow": {
+                "request": request(&args.request), "run": text(args.run), "reason": args.reason,
+            }})
+        }
         Command::Retry(args) => json!({"retry": retry(args)}),
         Command::RetrySteps(args) => log_workflow_json::retry_steps(args),
         Command::Emit(emit) => log_workflow_json::emit(emit),
@@ -89,6 +94,9 @@ fn command(command: &Command) -> Value {
         Command::Delete(operation) => json!({"delete": on_job(operation)}),
         Command::TrackerOnline(online) => json!({"tracker_online": tracker_online(online)}),
         Command::TrackerOnlineWith(online) => log_workflow_json::tracker_online_with(online),
+        Command::TrackerStopping(args) => {
+            json!({"tracker_stopping": {"session": text(args.session), "stopping": args.stopping}})
+        }
         Command::TrackerOffline(offline) => {
             let reason = offline_reason(offline.reason);
             json!({"tracker_offline": {"session": text(offline.session), "reason": reason}})

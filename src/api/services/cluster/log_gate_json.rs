@@ -27,6 +27,10 @@ pub(super) fn change_gate(command: &ChangeGate) -> Value {
         }
         GateChange::Release { key } => ("release_gate_key", json!({"key": key})),
         GateChange::Delete => ("delete_gate", json!({})),
+        GateChange::Apply { set, limits, take_over } => {
+            ("apply_gate", json!({"set": set, "limits": gate_limits(limits), "take_over": take_over}))
+        }
+        GateChange::Prune { set, is_named } => ("prune_gate", json!({"set": set, "is_named": is_named})),
     };
     fields["node_group"] = json!(command.node_group);
     fields["name"] = json!(command.name);
@@ -34,17 +38,22 @@ pub(super) fn change_gate(command: &ChangeGate) -> Value {
 }
 
 pub(super) fn set_calendar(command: &SetCalendar) -> Value {
-    json!({"set_calendar": {
+    let mut fields = json!({
         "name": command.name, "calendar": command.calendar.as_deref().map(calendar),
         "expected_revision": command.expected_revision,
-    }})
+    });
+    if let Some(set) = &command.extension.set {
+        fields["set"] = json!(set);
+        fields["take_over"] = json!(command.extension.take_over);
+    }
+    json!({"set_calendar": fields})
 }
 
 pub(super) fn debounce(debounce: Debounce) -> Value {
     json!({"delay_ms": debounce.delay.get(), "max_wait_ms": debounce.max_wait.get()})
 }
 
-fn gate_limits(limits: &GateLimits) -> Value {
+pub(super) fn gate_limits(limits: &GateLimits) -> Value {
     let hold = match limits.hold {
         GateHold::Execution => "execution",
         GateHold::Run => "run",
@@ -107,8 +116,12 @@ mod tests {
         let holiday = CalendarDay { working: false, name: "National Day".into() };
         let days = [("2026-10-01".parse().unwrap(), holiday)].into();
         let calendar = Some(Arc::new(WorkCalendar { days, ..WorkCalendar::default() }));
-        let exported =
-            set_calendar(&SetCalendar { name: "cn".parse().unwrap(), calendar, expected_revision: None });
+        let exported = set_calendar(&SetCalendar {
+            name: "cn".parse().unwrap(),
+            calendar,
+            expected_revision: None,
+            extension: Default::default(),
+        });
         let days = json!([{"date": "2026-10-01", "working": false, "name": "National Day"}]);
         assert_eq!(
             exported["set_calendar"]["calendar"],

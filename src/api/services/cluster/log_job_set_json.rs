@@ -6,12 +6,13 @@ use raftsman_domain::{Millis, NotifyPolicy};
 use raftsman_state_machine::schema::command::{AlarmChange, TriggerWith};
 use raftsman_state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
 use raftsman_state_machine::schema::job_set::{
-    AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs,
+    AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, DefinitionExtension, JobDefinition, PruneJobs,
 };
 use raftsman_state_machine::schema::target::{SetTarget, TargetFormat, TargetRow};
 use serde_json::{Value, json};
 
 use super::log_entry_json::{alarm_change, job, on_job, request, text};
+use super::log_gate_json::gate_limits;
 
 pub(super) fn notify_policy(policy: NotifyPolicy) -> Value {
     json!({
@@ -26,6 +27,17 @@ pub(super) fn apply_jobs(apply: &ApplyJobs) -> Value {
     let definition = |definition: &JobDefinition| {
         let mut fields = job(&definition.spec);
         fields["stored_secrets"] = json!(definition.stored_secrets);
+        if definition.extension != DefinitionExtension::default() {
+            let DefinitionExtension { renamed_from, suspended, fallback_gates, expired } =
+                &definition.extension;
+            let gates = fallback_gates.iter().map(
+                |(group, name, limits)| json!({"node_group": group, "name": name, "limits": gate_limits(limits)}),
+            );
+            fields["renamed_from"] = json!(renamed_from);
+            fields["suspended"] = json!(suspended);
+            fields["fallback_gates"] = gates.collect();
+            fields["expired"] = json!(expired);
+        }
         fields
     };
     let jobs: Vec<Value> = apply.jobs.iter().map(definition).collect();
@@ -152,7 +164,7 @@ mod tests {
             set: "billing".parse().unwrap(),
             take_over: false,
             reason: String::new(),
-            jobs: vec![JobDefinition { spec: Arc::new(spec), stored_secrets: vec!["token".into()] }],
+            jobs: vec![JobDefinition::new(Arc::new(spec), vec!["token".into()])],
         };
         let exported = apply_jobs(&apply);
         let job = &exported["apply_jobs"]["jobs"][0];

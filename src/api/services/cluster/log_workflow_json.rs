@@ -2,6 +2,7 @@
 //!
 //! The payloads of steps and items are replaced by their sizes.
 
+use raftsman_domain::workflow::{Comparison, Condition, Operand};
 use raftsman_domain::{
     Children, FanOut, Item, Millis, OnFailure, Parent, Route, SpawnTarget, Step, When, Workflow,
 };
@@ -69,6 +70,28 @@ fn step(step: &Step) -> Value {
     if let Some(gate) = &step.gate {
         fields["gate"] = job_gate(gate);
     }
+    if let Some(only_if) = &step.only_if {
+        fields["only_if"] = condition(only_if);
+    }
+    if step.optional {
+        fields["optional"] = json!(true);
+    }
+    if let Some(names) = &step.secrets {
+        fields["secrets"] = json!(names);
+    }
+    fields
+}
+
+fn condition(condition: &Condition) -> Value {
+    let mut fields = match &condition.operand {
+        Operand::Param(name) => json!({"param": name}),
+        Operand::Result { step, field } => json!({"result_of": step, "field": field}),
+    };
+    let comparison = match condition.comparison {
+        Comparison::Equals => "equals",
+        Comparison::NotEquals => "not_equals",
+    };
+    fields[comparison] = json!(condition.value);
     fields
 }
 

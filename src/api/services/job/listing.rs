@@ -101,6 +101,7 @@ pub(crate) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
     filter.tags = errors.tags(&request.tags);
     filter.top_level_only = request.top_level_only;
     filter.held = request.held;
+    filter.on_demand = request.on_demand;
     filter.job_type = request.job_type().to_domain();
     (filter.priority_min, filter.priority_max) = (request.priority_min, request.priority_max);
     if request.job_ids.len() > IDS_MAX {

@@ -31,7 +31,14 @@ pub(crate) async fn terminate(
     let run: RunId = parse_id("run_id", &request.run_id).map_err(|e| invalid_argument(vec![e]))?;
     let reason = parse_reason(&request.reason)?;
     let key = request_key(request.idempotency.take(), "terminate", &request)?;
-    let done = propose_command(tracker, Command::Terminate(Terminate { request: key, run, reason })).await?;
+    let arguments = Terminate { request: key, run, reason };
+    let command = if request.cleanup {
+        require_level(tracker, level::COMPOSITION, "terminating a workflow with its cleanup steps")?;
+        Command::StopWorkflow(arguments)
+    } else {
+        Command::Terminate(arguments)
+    };
+    let done = propose_command(tracker, command).await?;
     let (outcome, execution) = match &done.reply {
         Reply::Terminating(execution) => {
             // A workflow has no execution, and the reply holds the id of its steps instead.
@@ -85,6 +92,7 @@ pub(crate) async fn retry(
     let state = match live {
         Some(live) if live.is_queued() => pb::RunState::Waiting,
         Some(live) if live.parent_state().is_some() => pb::RunState::Executing,
+        Some(live) if views::active_run_state(&live) == pb::RunState::Suspended => pb::RunState::Suspended,
         Some(_) | None => pb::RunState::Ready,
     };
     Ok(pb::RetryResponse { outcome, state: state.into(), committed, run_id: run.to_string() })

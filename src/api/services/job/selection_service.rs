@@ -225,7 +225,7 @@ impl Operation {
                 (done, outcome_name(outcome.as_str_name(), "CANCEL_OUTCOME_"))
             }
             pb::JobAct::Terminate => {
-                let request = pb::TerminateRequest { run_id: id, reason, idempotency };
+                let request = pb::TerminateRequest { run_id: id, reason, idempotency, cleanup: false };
                 let outcome = operations::terminate(tracker, request).await?.outcome();
                 let done = outcome == pb::TerminateOutcome::Requested;
                 (done, outcome_name(outcome.as_str_name(), "TERMINATE_OUTCOME_"))

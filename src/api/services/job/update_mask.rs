@@ -116,6 +116,7 @@ mask_paths! {
         debounce,
         "debounce.delay",
         "debounce.max_wait",
+        on_demand,
     ];
 }
 
@@ -155,10 +156,8 @@ pub(super) fn patch(
         // The steps of a backfill cannot be parsed again, so unchanged steps are checked in their stored form below.
         (merged.steps, merged.on_failure) = (Vec::new(), 0);
     }
-    let mut found: Vec<FieldError> = paths
-        .iter()
-        .filter_map(|path| overlay(&mut merged, &values, path, current.job_type()).err())
-        .collect();
+    let mut found: Vec<FieldError> =
+        paths.iter().filter_map(|path| overlay(&mut merged, &values, path, current).err()).collect();
     let touches_cron = paths.iter().any(|path| path.starts_with("cron"));
     if found.is_empty()
         && let (Some(pb::job::Schedule::Cron(cron)), Schedule::Cron(has)) =
@@ -185,7 +184,7 @@ pub(super) fn patch(
 }
 
 /// Copies one field of `values` into the job.
-fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -> Result<(), FieldError> {
+fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, current: &JobSpec) -> Result<(), FieldError> {
     if FIXED_PATHS.contains(&path) {
         return check_unchanged(job, values, path);
     }
@@ -201,8 +200,11 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -
         "repeat" => Some(JobType::Repeat),
         _ => None,
     };
-    if let Some(wanted) = wanted.filter(|wanted| *wanted != job_type) {
-        let problem = format!("applies to {wanted} jobs, but this is a {job_type} job; {TYPE_ADVICE}");
+    // The placeholder schedule of an on-demand job may be sent back unchanged.
+    let gains_schedule = current.is_on_demand() && values.schedule != job.schedule;
+    if let Some(wanted) = wanted.filter(|wanted| *wanted != current.job_type() || gains_schedule) {
+        let problem =
+            format!("applies to {wanted} jobs, but this is {}; {TYPE_ADVICE}", current.type_phrase());
         return Err(FieldError::new(format!("update_mask.{path}"), problem));
     }
     let notify = values.notify.unwrap_or_default();
@@ -244,6 +246,10 @@ fn check_unchanged(job: &pb::Job, values: &pb::Job, path: &str) -> Result<(), Fi
             "identifies the job and cannot be changed; submit a new job instead".into(),
         ),
         "real_time" => (is_real_time, format!("would change the type of the job; {TYPE_ADVICE}")),
+        "on_demand" => (
+            values.on_demand() == job.on_demand(),
+            format!("would change the type of the job; {TYPE_ADVICE}"),
+        ),
         "on_conflict" => (values.on_conflict == job.on_conflict, submit_only.into()),
         "debounce" | "debounce.delay" | "debounce.max_wait" => (
             values.debounce == job.debounce,

@@ -177,8 +177,9 @@ impl<'a> WaitExplainer<'a> {
             && let Some((steps, position)) = self.rows.step_of_child(link)?
             && steps.definition.steps[position].approval
         {
-            let waiting =
+            let mut waiting =
                 WaitExplanation::new(pb::WaitReason::Suspended, "it waits for an approval".to_owned());
+            waiting.details.until_time = active.approval_deadline().map(timestamp);
             return Ok(waiting.since(since).because(WaitDetail::Approval));
         }
         Ok(suspended(view, Some(&active.state), since))
@@ -263,6 +264,10 @@ fn suspended(view: &JobView, active: Option<&ActiveState>, since: Timestamp) -> 
 /// Returns the reason for a recurring job that has no active run.
 fn between_runs(view: &JobView) -> Option<WaitExplanation> {
     let periodic = view.periodic.as_deref()?;
+    if view.row.spec.is_on_demand() {
+        let sentence = format!("it runs on demand; start a run with `raftsman job trigger {}`", view.id);
+        return Some(WaitExplanation::new(pb::WaitReason::NotDue, sentence));
+    }
     let (Some(at), Some(start)) = (periodic.next_scheduled_time(), periodic.next_delayed_time()) else {
         let idle = periodic.extension.calendar.as_ref().filter(|_| periodic.extension.idle_until.is_some());
         let sentence = idle.map_or_else(
@@ -331,10 +336,18 @@ fn why_ready(rows: &Rows<'_>, busy: &LoadSnapshot, demand: &Demand) -> Result<Wa
         let unlabelled = WaitExplanation::new(pb::WaitReason::NoTasktracker, sentence);
         return Ok(unlabelled.because(WaitDetail::LabelsNotOffered(labels.clone())));
     }
-    if capable.iter().all(|t| t.row.drained.is_some()) {
-        let sentence = format!("every TaskTracker of node group {group} that could run it is drained");
-        return Ok(WaitExplanation::new(pb::WaitReason::Drained, sentence));
+    if capable.iter().all(|t| t.row.is_draining()) {
+        // Undraining does not help a TaskTracker that is shutting down.
+        let (reason, state) = match capable.iter().filter(|t| t.row.drained.is_some()).count() {
+            0 => (pb::WaitReason::NoTasktracker, "shutting down"),
+            drained if drained < capable.len() => (pb::WaitReason::Drained, "drained or shutting down"),
+            _ => (pb::WaitReason::Drained, "drained"),
+        };
+        let sentence = format!("every TaskTracker of node group {group} that could run it is {state}");
+        return Ok(WaitExplanation::new(reason, sentence));
     }
+    // The free slots of a TaskTracker that is shutting down cannot be used.
+    capable.retain(|t| t.row.drained.is_some() || !t.row.is_draining());
     Ok(slots_busy(busy, demand, &capable))
 }
 

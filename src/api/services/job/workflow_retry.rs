@@ -35,7 +35,7 @@ fn parse_names(field: &'static str, names: &[String]) -> Result<Vec<StepName>, F
 }
 
 /// A job normally stands for its last dead run. A workflow can also be resumed after it failed or was cancelled, and
-/// its steps can be rerun after it succeeded.
+/// its steps can be rerun after it succeeded, unless an earlier run is still in the dead queue.
 pub(crate) async fn resolve_target(
     tracker: &JobTracker,
     target: RetryTarget,
@@ -48,7 +48,7 @@ pub(crate) async fn resolve_target(
     Ok(found.unwrap_or(target))
 }
 
-fn workflow_target(
+pub(crate) fn workflow_target(
     rows: &Rows<'_>,
     job: &JobRef,
     scope: &Scope,
@@ -62,10 +62,11 @@ fn workflow_target(
     }
     let Some(run) = rows.newest_unskipped_run(id)? else { return Ok(None) };
     let RunState::Ended(ended) = &run.state else { return Ok(None) };
-    if names_steps {
-        return Ok(Some(RetryTarget::Run(run.id)));
-    }
     let has_steps = run.workflow().is_some() || ended.extension.resumes.is_some();
     let is_resumable = has_steps && matches!(ended.final_state, FinalState::Cancelled | FinalState::Failed);
+    if names_steps {
+        let dead = if is_resumable { None } else { rows.last_unresolved_run(id)? };
+        return Ok(Some(dead.map_or(RetryTarget::Run(run.id), RetryTarget::Unresolved)));
+    }
     Ok(is_resumable.then_some(RetryTarget::Unresolved(run.id)))
 }

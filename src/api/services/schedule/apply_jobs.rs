@@ -15,7 +15,7 @@ use raftsman_state_machine::{Command, Reply, Rows};
 use tonic::{Request, Status};
 
 use super::apply_plan::{Plan, Planned, Planner};
-use super::{apply_results, check_job_count, parse_set};
+use super::{apply_options, check_job_count, parse_set};
 use crate::auth::middleware;
 use crate::common::handler_support::{
     commit_info, mismatch_status, propose_command, read_rows, request_key, require_level,
@@ -38,6 +38,9 @@ pub(super) async fn apply_jobs(
             require_level(tracker, level::GATES, GATE_FIELDS)?;
         }
     }
+    if request.jobs.iter().any(|definition| definition.suspended || !definition.renamed_from.is_empty()) {
+        require_level(tracker, level::COMPOSITION, "renamed_from and suspended")?;
+    }
     let (set, reason) = (parse_set(&request.job_set)?, parse_reason(&request.reason)?);
     check_job_count("jobs", request.jobs.len())?;
     let key = request_key(request.idempotency.take(), "apply_jobs", &request)?;
@@ -48,6 +51,7 @@ pub(super) async fn apply_jobs(
         may_apply: right.is_ok(),
         submitter: submitter(tracker),
         now: tracker.now(),
+        assumed: apply_options::assumed_rows(&request)?,
     };
     let stored_key = if request.dry_run { &RequestKey::None } else { &key };
     let (mut plan, first_attempt) = read_plan(tracker, &planner, stored_key).await?;
@@ -76,7 +80,7 @@ pub(super) async fn apply_jobs(
         return Err(mismatch_status(&done));
     }
     for (job, result) in plan.iter_mut().filter(|job| job.write.is_some()).zip(results) {
-        job.result = apply_results::result(job.result.task.take(), result);
+        job.record(result);
     }
     let is_refused = plan.iter().any(Planned::is_refused);
     Ok(response(plan, if is_refused { Some(pb::Committed::default()) } else { commit_info(&done) }))
@@ -111,7 +115,7 @@ fn replay(mut plan: Vec<Planned>, done: &Committed) -> Result<pb::ApplyJobsRespo
         results.iter().map(|result| (result.job, result)).collect();
     for job in &mut plan {
         match job.member_job.and_then(|id| written.remove(&Some(id))) {
-            Some(result) => job.result = apply_results::result(job.result.task.take(), result),
+            Some(result) => job.record(result),
             None if job.write.is_some() || job.is_refused() => return Err(outdated_retry()),
             None => {}
         }

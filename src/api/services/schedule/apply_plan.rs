@@ -8,18 +8,19 @@ use raftsman_calendar::check_schedule;
 use raftsman_domain::limits::PARAMS_MAX;
 use raftsman_domain::{FieldError, JobId, JobSet, JobSpec, NodeGroup, SecretParams, TaskId, Timestamp};
 use raftsman_protocol::{RpcError, parse_job, pb};
-use raftsman_state_machine::query::job_set::{JobPlan, plan_job_among};
+use raftsman_state_machine::query::job_set::{JobPlan, Planner as JobPlanner};
 use raftsman_state_machine::query::references;
 use raftsman_state_machine::schema::command::{RequestKey, Submit};
 use raftsman_state_machine::schema::guard::Guard;
-use raftsman_state_machine::schema::job_set::{ApplyOutcome, ApplyRefusal, JobDefinition};
+use raftsman_state_machine::schema::job_set::{AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition};
 use raftsman_state_machine::schema::level;
-use raftsman_state_machine::{BaseError, Command, Rows};
+use raftsman_state_machine::schema::row::Row;
+use raftsman_state_machine::{BaseError, Command, Key, Rows};
 
 use super::field_changes::{changed_secrets, field_changes};
-use super::{apply_results, list_revisions, task_key};
+use super::{apply_options, apply_results, list_revisions, task_key};
 use crate::common::handler_support::rejection_error;
-use crate::services::job::schedule_check::calendar_of;
+use crate::services::job::schedule_check::{calendar_of, changes_timing};
 use crate::services::job::service::{normalize_cron, parse, stored_cron};
 
 /// A request and the facts about its caller.
@@ -31,6 +32,8 @@ pub(super) struct Planner<'a> {
     pub(super) may_apply: bool,
     pub(super) submitter: String,
     pub(super) now: Timestamp,
+    /// The gates and calendars that a dry run assumes.
+    pub(super) assumed: BTreeMap<Key, Row>,
 }
 
 pub(super) enum Plan {
@@ -58,6 +61,12 @@ struct Parsed {
 }
 
 impl Planned {
+    /// Replaces the prediction with what the state machine did.
+    pub(super) fn record(&mut self, applied: &AppliedJob) {
+        let pb::ApplyResult { task, warnings, renamed, .. } = std::mem::take(&mut self.result);
+        self.result = pb::ApplyResult { warnings, renamed, ..apply_results::result(task, applied) };
+    }
+
     pub(super) fn is_refused(&self) -> bool {
         self.result.outcome() == pb::ApplyOutcome::Refused
     }
@@ -65,22 +74,36 @@ impl Planned {
 
 impl Planner<'_> {
     pub(super) fn plan(&self, rows: &Rows<'_>) -> Result<Plan, BaseError> {
-        let (parsed, mut jobs) = (self.parse_all(rows)?, Vec::new());
+        let (mut parsed, mut jobs) = (self.parse_all(rows)?, Vec::new());
+        let planner = JobPlanner {
+            rows,
+            set: self.set,
+            take_over: self.request.take_over,
+            definitions: &[],
+            assumed: &self.assumed,
+        };
+        for Parsed { definition, violations, .. } in &mut parsed {
+            if let Some(definition) = definition {
+                definition.extension.expired = self.has_expired(&planner, definition, violations)?;
+            }
+        }
         // A job may use a gate that any other job of the request declares.
         let definitions = parsed.iter().filter_map(|job| job.definition.as_ref());
-        let declaring: Vec<JobDefinition> =
-            definitions.filter(|definition| definition.spec.level() >= level::GATES).cloned().collect();
+        let claimed = planner.claimed(definitions.clone())?;
+        let planner = JobPlanner { definitions: &planner.declaring(definitions)?, ..planner };
         for Parsed { task, definition, violations } in parsed {
             let mut planned = None;
             if let Some(definition) = definition {
-                let plan = self.plan_definition(rows, &definition, &declaring)?;
+                let plan = self.plan_definition(&planner, &definition, &claimed)?;
                 if let Some(text) = self.denial(&definition, &plan) {
                     return Ok(Plan::Denied(text));
                 }
                 let is_kept = matches!(plan.result.outcome, ApplyOutcome::Unchanged | ApplyOutcome::Ended);
-                if violations.is_empty() || is_kept {
-                    let error = reference_error(rows, &definition, &declaring, &plan)?;
-                    let mut described = self.describe(rows, definition, &plan)?;
+                let stays_expired =
+                    definition.extension.expired && plan.result.outcome != ApplyOutcome::Created;
+                if violations.is_empty() || is_kept || stays_expired {
+                    let error = reference_error(&planner, &definition, &plan)?;
+                    let mut described = self.describe(&planner, definition, &plan)?;
                     described.result.refusal = error.map(RpcError::into_refusal).or(described.result.refusal);
                     planned = Some(described);
                 }
@@ -96,6 +119,25 @@ impl Planner<'_> {
         Ok(Plan::Jobs(jobs))
     }
 
+    /// Whether the violations only mean that time has passed the end of a schedule that was applied earlier.
+    fn has_expired(
+        &self,
+        planner: &JobPlanner<'_, '_>,
+        definition: &JobDefinition,
+        violations: &[FieldError],
+    ) -> Result<bool, BaseError> {
+        if planner.rows.meta().feature_level < level::COMPOSITION
+            || violations.iter().all(|it| it.field == "spread")
+        {
+            return Ok(false);
+        }
+        let (plan, end) = (planner.plan(definition)?, definition.spec.extension.end);
+        Ok(plan.stored.map_or(plan.member.is_some(), |stored| {
+            !changes_timing(&stored.spec, &plan.desired)
+                || stored.spec.extension.end == end && end.is_some_and(|end| end <= self.now)
+        }))
+    }
+
     fn parse_all(&self, rows: &Rows<'_>) -> Result<Vec<Parsed>, BaseError> {
         let (mut parsed, mut keys) = (Vec::new(), BTreeSet::new());
         for wanted in &self.request.jobs {
@@ -104,19 +146,39 @@ impl Planner<'_> {
             let key = NodeGroup::new(&job.node_group).ok().zip(TaskId::new(&job.task_id).ok());
             let task = key.as_ref().map(|(group, task)| task_key(group, task));
             let mut violations = definition_violations(&job, &wanted.stored_secret_params);
+            let mut extension = apply_options::extension(wanted, &mut violations);
+            if rows.meta().feature_level < level::COMPOSITION {
+                extension.fallback_gates.clear();
+            }
+            let old_key = key.as_ref().map(|(group, _)| group.clone()).zip(extension.renamed_from.clone());
             if key.is_some_and(|key| !keys.insert(key)) {
                 let problem = "is defined more than once for this node group; remove one definition";
                 violations.push(FieldError::new("task_id", problem));
             }
-            let (spec, parse_violations) = self.parse(rows, job);
+            if old_key.is_some_and(|key| !keys.insert(key)) {
+                let problem =
+                    "names a task id that the request also defines or renames; apply the rename first";
+                violations.push(FieldError::new("renamed_from", problem));
+            }
+            let (spec, parse_violations) = self.parse(rows, job, &wanted.renamed_from);
             let spec = spec.filter(|_| violations.is_empty());
             violations.extend(parse_violations);
             if let Some(spec) = spec.as_ref().filter(|_| violations.is_empty()) {
+                let calendar = match spec
+                    .extension
+                    .calendar
+                    .clone()
+                    .and_then(|name| self.assumed.get(&Key::Calendar(name)))
+                {
+                    Some(Row::Calendar(row)) => Some(Arc::clone(&row.calendar)),
+                    _ => calendar_of(rows, spec)?,
+                };
                 // Like an expression without occurrences, a window that has passed is acceptable if nothing changes.
-                violations.extend(check_schedule(spec, calendar_of(rows, spec)?.as_deref(), self.now).err());
+                violations.extend(check_schedule(spec, calendar.as_deref(), self.now).err());
             }
             let stored_secrets = wanted.stored_secret_params.clone();
-            let definition = spec.map(|spec| JobDefinition { spec: Arc::new(spec), stored_secrets });
+            let definition =
+                spec.map(|spec| JobDefinition { spec: Arc::new(spec), stored_secrets, extension });
             parsed.push(Parsed { task, definition, violations });
         }
         Ok(parsed)
@@ -124,8 +186,16 @@ impl Planner<'_> {
 
     /// Validates a job as a submit does. A cron schedule that has no occurrence left yields both a violation
     /// and the job, because its definition stays acceptable as long as it changes nothing.
-    fn parse(&self, rows: &Rows<'_>, mut job: pb::Job) -> (Option<JobSpec>, Vec<FieldError>) {
-        let existing = stored_cron(rows, &job);
+    fn parse(
+        &self,
+        rows: &Rows<'_>,
+        mut job: pb::Job,
+        renamed_from: &str,
+    ) -> (Option<JobSpec>, Vec<FieldError>) {
+        let existing = stored_cron(rows, &job).or_else(|| {
+            let (node_group, task_id) = (job.node_group.clone(), renamed_from.to_owned());
+            stored_cron(rows, &pb::Job { node_group, task_id, ..pb::Job::default() })
+        });
         let (spec, violations) = match parse(existing.as_ref(), job.clone(), self.now) {
             Ok(spec) => (Some(spec), Vec::new()),
             Err(violations) => {
@@ -143,13 +213,11 @@ impl Planner<'_> {
     /// values, so a dry run can neither confirm a guess nor measure a value.
     fn plan_definition(
         &self,
-        rows: &Rows<'_>,
+        planner: &JobPlanner<'_, '_>,
         definition: &JobDefinition,
-        declaring: &[JobDefinition],
+        claimed: &BTreeSet<JobId>,
     ) -> Result<JobPlan, BaseError> {
-        let plan_job = |definition: &JobDefinition| {
-            plan_job_among(rows, self.set, definition, declaring, self.request.take_over)
-        };
+        let plan_job = |definition: &JobDefinition| planner.plan_among(definition, claimed);
         let plan = plan_job(definition)?;
         let Some(stored) = plan.stored.clone().filter(|_| !self.may_apply) else { return Ok(plan) };
         let given = definition.spec.secret_params.reveal().clone().into_iter();
@@ -157,14 +225,15 @@ impl Planner<'_> {
             given.partition(|(name, _)| stored.spec.secret_params.reveal().contains_key(name));
         let spec = JobSpec { secret_params: SecretParams::new(new), ..JobSpec::clone(&definition.spec) };
         let stored_secrets = definition.stored_secrets.iter().cloned().chain(guessed.into_keys()).collect();
-        let masked = JobDefinition { spec: Arc::new(spec), stored_secrets };
+        let masked =
+            JobDefinition { spec: Arc::new(spec), stored_secrets, extension: definition.extension.clone() };
         let mut plan = plan_job(&masked)?;
         if matches!(plan.result.outcome, ApplyOutcome::Refused(ApplyRefusal::Invalid(_))) {
             // The size limit counts the stored values, so plan as if they were empty.
             let empty = masked.stored_secrets.iter().map(|name| (name.clone(), String::new()));
             let secrets = empty.chain(masked.spec.secret_params.reveal().clone()).collect();
             let spec = JobSpec { secret_params: SecretParams::new(secrets), ..JobSpec::clone(&masked.spec) };
-            let emptied = JobDefinition { spec: Arc::new(spec), stored_secrets: Vec::new() };
+            let emptied = JobDefinition { spec: Arc::new(spec), stored_secrets: Vec::new(), ..masked };
             plan = plan_job(&emptied)?;
         }
         Ok(plan)
@@ -182,8 +251,8 @@ impl Planner<'_> {
             }
         }
         let stored = &plan.stored.as_ref()?.spec;
-        let is_script = self.may_apply && self.guard.forbids_scripts_of(stored);
-        (is_script || !self.guard.scope.has_job(stored)).then(|| {
+        let is_protected = self.may_apply && self.guard.forbids_redefining(stored);
+        (is_protected || !self.guard.scope.has_job(stored)).then(|| {
             format!(
                 "task id {} in node group {} belongs to a job that the token is not for; use another task id",
                 spec.task_id, spec.node_group
@@ -193,13 +262,16 @@ impl Planner<'_> {
 
     fn describe(
         &self,
-        rows: &Rows<'_>,
-        definition: JobDefinition,
+        planner: &JobPlanner<'_, '_>,
+        mut definition: JobDefinition,
         plan: &JobPlan,
     ) -> Result<Planned, BaseError> {
         let task = task_key(&definition.spec.node_group, &definition.spec.task_id);
         let mut result = apply_results::result(Some(task), &plan.result);
+        result.renamed = plan.renamed_from.is_some() && result.refusal.is_none();
+        result.warnings = warnings(planner, &definition, plan)?;
         if self.request.dry_run {
+            result.needs_write = plan.needs_write;
             if let Some(stored) =
                 plan.stored.as_ref().filter(|_| plan.result.outcome != ApplyOutcome::Unchanged)
             {
@@ -207,11 +279,18 @@ impl Planner<'_> {
                     if self.may_apply { changed_secrets(&stored.spec, &plan.desired) } else { Vec::new() };
                 result.changes = field_changes(&stored.spec, &plan.desired, &secrets);
             }
-            if plan.result.outcome == ApplyOutcome::Unchanged {
-                result.changes = restored_gates(rows, &plan.desired)?;
+            if !matches!(plan.result.outcome, ApplyOutcome::Ended | ApplyOutcome::Refused(_)) {
+                result.changes.extend(gate_changes(planner, &definition, plan)?);
             }
-            result.manual_revisions = self.manual_revisions(rows, plan)?;
+            result.changes.extend(plan.suspends.map(|suspends| pb::FieldChange {
+                field: "suspended".into(),
+                before: (!suspends).to_string(),
+                after: suspends.to_string(),
+            }));
+            result.manual_revisions = self.manual_revisions(planner.rows, plan)?;
         }
+        // The scope was checked only for the job that the plan found.
+        definition.extension.renamed_from.clone_from(&plan.renamed_from);
         let member_job = plan.member.as_ref().map(|member| member.job);
         Ok(Planned { result, write: plan.needs_write.then_some(definition), member_job })
     }
@@ -221,33 +300,66 @@ impl Planner<'_> {
         let job = rows.job_row(member.job)?.filter(|job| self.guard.scope.has_job(&job.spec));
         let Some(job) = job else { return Ok(Vec::new()) };
         let revisions = rows.revisions_since(member.job, &job, member.revision.saturating_add(1))?;
-        Ok(revisions.iter().map(|view| list_revisions::revision(&job, view)).collect())
+        let manual = revisions.iter().filter(|view| view.change.as_ref().is_none_or(|row| row.set.is_none()));
+        Ok(manual.map(|view| list_revisions::revision(&job, view)).collect())
     }
 }
 
-/// Lists the gates that no longer are as an unchanged job declares them.
-fn restored_gates(rows: &Rows<'_>, spec: &JobSpec) -> Result<Vec<pb::FieldChange>, BaseError> {
+/// Describes the parts of a definition that have no effect.
+fn warnings(
+    planner: &JobPlanner<'_, '_>,
+    definition: &JobDefinition,
+    plan: &JobPlan,
+) -> Result<Vec<String>, BaseError> {
+    let mut warnings = planner.ignored_declarations(&definition.spec, &plan.result.outcome)?;
+    if definition.extension.expired && plan.stored.is_none() && plan.needs_write {
+        warnings.push("the schedule has no occurrence left, so the job stays ended".into());
+    } else if plan.is_assumed_ended {
+        warnings.push(
+            "the job has ended, and its definition from before the upgrade is no longer stored, so this change does \
+             not create it again; to run it, give it a new task id".into(),
+        );
+    }
+    if let Some(old) = definition.extension.renamed_from.as_ref().filter(|_| plan.renamed_from.is_none())
+        && planner
+            .rows
+            .set_member(&definition.spec.node_group, old)?
+            .is_some_and(|row| row.set.as_ref() == Some(planner.set))
+    {
+        warnings.push(format!("renamed_from is ignored, because both task ids have been applied; prune {old}, which is a separate job"));
+    }
+    Ok(warnings)
+}
+
+/// Lists the changes of gates that the changes of the job's own fields do not show.
+fn gate_changes(
+    planner: &JobPlanner<'_, '_>,
+    definition: &JobDefinition,
+    plan: &JobPlan,
+) -> Result<Vec<pb::FieldChange>, BaseError> {
+    let is_hidden = |gate: &references::Declaration<'_>| match &plan.stored {
+        Some(stored) => references::named_gates(&stored.spec).eq(references::named_gates(&definition.spec)),
+        None => gate.current.is_some(),
+    };
     let change = |gate: references::Declaration<'_>| pb::FieldChange {
         field: format!("gate {}", gate.name),
         before: if gate.current.is_some() { "other limits" } else { "missing" }.to_owned(),
         after: "as declared".to_owned(),
     };
-    Ok(references::pending_declarations(spec, &|key| rows.get(key))?.into_iter().map(change).collect())
+    Ok(planner.pending_gates(definition)?.into_iter().filter(is_hidden).map(change).collect())
 }
 
 /// Returns the error that a submit would give if the plan refuses the job because of a gate or calendar. The plan
 /// itself reports it only as invalid.
 fn reference_error(
-    rows: &Rows<'_>,
+    planner: &JobPlanner<'_, '_>,
     definition: &JobDefinition,
-    declaring: &[JobDefinition],
     plan: &JobPlan,
 ) -> Result<Option<RpcError>, BaseError> {
     if !matches!(plan.result.outcome, ApplyOutcome::Refused(ApplyRefusal::Invalid(_))) {
         return Ok(None);
     }
-    let checked = references::check(&definition.spec, declaring, &|key| rows.get(key))?;
-    Ok(checked.err().as_ref().map(rejection_error))
+    Ok(planner.reference_error(definition)?.as_ref().map(rejection_error))
 }
 
 /// Checks the rules that apply to a definition but not to a submitted job.

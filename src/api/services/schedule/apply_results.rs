@@ -43,7 +43,7 @@ fn refusal_error(refusal: &ApplyRefusal) -> RpcError {
     };
     match refusal {
         ApplyRefusal::OtherSet(set) => conflict(&format!(
-            "the job belongs to job set {set}; prune it from that set, or apply with take_over (`--take-over`)"
+            "the job belongs to job set {set}; apply with take_over (`--take-over`) to move it with its history, or prune it from that set"
         )),
         ApplyRefusal::MissingSecret(name) => {
             invalid("secret_params", format!("{name:.64} has no stored value to keep; give it a value"))
@@ -77,7 +77,8 @@ pub(super) fn fit(result: &mut pb::ApplyResult, count: usize) {
     }
     while is_too_large(result) {
         let was_shortened = result.changes.pop().is_some()
-            || result.refusal.as_mut().is_some_and(|refusal| refusal.violations.pop().is_some());
+            || result.refusal.as_mut().is_some_and(|refusal| refusal.violations.pop().is_some())
+            || result.warnings.pop().is_some();
         if !was_shortened {
             break;
         }

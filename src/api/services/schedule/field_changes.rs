@@ -145,7 +145,7 @@ fn values(spec: &JobSpec) -> BTreeMap<String, String> {
         steps: Vec::new(),
         on_conflict: 0,
         trace: None,
-        ..pb::Job::from(spec.clone())
+        ..without_placeholder(pb::Job::from(spec.clone()))
     };
     let texts = job.params.values_mut().chain(job.labels.values_mut());
     texts.filter(|value| value.is_empty()).for_each(|value| value.push_str(EMPTY));
@@ -184,6 +184,14 @@ fn flatten(path: String, value: Json, values: &mut BTreeMap<String, String>) {
             values.insert(path, other.to_string());
         }
     }
+}
+
+/// Hides the schedule that an on-demand job has only for older clients.
+fn without_placeholder(mut job: pb::Job) -> pb::Job {
+    if job.on_demand() {
+        job.schedule = None;
+    }
+    job
 }
 
 #[cfg(test)]

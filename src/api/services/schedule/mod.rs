@@ -2,9 +2,12 @@
 //! the other files hold the planning and the conversions that the calls use.
 
 mod apply_jobs;
+mod apply_options;
 mod apply_plan;
 mod apply_results;
 mod field_changes;
+#[cfg(feature = "test-support")]
+pub(super) mod in_memory;
 mod list_job_set;
 mod list_revisions;
 mod list_schedules;
@@ -68,6 +71,11 @@ impl ScheduleService for ScheduleHandler {
 
 fn parse_set(name: &str) -> Result<JobSet, Status> {
     JobSet::new(name).map_err(|error| invalid_argument(vec![FieldError::new("job_set", error.problem)]))
+}
+
+/// Parses the optional job set of a call on a gate or a calendar.
+pub(super) fn parse_owner(name: &str) -> Result<Option<JobSet>, Status> {
+    Some(name).filter(|name| !name.is_empty()).map(parse_set).transpose()
 }
 
 fn check_job_count(field: &'static str, count: usize) -> Result<(), Status> {

@@ -31,7 +31,7 @@ pub(super) async fn prune_jobs(
     Ok(pb::PruneJobsResponse { pruned, committed: commit_info(&done) })
 }
 
-fn parse_tasks(tasks: &[pb::TaskKey]) -> Result<Vec<(NodeGroup, TaskId)>, Vec<FieldError>> {
+pub(super) fn parse_tasks(tasks: &[pb::TaskKey]) -> Result<Vec<(NodeGroup, TaskId)>, Vec<FieldError>> {
     let (mut keys, mut violations) = (Vec::new(), Vec::new());
     for (index, task) in tasks.iter().enumerate() {
         match (NodeGroup::new(&task.node_group), TaskId::new(&task.task_id)) {

@@ -1,6 +1,6 @@
 //! `ScheduleService.RollbackJob`: an ordinary update whose patch restores an earlier revision.
 
-use raftsman_domain::{FieldError, JobPatch};
+use raftsman_domain::{FieldError, JobPatch, JobSpec};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::command::{JobRef, Update};
@@ -71,13 +71,13 @@ fn reason(request: &pb::RollbackJobRequest) -> Result<String, Status> {
 
 fn patch(tracker: &JobTracker, history: &History, number: u64) -> Result<JobPatch, Vec<FieldError>> {
     let (current, restored) = (&history.job.spec, &history.find(number).map_err(|error| vec![error])?.spec);
-    if restored.job_type() != current.job_type() {
+    if !restored.has_type_of(current) {
         let problem = format!(
-            "is {number}, which was a {} job, but job {} is now a {} job; to change a job's type, apply its \
+            "is {number}, which was {}, but job {} is now {}; to change a job's type, apply its \
              definition or submit it with on_conflict REPLACE",
-            restored.job_type(),
+            restored.type_phrase(),
             history.id,
-            current.job_type()
+            current.type_phrase()
         );
         return Err(vec![FieldError::new("revision", problem)]);
     }
@@ -90,11 +90,20 @@ fn patch(tracker: &JobTracker, history: &History, number: u64) -> Result<JobPatc
     if schedule_check::changes_timing(current, restored) {
         schedule_check::check(tracker, restored, now)?;
     }
+    Ok(restoring(current, restored))
+}
+
+pub(super) fn restoring(current: &JobSpec, restored: &JobSpec) -> JobPatch {
     // Even clearing a field needs its feature level, which the cluster may not have.
     let needed = match current.level().max(restored.level()) {
         used if used >= level::GATES => used,
         _ if current.uses_workflow_fields() || restored.uses_workflow_fields() => level::WORKFLOWS,
         _ => level::JOB_SETS,
     };
-    Ok(JobPatch::restoring(restored).limited_to_level(needed))
+    let mut patch = JobPatch::restoring(restored).limited_to_level(needed);
+    // A patch that names the gate would declare its old limits again.
+    if restored.extension.gate == current.extension.gate {
+        patch.extension.gate = None;
+    }
+    patch
 }

@@ -1,26 +1,22 @@
 //! `WorkflowService.Backfill`: submits an ordinary workflow whose one step runs a copy of a periodic job for each of
 //! its scheduled times.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
 use raftsman_domain::workflow::limits::{BACKFILL_TIMES_MAX, PARALLEL_MAX};
-use raftsman_domain::{
-    Children, FanOut, FieldError, JobGate, JobId, JobSpec, Millis, OnFailure, Step, StepName, TaskId,
-    Timestamp, WorkCalendar, Workflow,
-};
+use raftsman_domain::{Children, FanOut, FieldError, JobId, JobType, Millis, Timestamp, WorkCalendar};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
-use raftsman_state_machine::query::backfills;
+use raftsman_state_machine::query::backfills::{self, CoveredTimes, backfill_job};
 use raftsman_state_machine::schema::command::Submit;
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::{Rejection, SubmitReply};
-use raftsman_state_machine::schema::row::JobRow;
+use raftsman_state_machine::schema::row::{JobRow, PeriodicRow, Recurrence};
 use raftsman_state_machine::{BaseError, Command, Reply, Rows};
 use tonic::Status;
 
-use super::backfill_times::scheduled_times;
+use super::backfill_times::{Origin, scheduled_times};
 use crate::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_rows,
     rejection_error, rejection_status, request_key, require_level,
@@ -28,9 +24,30 @@ use crate::common::handler_support::{
 use crate::services::job::not_found;
 use crate::services::job::service::{reply_error, resolve, submitter};
 
-const STEP: &str = "backfill";
-/// Added to the job's priority, so that its scheduled runs go first.
-const PRIORITY_OFFSET: i32 = 100;
+/// What a backfill needs to know about its periodic job.
+struct Source {
+    id: JobId,
+    job: Arc<JobRow>,
+    periodic: Option<Arc<PeriodicRow>>,
+    calendar: Option<Arc<WorkCalendar>>,
+    origin: Origin,
+}
+
+impl Source {
+    fn read(rows: &Rows<'_>, id: JobId, job: Arc<JobRow>) -> Result<Source, BaseError> {
+        let periodic = rows.periodic_row(id)?;
+        let calendar =
+            job.spec.extension.calendar.as_ref().map(|name| rows.calendar(name)).transpose()?.flatten();
+        // The time of the submit determines the grid of a job that was never changed.
+        let position = match periodic.as_ref().map(|row| &row.recurrence) {
+            _ if job.revision == 1 || job.spec.job_type() != JobType::Repeat => None,
+            Some(Recurrence::Grid { next, remaining, .. }) => Some((*next, remaining.unwrap_or(0))),
+            Some(_) | None => rows.last_scheduled_time(id)?.map(|last| (last, 1)),
+        };
+        let origin = Origin { created: job.created, since: job.schedule_since, position };
+        Ok(Source { id, job, periodic, calendar: calendar.map(|row| Arc::clone(&row.calendar)), origin })
+    }
+}
 
 pub(super) async fn backfill(
     tracker: &JobTracker,
@@ -48,25 +65,18 @@ pub(super) async fn backfill(
     let read = |rows: &Rows<'_>, ()| {
         let Some(id) = resolve(rows, &target)? else { return Ok(None) };
         let Some(job) = rows.job_row(id)?.filter(|job| scope.has_job(&job.spec)) else { return Ok(None) };
-        let succeeded =
-            if missing { completed_times(rows, (id, &*job.spec), &range)? } else { Some(BTreeSet::new()) };
+        let covered = if missing {
+            rows.covered_times((id, &*job.spec), &range)?
+        } else {
+            Some(CoveredTimes::default())
+        };
         let task_id = rows.backfill_task_id((id, &*job.spec), &range)?;
-        let calendar =
-            job.spec.extension.calendar.as_ref().map(|name| rows.calendar(name)).transpose()?.flatten();
-        // A time that the job's spread is still delaying will get a run of its own.
-        let delay = rows.periodic_row(id)?.filter(|row| !row.suspended).map(|row| row.extension.delay);
-        Ok(Some((
-            id,
-            (job, calendar, delay.unwrap_or_default()),
-            succeeded,
-            task_id,
-            rows.first_reply(&key)?.is_some(),
-        )))
+        Ok(Some((Source::read(rows, id, job)?, covered, task_id, rows.first_reply(&key)?.is_some())))
     };
     let (found, _) = read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
-    let (id, (job, calendar, delay), succeeded, task_id, is_retry) =
+    let (Source { id, job, periodic, calendar, origin }, covered, task_id, is_retry) =
         found.ok_or_else(|| not_found::job(tracker, &target))?;
-    let succeeded = succeeded.ok_or_else(|| {
+    let covered = covered.ok_or_else(|| {
         let problem =
             "cannot be used, because the job has too many runs since from_time or too many backfills; \
              omit it, or start later";
@@ -76,15 +86,22 @@ pub(super) async fn backfill(
     if let (Some(name), None) = (&job.spec.extension.calendar, &calendar) {
         return Err(rejection_error(&Rejection::UnknownCalendar(name.clone())).into());
     }
-    let calendar = calendar.map(|row| Arc::clone(&row.calendar));
+    // A time that the job's spread is still delaying will get a run of its own.
+    let delay =
+        periodic.as_ref().filter(|row| !row.suspended).map(|row| row.extension.delay).unwrap_or_default();
     let past = range.start..range.end.min(tracker.now() - delay + Millis::new(1));
-    let mut times = past_times(Arc::clone(&job), calendar, past).await?;
+    let mut times = past_times(Arc::clone(&job), calendar, origin, past).await?;
     let all = times.len();
-    times.retain(|time| !succeeded.contains(time));
+    times.retain(|time| !covered.succeeded.contains(time));
+    let unfinished = times.len();
+    // An occurrence that has only just become due has no run yet, but is about to get one.
+    let unsettled = periodic.and_then(|row| row.next_scheduled_time()).filter(|_| missing);
+    times.retain(|time| !covered.in_progress.contains(time) && unsettled.is_none_or(|next| *time < next));
     let mut response = pb::BackfillResponse {
         task_id: task_id.to_string(),
         planned_times: Some(pb::PlannedTimes::from(times.as_slice())),
-        already_succeeded: u32::try_from(all - times.len()).unwrap_or(u32::MAX),
+        already_succeeded: u32::try_from(all - unfinished).unwrap_or(u32::MAX),
+        in_progress: u32::try_from(unfinished - times.len()).unwrap_or(u32::MAX),
         ..pb::BackfillResponse::default()
     };
     if request.dry_run || times.is_empty() && !is_retry {
@@ -117,18 +134,6 @@ pub(super) async fn backfill(
     Ok(pb::BackfillResponse { job_id: job.to_string(), exists, committed: commit_info(&done), ..response })
 }
 
-/// Returns the times in `range` that succeeded in a retained run or backfill, or `None` if there is too much to search.
-fn completed_times(
-    rows: &Rows<'_>,
-    job: (JobId, &JobSpec),
-    range: &Range<Timestamp>,
-) -> Result<Option<BTreeSet<Timestamp>>, BaseError> {
-    let Some(mut times) = rows.succeeded_times(job.0, range)? else { return Ok(None) };
-    let Some(mut backfilled) = rows.backfilled_times(job, range)? else { return Ok(None) };
-    times.append(&mut backfilled);
-    Ok(Some(times))
-}
-
 /// Returns the range and the parallelism. All violations are reported together.
 fn parse(request: &pb::BackfillRequest) -> Result<(Range<Timestamp>, u32), Vec<FieldError>> {
     let [from, to] = [("from_time", request.from_time), ("to_time", request.to_time)].map(|(field, time)| {
@@ -155,10 +160,10 @@ fn parse(request: &pb::BackfillRequest) -> Result<(Range<Timestamp>, u32), Vec<F
 async fn past_times(
     job: Arc<JobRow>,
     calendar: Option<Arc<WorkCalendar>>,
+    origin: Origin,
     range: Range<Timestamp>,
 ) -> Result<Vec<Timestamp>, Status> {
-    let compute =
-        move || scheduled_times((&job.spec, calendar), job.schedule_since, &range, BACKFILL_TIMES_MAX + 1);
+    let compute = move || scheduled_times((&job.spec, calendar), origin, &range, BACKFILL_TIMES_MAX + 1);
     let computed = tokio::task::spawn_blocking(compute).await;
     let computed =
         computed.map_err(|error| Status::from(RpcError::not_applied(Reason::Internal, error.to_string())))?;
@@ -171,35 +176,4 @@ async fn past_times(
         return Err(invalid_argument(vec![FieldError::new("to_time", problem)]));
     }
     Ok(times)
-}
-
-/// Returns the workflow whose children are copies of `job`. They inherit everything that the step does not set.
-pub(super) fn backfill_job(job: &JobSpec, task_id: TaskId, fan_out: FanOut) -> JobSpec {
-    let mut step = Step {
-        fan_out,
-        sticky: job.extension.route.as_ref().is_some_and(|route| route.sticky_key.is_some()),
-        // The children queue beside the job's own runs. A backfill must not declare old limits again.
-        gate: job.extension.gate.as_deref().map(|gate| Box::new(JobGate { limits: None, ..gate.clone() })),
-        ..Step::new(StepName::new(STEP).expect("the constant is a valid name"))
-    };
-    match job.definition() {
-        Some(nested) => (step.workflow, step.run_timeout) = (Some(nested), job.workflow_timeout()),
-        None => {
-            (step.kind, step.retry, step.run_timeout) = (Some(job.kind.clone()), job.retry, job.run_timeout)
-        }
-    }
-    // With the job's own kind, the backfill is within the scope of every token that can reach the job.
-    let mut spec = JobSpec {
-        content_type: job.content_type.clone(),
-        payload: job.payload.clone(),
-        params: job.params.clone(),
-        secret_params: job.secret_params.clone(),
-        priority: job.priority.saturating_add(PRIORITY_OFFSET),
-        // Nested steps can produce feedback.
-        submit_node_group: job.submit_node_group.clone().filter(|_| job.is_workflow()),
-        extension: job.extension.inherited_by_backfill().into(),
-        ..JobSpec::new(job.node_group.clone(), task_id, job.kind.clone())
-    };
-    spec.extension.workflow = Some(Arc::new(Workflow { steps: vec![step], on_failure: OnFailure::Continue }));
-    spec
 }

@@ -4,21 +4,36 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use raftsman_calendar::PreparedCron;
-use raftsman_domain::{FieldError, JobSpec, Millis, Schedule, Timestamp, WorkCalendar};
+use raftsman_domain::{FieldError, JobSpec, Millis, RepeatSchedule, Schedule, Timestamp, WorkCalendar};
 
-/// Returns the first `limit` scheduled times in `range`. `since` is the time at which the job got this schedule. An
-/// interval continues backwards from there, as a cron expression does. The job's current calendar, shift, start and end
-/// apply.
+/// The facts besides its specification that decide where a job's intervals fall.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Origin {
+    pub(super) created: Timestamp,
+    /// When the job got this schedule.
+    pub(super) since: Timestamp,
+    /// For a repeat job that was changed: one of its scheduled times and, if it has a count, how many remain including that
+    /// one. An update continues from the last occurrence, so `since` is not on the grid.
+    pub(super) position: Option<(Timestamp, u64)>,
+}
+
+/// Returns the first `limit` scheduled times in `range`. An interval continues backwards, as a cron expression does. The
+/// job's current calendar, shift, start and end apply.
 pub(super) fn scheduled_times(
     (spec, working_days): (&JobSpec, Option<Arc<WorkCalendar>>),
-    since: Timestamp,
+    origin: Origin,
     range: &Range<Timestamp>,
     limit: usize,
 ) -> Result<Vec<Timestamp>, Vec<FieldError>> {
     let (start_time, end_time) = (spec.extension.start, spec.extension.end);
     let range = &(start_time.map_or(range.start, |start| start.max(range.start))
         ..end_time.map_or(range.end, |end| end.min(range.end)));
+    let since = origin.since;
     match &spec.schedule {
+        _ if spec.is_on_demand() => Err(vec![FieldError::new(
+            "target",
+            "is an on-demand job, which has no scheduled times; trigger it instead",
+        )]),
         Schedule::Cron(cron) => {
             if cron.expression.trim_start().to_ascii_lowercase().starts_with("@every") {
                 let next = PreparedCron::new(cron)?.anchored_at(since).occurrences(since).next();
@@ -29,19 +44,35 @@ pub(super) fn scheduled_times(
             Ok(calendar.occurrences(after).take_while(|time| *time < range.end).take(limit).collect())
         }
         Schedule::Repeat(repeat) => {
-            let anchor = repeat.first_time(start_time, since);
-            let span = repeat.count.map_or(u64::MAX, |count| count.saturating_mul(repeat.interval.get()));
-            let end = anchor.as_millis().saturating_add(span).min(range.end.as_millis());
-            // A job with a count has no times before its first one.
-            let earliest = if repeat.count.is_some() { Some(anchor) } else { repeat.first };
-            let start = earliest.map_or(range.start, |earliest| earliest.max(range.start));
-            Ok(grid(anchor, repeat.interval, &(start..Timestamp::from_millis(end)), limit))
+            let (anchor, bounds) = repeat_bounds(repeat, start_time, origin);
+            Ok(grid(
+                anchor,
+                repeat.interval,
+                &(range.start.max(bounds.start)..range.end.min(bounds.end)),
+                limit,
+            ))
         }
         Schedule::RealTime | Schedule::TriggerTime(_) => Err(vec![FieldError::new(
             "target",
             "is a one-shot job, which has no scheduled times; name a cron or repeat job",
         )]),
     }
+}
+
+/// Returns one scheduled time of a repeat job, and the range to which its first time and its count limit the others.
+fn repeat_bounds(
+    repeat: &RepeatSchedule,
+    start: Option<Timestamp>,
+    origin: Origin,
+) -> (Timestamp, Range<Timestamp>) {
+    let (first, earliest) = (repeat.first_time(start, origin.since), repeat.first.unwrap_or(Timestamp::ZERO));
+    let (anchor, remaining) = origin.position.unwrap_or((first, repeat.count.unwrap_or(0)));
+    let Some(count) = repeat.count else { return (anchor, earliest..Timestamp::MAX) };
+    let after = |time: Timestamp, count: u64| time + Millis::new(count.saturating_mul(repeat.interval.get()));
+    let end = after(anchor, remaining);
+    // A job with a count has no times before its first one, which precedes the update that set the count.
+    let has_counted_from_first = end == after(first, count);
+    (anchor, if has_counted_from_first { first } else { earliest.max(origin.created) }..end)
 }
 
 /// Returns the times in `range` that are a whole number of intervals before or after `anchor`.
@@ -54,7 +85,7 @@ fn grid(anchor: Timestamp, interval: Millis, range: &Range<Timestamp>, limit: us
 
 #[cfg(test)]
 mod tests {
-    use raftsman_domain::{CronSchedule, DstRule, Kind, NodeGroup, RepeatSchedule, TaskId};
+    use raftsman_domain::{CronSchedule, DstRule, Kind, NodeGroup, TaskId};
 
     use super::*;
 
@@ -62,10 +93,15 @@ mod tests {
         Timestamp::from_millis(secs * 1000)
     }
 
+    fn submitted(at: Timestamp) -> Origin {
+        Origin { created: at, since: at, position: None }
+    }
+
     /// The times, in seconds, of a job that got its schedule at second 250.
     fn seconds(schedule: &Schedule, range: Range<u64>) -> Vec<u64> {
         let times =
-            scheduled_times((&job(schedule), None), at(250), &(at(range.start)..at(range.end)), 5).unwrap();
+            scheduled_times((&job(schedule), None), submitted(at(250)), &(at(range.start)..at(range.end)), 5)
+                .unwrap();
         times.iter().map(|time| time.as_millis() / 1000).collect()
     }
 
@@ -103,12 +139,23 @@ mod tests {
     }
 
     #[test]
+    fn updated_job_keeps_its_real_grid_and_count() {
+        let origin = Origin { created: at(110), since: at(250), position: Some((at(310), 2)) };
+        let times = |count| {
+            scheduled_times((&job(&repeat(count, None)), None), origin, &(at(0)..at(600)), 9).unwrap()
+        };
+        assert_eq!(times(None), [10, 110, 210, 310, 410, 510].map(at));
+        assert_eq!(times(Some(4)), [110, 210, 310, 410].map(at));
+    }
+
+    #[test]
     fn calendar_shift_start_and_end_apply() {
         // Day 0 is a Thursday.
         let day = |day: u64| at(day * 86_400);
         let days = |spec: &JobSpec, calendar: Option<WorkCalendar>| -> Vec<u64> {
             let times =
-                scheduled_times((spec, calendar.map(Arc::new)), day(20), &(day(0)..day(20)), 99).unwrap();
+                scheduled_times((spec, calendar.map(Arc::new)), submitted(day(20)), &(day(0)..day(20)), 99)
+                    .unwrap();
             times.iter().map(|time| time.as_millis() / 86_400_000).collect()
         };
         let mut daily = job(&cron("0 0 * * *"));
@@ -124,6 +171,8 @@ mod tests {
 
     #[test]
     fn one_shot_job_is_rejected() {
-        assert!(scheduled_times((&job(&Schedule::RealTime), None), at(0), &(at(0)..at(9)), 5).is_err());
+        assert!(
+            scheduled_times((&job(&Schedule::RealTime), None), submitted(at(0)), &(at(0)..at(9)), 5).is_err()
+        );
     }
 }

@@ -9,8 +9,9 @@ use raftsman_domain::workflow::limits::{
 use raftsman_domain::{ExecutionId, FieldError, Identity, Item, NodeGroup, RunId, Scope, StepName, Workflow};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb;
-use raftsman_protocol::workflow::workflow_from_pb;
-use raftsman_state_machine::query::steps::{ChildView, InputCursor};
+use raftsman_protocol::workflow::{STEP_OPTIONS, workflow_from_pb};
+use raftsman_state_machine::query::inputs::InputCursor;
+use raftsman_state_machine::query::steps::ChildView;
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::schema::row::ActiveRun;
@@ -85,9 +86,12 @@ pub(crate) async fn emit(tracker: &JobTracker, request: pb::EmitRequest) -> Resu
     if command.steps.as_ref().is_some_and(|steps| steps.uses_gates()) {
         require_level(tracker, level::GATES, "steps with gates")?;
     }
+    if command.steps.as_ref().is_some_and(|steps| steps.uses_step_options()) {
+        require_level(tracker, level::COMPOSITION, STEP_OPTIONS)?;
+    }
     let done = propose_command(tracker, Command::Emit(command)).await?;
     let Reply::Emitted(items) = done.reply else { return Err(reply_error(&done)) };
-    Ok(pb::EmitResponse { items })
+    Ok(pb::EmitResponse { items, feature_level: tracker.with_state(StateMachine::feature_level) })
 }
 
 /// Checks the sizes, so that no oversized command enters the log. The state machine checks the graph of the steps.
@@ -144,21 +148,24 @@ pub(crate) async fn read_inputs(
     let filters = FilterFingerprint::of("inputs", &without_paging);
     let first = filters.parse_cursor::<u64>(&request.page_token)?.map_or((0, 0), unpack_cursor);
     let limit = if request.page_size > 0 { pagination::size(request.page_size) } else { INPUTS_PER_PAGE };
-    let note = |machine: &StateMachine| claim.held_run(machine.tables());
-    let read = |rows: &Rows<'_>, held: Option<RunId>| {
+    let note = |machine: &StateMachine| (claim.held_run(machine.tables()), machine.feature_level());
+    let read = |rows: &Rows<'_>, (held, level): (Option<RunId>, u32)| {
         let Some(active) = claim.active_run(rows, held)? else { return Ok(Err(claim.rejection())) };
-        let own =
-            active.extension.child.as_deref().map(|link| rows.step_of_child(link)).transpose()?.flatten();
-        let Some((steps, position)) = own else { return Ok(Ok(pb::ReadInputsResponse::default())) };
-        let step = &steps.definition.steps[position];
-        if let Some(name) = only.as_ref().filter(|only| !step.predecessors().any(|name| name == *only)) {
+        let scope =
+            active.extension.child.as_deref().map(|link| rows.input_scope(link, level, only.as_ref()));
+        let Some(scope) = scope.transpose()?.flatten() else {
+            return Ok(Ok(pb::ReadInputsResponse::default()));
+        };
+        let step = scope.step();
+        if let Some(name) = only.as_ref().filter(|only| !scope.has_predecessor(Some(only))) {
             let problem =
                 format!("is {name}, which is not a predecessor of step {}; add it to `after`", step.name);
             return Ok(Err(invalid_argument(vec![FieldError::new("step", problem)])));
         }
-        let page = rows.inputs((&steps, position), only.as_ref(), first, limit)?;
+        let page = rows.inputs(&scope, only.as_ref(), first, limit)?;
         Ok(Ok(pb::ReadInputsResponse {
             inputs: page.rows.iter().map(|(step, child)| input(step, child)).collect(),
+            inputs_id: format!("{}/{}/{}/{level}", scope.run(), step.name, request.step),
             next_page_token: page.next.map(|next| filters.token(&pack_cursor(next))).unwrap_or_default(),
         }))
     };

@@ -10,6 +10,7 @@ use raftsman_state_machine::schema::workflow::StepState;
 use raftsman_state_machine::{BaseError, JobView, RunState, RunView};
 use tonic::Status;
 
+use super::explain_changes::expiry_cause;
 use super::explainer::{Explainer, cause, pin_of, related_to, with_detail};
 use super::step_causes::StepsContext;
 use super::subject::{Subject, Target, step_position};
@@ -51,6 +52,9 @@ impl Explainer<'_> {
             if run.is_none_or(|run| matches!(run.state, RunState::Ended(_))) {
                 causes.extend(self.gated_earlier_run(job, run)?);
                 causes.extend(self.schedule_cause(job)?);
+            }
+            if run.is_none() {
+                causes.extend(expiry_cause(job));
             }
         } else {
             let position =
@@ -116,7 +120,13 @@ impl Explainer<'_> {
             RunState::Active(active) => self.wait_cause(job, (run.id, &**active))?,
             RunState::Ended(row) => self.end_cause(job, run.id, row)?,
         };
-        Ok(cause.into_iter().collect())
+        let mut causes = Vec::from_iter(cause);
+        if let RunState::Active(active) = &run.state {
+            causes.extend(self.revision_cause(run.id, active)?);
+            causes.extend(self.halt_cause(run.id, active)?);
+        }
+        causes.extend(self.correction_cause(run)?);
+        Ok(causes)
     }
 
     fn end_cause(&self, job: &JobView, run: RunId, row: &HistoryRow) -> Result<Option<pb::Cause>, BaseError> {
@@ -125,6 +135,9 @@ impl Explainer<'_> {
         let retry = match (retried, root) {
             (Some(retry), _) => format!("it was retried; see `raftsman job explain {retry}`"),
             (None, Some(root)) => format!("retry its workflow with `raftsman job retry {root}`"),
+            (None, None) if row.extension.dismissed => {
+                format!("it was dismissed; `raftsman job logs {run}` shows why")
+            }
             (None, None) => {
                 format!("read `raftsman job logs {run}`, and retry it with `raftsman job retry {run}`")
             }
@@ -157,7 +170,7 @@ impl Explainer<'_> {
         let update = |flags: &str| format!("`raftsman job update {id} {flags}`");
         let rerun = match &spec.extension.parent {
             Some(parent) => format!("retry its workflow with `raftsman job retry {}`", parent.root),
-            None if spec.is_periodic() => format!(
+            None if spec.is_periodic() && !spec.is_on_demand() => format!(
                 "run the skipped times with `raftsman job backfill {id} --from FROM --to TO --missing`"
             ),
             None => format!("run it now with `raftsman job retry {run}`"),
@@ -178,6 +191,9 @@ impl Explainer<'_> {
                 format!("it was more than {} overdue (misfire)", spec.misfire_after),
                 format!("{rerun}; {} changes the policy", update("--misfire POLICY")),
             ),
+            SkipReason::DeadlinePassed if row.error == ActiveRun::APPROVAL_EXPIRED => {
+                ("skipped_start_deadline", row.error.clone(), rerun)
+            }
             SkipReason::DeadlinePassed => (
                 "skipped_start_deadline",
                 match pin_of(job) {
@@ -192,7 +208,10 @@ impl Explainer<'_> {
             SkipReason::Superseded => (
                 "skipped_replaced",
                 "a newer revision replaced the job".to_owned(),
-                format!("see what changed with `raftsman job history {id}`"),
+                format!(
+                    "see what changed with `raftsman job history {}`",
+                    spec.extension.parent.as_ref().map_or(id, |parent| parent.root.job)
+                ),
             ),
             SkipReason::Suspended if self.rows.is_skipped_by_restore(id, row)? => (
                 "skipped_restore",
@@ -250,6 +269,8 @@ fn step_phrase(state: StepState) -> &'static str {
         StepState::Failed => "failed",
         StepState::Blocked => "was blocked",
         StepState::NotNeeded => "was not needed",
+        StepState::ConditionUnmet => "was skipped by a condition",
+        StepState::FailureIgnored => "failed, but is optional",
         StepState::Skipped => "was skipped",
         StepState::Cancelled => "was cancelled",
     }

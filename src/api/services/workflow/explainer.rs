@@ -162,7 +162,8 @@ impl<'a> Explainer<'a> {
                 let remedy = format!(
                     "approve it with `raftsman job resume {id}`, or reject it with `raftsman job cancel {id}`"
                 );
-                cause(AWAITING_APPROVAL, sentence, remedy)
+                let until = active.approval_deadline().map(|at| format!(" until {at}")).unwrap_or_default();
+                cause(AWAITING_APPROVAL, sentence + &until, remedy)
             }
             WaitDetail::HeldBy(ancestor) => {
                 let remedy = format!("resume the workflow with `raftsman job resume {}`", ancestor.job);
@@ -200,6 +201,10 @@ impl<'a> Explainer<'a> {
         let Some(periodic) = &job.periodic else { return Ok(None) };
         if let Some(since) = job.row.suspended {
             return self.suspension_cause(job.id, since).map(Some);
+        }
+        if job.row.spec.is_on_demand() && !periodic.is_exhausted() {
+            let remedy = format!("start a run with `raftsman job trigger {}`", job.id);
+            return Ok(Some(cause("on_demand", "the job has no schedule and runs on demand", remedy)));
         }
         let remedy = format!("wait, or start a run now with `raftsman job trigger {}`", job.id);
         let options = &job.row.spec.extension;

@@ -44,6 +44,7 @@ impl Explainer<'_> {
         for earlier in self.rows.runs(job.id, Order::Newest, Some(run.id.number), EARLIER_RUNS_MAX)?.rows {
             if let RunState::Ended(row) = &earlier.state
                 && spec.rely_on_previous_cycle
+                && !spec.is_on_demand()
                 && row.executions > 0
                 && released(row.ended)
             {

@@ -3,8 +3,11 @@
 
 mod backfill;
 mod backfill_times;
+#[cfg(test)]
+mod combinations;
 pub(crate) mod execution;
 mod explain;
+mod explain_changes;
 mod explainer;
 mod gate_causes;
 mod late_start;

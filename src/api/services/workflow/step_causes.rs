@@ -59,6 +59,11 @@ impl Explainer<'_> {
                     .collect()
             }
             StepState::Running => self.running_causes(context, run, (step, row))?,
+            StepState::Succeeded if step.lacks_kind() => vec![cause(
+                "step_without_kind",
+                "it executed nothing, because it has no kind",
+                "set `kind` on the step",
+            )],
             StepState::Succeeded => Vec::new(),
             StepState::Failed => {
                 let remedy = match context.root {
@@ -85,6 +90,13 @@ impl Explainer<'_> {
                 )]
             }
             StepState::Skipped => vec![cause("step_skipped", "an operator skipped it in a retry", "")],
+            StepState::ConditionUnmet => {
+                vec![cause("step_condition_unmet", format!("it was skipped, because {}", row.error), "")]
+            }
+            StepState::FailureIgnored => {
+                let description = with_detail("it failed, but it is optional".to_owned(), &row.error);
+                vec![cause("step_failure_ignored", description, "")]
+            }
             StepState::Cancelled => {
                 let total = row.total.unwrap_or(0);
                 let not_created = match total.saturating_sub(row.created) {
@@ -187,9 +199,11 @@ fn predecessors_in(step: &Step, workflow: &WorkflowRow, matches: fn(StepState) -
     }
 }
 
-fn why_stopped(workflow: &WorkflowRow) -> String {
+pub(super) fn why_stopped(workflow: &WorkflowRow) -> String {
     match &workflow.halt {
         Some(Halt::Failure(step)) => format!("step {step} failed and the workflow stops on failure"),
+        Some(Halt::Parent) => "the enclosing workflow stopped".to_owned(),
+        Some(Halt::Requested) => "the workflow was terminated with cleanup".to_owned(),
         Some(Halt::Timeout) => "the workflow timed out".to_owned(),
         Some(Halt::Restore) => "the cluster was restored from a snapshot".to_owned(),
         None => "the workflow was cancelled or terminated".to_owned(),

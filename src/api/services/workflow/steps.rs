@@ -109,7 +109,7 @@ fn step_status(
         items: row.items,
         start_time: row.started.map(timestamp),
         end_time: row.ended.map(timestamp),
-        error: row.error.clone(),
+        error: if row.state == StepState::ConditionUnmet { String::new() } else { row.error.clone() },
         ..status
     })
 }
@@ -135,10 +135,10 @@ fn step_state(state: StepState) -> pb::StepState {
         StepState::Pending => pb::StepState::Pending,
         StepState::Running => pb::StepState::Running,
         StepState::Succeeded => pb::StepState::Succeeded,
-        StepState::Failed => pb::StepState::Failed,
+        StepState::Failed | StepState::FailureIgnored => pb::StepState::Failed,
         StepState::Blocked => pb::StepState::Blocked,
         StepState::NotNeeded => pb::StepState::NotNeeded,
-        StepState::Skipped => pb::StepState::Skipped,
+        StepState::Skipped | StepState::ConditionUnmet => pb::StepState::Skipped,
         StepState::Cancelled => pb::StepState::Cancelled,
     }
 }

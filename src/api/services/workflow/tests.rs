@@ -24,7 +24,7 @@ use raftsman_state_machine::{
 
 use super::explainer::Explainer;
 use super::subject::{Subject, Target, oldest_children};
-use super::{backfill, execution, steps};
+use super::{execution, steps};
 
 struct Fixture {
     machine: StateMachine,
@@ -277,11 +277,12 @@ fn inputs_are_paged_by_step_and_index() {
     fixture.execute(Action::ExecuteSuccess);
     let tables = fixture.machine.tables();
     let sum = tables.active_run(oldest_children(tables, run)[0]).unwrap().unwrap();
-    let (steps, position) = tables.step_of_child(sum.extension.child.as_deref().unwrap()).unwrap().unwrap();
+    let link = sum.extension.child.as_deref().unwrap();
+    let scope = tables.input_scope(link, fixture.machine.feature_level(), None).unwrap().unwrap();
     for limit in 1..=5 {
         let (mut inputs, mut next) = (Vec::new(), Some((0, 0)));
         while let Some(first) = next {
-            let page = tables.inputs((&steps, position), None, first, limit).unwrap();
+            let page = tables.inputs(&scope, None, first, limit).unwrap();
             assert!(page.rows.len() <= limit);
             assert!(page.rows.iter().all(|(_, child)| child.row.end.as_ref().unwrap().result == "7"));
             inputs.extend(page.rows.iter().map(|(step, child)| format!("{step}{}", child.index)));
@@ -290,7 +291,7 @@ fn inputs_are_paged_by_step_and_index() {
         assert_eq!(inputs, ["a0", "a1", "a2", "b0"], "pages of {limit}");
     }
     let only = StepName::new("b").unwrap();
-    assert_eq!(tables.inputs((&steps, position), Some(&only), (0, 0), 9).unwrap().rows.len(), 1);
+    assert_eq!(tables.inputs(&scope, Some(&only), (0, 0), 9).unwrap().rows.len(), 1);
 }
 
 #[test]
@@ -380,7 +381,7 @@ fn backfill_runs_copies_of_the_job_at_its_scheduled_times() {
     };
     assert_ne!(task_until(times[1]), task_until(Timestamp::MAX));
     let fan_out = FanOut::of(Children::PlannedTimes(Arc::new(times.to_vec())));
-    let spec = backfill::backfill_job(&original, task_until(Timestamp::MAX), fan_out);
+    let spec = backfills::backfill_job(&original, task_until(Timestamp::MAX), fan_out);
     assert_eq!(spec.check(), Ok(()));
     let run = fixture.submit(spec);
     let tables = fixture.machine.tables();
@@ -407,15 +408,15 @@ fn successful_times_of_all_earlier_backfills_of_a_range_are_found() {
     let task_id =
         |fixture: &Fixture| fixture.machine.tables().backfill_task_id((id, &original), &range).unwrap();
     let found = |fixture: &Fixture, id: JobId, from: Timestamp| {
-        let times = fixture.machine.tables().backfilled_times((id, &original), &(from..range.end));
-        Vec::from_iter(times.unwrap().unwrap())
+        let times = fixture.machine.tables().covered_times((id, &original), &(from..range.end));
+        Vec::from_iter(times.unwrap().unwrap().succeeded)
     };
     // In each backfill, the first time succeeds and the others fail.
     for first in 0..2 {
         let children = Children::PlannedTimes(Arc::new(times[first..].to_vec()));
         let task = task_id(&fixture);
         let mut spec =
-            backfill::backfill_job(&original, task.clone(), FanOut { children, parallel: 1, tolerate: 0 });
+            backfills::backfill_job(&original, task.clone(), FanOut { children, parallel: 1, tolerate: 0 });
         spec.extension.description = backfills::description(id, &range);
         fixture.submit(spec);
         fixture.execute(Action::ExecuteSuccess);

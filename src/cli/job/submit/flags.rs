@@ -57,6 +57,7 @@ const SET_BY_FILE: [&str; 22] = [
 ///   raftsman job submit reindex --shards 16 --parallel 4 --label disk=ssd
 ///   raftsman job submit export --gate exports --key acme --gate-concurrency 4
 ///   raftsman job submit reindex --task-id product-17 --debounce 5s..1m
+///   raftsman job submit rollout --on-demand --task-id rollout --param env=staging
 ///   raftsman job submit ping --every 30s --count 10
 ///   raftsman job submit cleanup --in 5m --timeout 90s
 ///   raftsman job submit order.ship --feedback shop
@@ -72,6 +73,8 @@ pub(in crate::job) struct Submit {
     /// Read the job from this YAML or JSON file
     #[arg(short, long, value_name = "FILE", conflicts_with_all = SET_BY_FILE)]
     pub(super) file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) variables: crate::job_files::VariableFlags,
     /// Node group whose TaskTrackers may run the job
     #[arg(short = 'g', long, value_name = "GROUP", default_value = NODE_GROUP_DEFAULT)]
     pub(super) node_group: String,
@@ -124,6 +127,10 @@ pub(in crate::job) struct Submit {
     /// Run once after this delay, such as 5m
     #[arg(long = "in", value_name = "DURATION", group = "schedule")]
     pub(super) delay: Option<Millis>,
+    /// Store the job without running it; each `job trigger` then starts a run. With --key param:NAME, that param of a run
+    /// is its gate key
+    #[arg(long, group = "schedule")]
+    pub(super) on_demand: bool,
     /// Start a run even if an earlier run of the job is executing or waiting for a retry
     #[arg(long)]
     pub(super) allow_overlap: bool,

@@ -11,13 +11,14 @@ use std::path::Path;
 use raftsman_client::SubmitOutcome;
 use raftsman_protocol::pb;
 
+use super::step_warnings::step_warnings;
 use super::wait::Waiter;
 use super::workflow_flags::require_support;
 use crate::GlobalOptions;
 use crate::common::connect::{jobs, random_request_id};
 use crate::common::failure::{CommandResult, Failure};
 use crate::common::json::enum_name;
-use crate::common::output::print_stderr;
+use crate::common::output::{print_stderr, warn};
 use output::{Submitted, explain_schedule};
 
 pub(super) use flags::{Backoff, Misfire, Submit, backoff, misfire, name_and_value, secret_param};
@@ -27,11 +28,14 @@ impl Submit {
     pub(super) async fn run(mut self, global: &GlobalOptions) -> CommandResult {
         let payload = self.take_payload()?;
         let waiter = self.wait.then_some(Waiter { global, timeout: self.wait_timeout, raw: self.raw });
-        if let Some(directory) = self.fail_store.take() {
-            return submit_or_save(global, self.into_job(payload)?, &directory, waiter).await;
-        }
+        let fail_store = self.fail_store.take();
         let request_id = self.request_id.clone().unwrap_or_else(random_request_id);
         let job = self.into_job(payload)?;
+        let secrets: Vec<String> = job.secret_params.keys().cloned().collect();
+        step_warnings(&job.steps, Some(&secrets)).iter().for_each(warn);
+        if let Some(directory) = fail_store {
+            return submit_or_save(global, job, &directory, waiter).await;
+        }
         let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
 
         let client = global.connect.client().await?;

@@ -22,9 +22,22 @@ impl Submit {
     /// Builds the job from the file or the flags, and then applies the flags that are allowed with both.
     pub(super) fn into_job(self, payload: Option<Bytes>) -> Result<pb::Job, Failure> {
         let mut job = match &self.file {
-            Some(path) => read_job_file(path).map_err(|problem| Failure::usage("--file", problem))?,
+            Some(path) => {
+                read_job_file(path, &self.variables).map_err(|problem| Failure::usage("--file", problem))?
+            }
+            None if !self.variables.is_empty() => {
+                return Err(Failure::usage(
+                    "--file",
+                    "is required with --var and --var-file; to set a param, use --param",
+                ));
+            }
             None => self.job_of_flags()?,
         };
+        if job.on_demand() && self.wait {
+            let problem =
+                "cannot be used, because submitting an on-demand job starts no run; use `job trigger --wait`";
+            return Err(Failure::usage("--wait", problem));
+        }
         if let Some(task_id) = self.task_id {
             job.task_id = task_id;
         } else if job.task_id.is_empty() {
@@ -76,6 +89,7 @@ impl Submit {
             submit_node_group: self.feedback.clone().unwrap_or_default(),
             gate: self.gating.merged_into(None)?,
             debounce: self.debounce,
+            on_demand: self.on_demand.then_some(true),
             ..pb::Job::default()
         };
         let job = self.timing.applied_to(job, self.tz.as_deref())?;

@@ -1,5 +1,9 @@
 //! Tests of reading and writing job files. `tests/cli/job_files` covers the commands.
 
+mod applying;
+mod combinations;
+mod in_memory;
+mod inputs;
 mod reading;
 mod round_trip;
 mod workflows;
@@ -10,7 +14,7 @@ use super::tree::{Budget, EXPANSION_BYTES_MAX};
 
 fn read(name: &str, content: impl AsRef<[u8]>) -> Result<JobFiles, Vec<String>> {
     let source = Source { path: name.into(), bytes: content.as_ref().to_vec() };
-    read_sources(&[source], None, Budget(EXPANSION_BYTES_MAX))
+    read_sources(&[source], None, Budget(EXPANSION_BYTES_MAX), &mut Default::default())
 }
 
 #[test]

@@ -181,7 +181,7 @@ fn secret_file_is_relative_to_the_job_file_and_loses_one_newline() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("a.yaml"), format!("{JOB}    secret_params: {{P: {{file: p}}}}\n"))
         .unwrap();
-    let files = read_paths(&[directory.path().to_owned()], None).unwrap();
+    let files = read_paths(&[directory.path().to_owned()], None, &mut Default::default()).unwrap();
     let value = || files.definitions[0].secrets[0].value(&files.definitions[0].path);
     assert!(value().unwrap_err().starts_with("cannot read"));
     fs::write(directory.path().join("p"), "hunter2\n\n").unwrap();
@@ -214,7 +214,7 @@ fn directories_are_read_recursively_in_order_and_once() {
         fs::write(root.join(name), JOB.replace(": a", &format!(": {name}"))).unwrap();
     }
     std::os::unix::fs::symlink(root, root.join("b/loop")).unwrap();
-    let files = read_paths(&[root.to_owned(), root.join("a.yaml")], None).unwrap();
+    let files = read_paths(&[root.to_owned(), root.join("a.yaml")], None, &mut Default::default()).unwrap();
     let names: Vec<&str> = files.definitions.iter().map(|found| found.job.task_id.as_str()).collect();
     assert_eq!(names, ["a.yaml", "b/c.YML", "d.yaml"]);
 
@@ -223,7 +223,10 @@ fn directories_are_read_recursively_in_order_and_once() {
     fs::write(root.join("set.yaml"), "set: one\n").unwrap();
     let expected =
         [("", "large.yaml: the file is larger"), ("", "link.yaml: "), ("", "set.yaml:1:1: set: is")];
-    assert_errors(&read_paths(&[root.to_owned()], Some("other")).unwrap_err(), &expected);
+    assert_errors(
+        &read_paths(&[root.to_owned()], Some("other"), &mut Default::default()).unwrap_err(),
+        &expected,
+    );
 }
 
 #[test]

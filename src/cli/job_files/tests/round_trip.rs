@@ -115,7 +115,7 @@ fn read_unvalidated(written: &str, format: FileFormat) -> (pb::Job, Vec<String>)
 }
 
 fn definition(job: pb::Job) -> pb::JobDefinition {
-    pb::JobDefinition { job: Some(job), stored_secret_params: Vec::new() }
+    pb::JobDefinition { job: Some(job), ..Default::default() }
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn every_field_survives_writing_and_reading() {
         let names = std::mem::take(&mut job.secret_params).into_keys().collect::<Vec<_>>();
         let expected = (job, names);
         for format in [FileFormat::Yaml, FileFormat::Json] {
-            let written = write_exactly(&definitions, None, format);
+            let written = write_exactly(&definitions, &[], None, format);
             assert_eq!(read_unvalidated(&written, format), expected, "{written}");
         }
     }

@@ -27,7 +27,7 @@ const WORKFLOW: &str = "jobs:
 ";
 
 fn submitted(text: &str) -> Result<pb::Job, String> {
-    read_job(&Source { path: "a.yaml".into(), bytes: text.into() })
+    read_job(&Source { path: "a.yaml".into(), bytes: text.into() }, &mut Default::default())
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn stored_workflow_is_exported_as_it_was_written() {
         (Some(pb::step::FanOut::AutoShards(true)), -1)
     );
     let job = Some(pb::Job::from(parse_job(job, Timestamp::ZERO).unwrap()));
-    let definition = pb::JobDefinition { job, stored_secret_params: Vec::new() };
+    let definition = pb::JobDefinition { job, ..Default::default() };
     assert_eq!(write_jobs(&[definition], None, FileFormat::Yaml), WORKFLOW);
 }
 

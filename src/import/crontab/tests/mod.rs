@@ -153,3 +153,21 @@ fn random_delay_becomes_a_spread_if_it_is_valid() {
     let found: Vec<_> = entries.iter().map(|entry| (job(entry).spread, entry.notes.len())).collect();
     assert_eq!(found, [(Some(duration(Millis::from_secs(1800))), 0), (None, 0), (None, 1)]);
 }
+
+#[test]
+fn user_column_is_recognized_with_any_name() {
+    for (text, line) in [
+        ("# m h dom mon dow user command\n@daily shop report", Some(2)),
+        ("@daily shop /opt/report", Some(1)),
+        ("@daily munin if [ -x a ]; then a; fi", Some(1)),
+        ("@daily deploy php8.3 artisan", Some(1)),
+        ("@daily postgres vacuumdb -a\n@daily postgres reindexdb -a", Some(2)),
+        (
+            "@daily python3 /opt/a.py\n@daily find /tmp\n@daily /opt/a /b\n@daily report >/dev/null\n@daily backup db",
+            None,
+        ),
+    ] {
+        assert_eq!(file(USER, text).line_with_user_name(), line, "{text}");
+        assert_eq!(file(Table::System, text).line_with_user_name(), None);
+    }
+}

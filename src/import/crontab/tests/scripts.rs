@@ -50,3 +50,24 @@ fn home_is_the_working_directory_and_shell_runs_the_command() {
     assert_eq!(run(&format!("HOME={home}/gone\n@daily echo ran")), (Some(1), String::new()));
     assert_eq!(run("SHELL=/bin/echo\n@daily a  'b'").1, "-c a  'b'\n");
 }
+
+#[test]
+fn script_ends_after_the_background_processes_that_hold_its_output() {
+    for command in
+        ["(sleep 0.1; echo done) >> log &", "sh -c '(sleep 0.1; echo done >> log) 2>&- &' # comment"]
+    {
+        let home = tempfile::tempdir().unwrap();
+        let entries = entries(USER, &format!("@daily {command}"));
+        let script = std::str::from_utf8(&job(&entries[0]).payload).unwrap();
+        assert!(
+            Command::new("/bin/sh").args(["-c", script]).env("HOME", home.path()).status().unwrap().success()
+        );
+        assert_eq!(std::fs::read_to_string(home.path().join("log")).unwrap(), "done\n", "{command}");
+        assert!(entries[0].notes[0].message.contains("background"));
+    }
+    assert_eq!(run("@daily echo error >&2 & cat; exit 3%input"), (Some(3), "input\n".into()));
+    assert_eq!(run("PATH=/nowhere\n@daily echo text &"), (Some(0), "text\n".into()));
+    for text in ["@daily a && b 2>&1", r"@daily curl 'a?b&c' d\&e", "SHELL=/bin/bash\n@daily a &>log"] {
+        assert_eq!(entries(USER, text)[0].notes, [], "{text}");
+    }
+}

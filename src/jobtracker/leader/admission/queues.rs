@@ -43,7 +43,9 @@ pub fn weight_of(message: &FromTracker) -> (AdmissionQueue, usize) {
         FromTracker::Unknown(executions) => ids(executions.len()),
         FromTracker::Heartbeat { running, .. } => ids(running.len()),
         FromTracker::Samples(samples) => (AdmissionQueue::Log, COMMAND_BYTES * (1 + samples.len())),
-        FromTracker::Accepting(_) | FromTracker::Resize(_) | FromTracker::Left => ids(0),
+        FromTracker::Accepting(_) | FromTracker::Resize(_) | FromTracker::Stopping | FromTracker::Left => {
+            ids(0)
+        }
     }
 }
 
@@ -250,7 +252,7 @@ mod tests {
     #[test]
     fn applied_jobs_are_queued_and_weighed_like_submitted_jobs() {
         let Command::Submit(submit) = submit("trade", 100) else { unreachable!() };
-        let definition = |spec| JobDefinition { spec, stored_secrets: Vec::new() };
+        let definition = |spec| JobDefinition::new(spec, Vec::new());
         let apply = Command::ApplyJobs(ApplyJobs {
             request: RequestKey::None,
             set: "billing".parse().unwrap(),

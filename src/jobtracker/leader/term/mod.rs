@@ -72,6 +72,8 @@ pub(super) struct LeaderState {
     ending: BTreeSet<SessionId>,
     /// The sessions whose labels are not registered, because their hello came below feature level 9.
     unlabelled: BTreeSet<SessionId>,
+    /// The sessions that the tables show as stopping once the queued commands are applied.
+    stopping: BTreeSet<SessionId>,
     feedback: FeedbackDelivery,
     cleanup: CleanupSchedule,
     disk_low: Arc<AtomicBool>,
@@ -108,6 +110,7 @@ impl LeaderState {
             planning: false,
             ending: BTreeSet::new(),
             unlabelled: BTreeSet::new(),
+            stopping: BTreeSet::new(),
             feedback: FeedbackDelivery::new(now),
             cleanup: CleanupSchedule::new(now),
             disk_low,

@@ -12,11 +12,11 @@ use raftsman_domain::{ExecutionId, Labels, Millis, SessionId};
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_state_machine::schema::command::{
     BizLog, Complete, Completion, ExecutionLines, OfflineReason, Reclaim, ReclaimReason, Return, Stats,
-    TrackerOffline, TrackerOnline, TrackerOnlineWith, TrackerSample,
+    TrackerOffline, TrackerOnline, TrackerOnlineWith, TrackerSample, TrackerStopping,
 };
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::{CompleteReply, Push};
-use raftsman_state_machine::schema::row::{ActiveState, TrackerRow};
+use raftsman_state_machine::schema::row::{ActiveState, TrackerRow, TrackerState};
 use raftsman_state_machine::{BaseError, Command};
 use tokio::sync::mpsc;
 
@@ -136,12 +136,33 @@ impl LeaderState {
             FromTracker::Accepting(accepting) => {
                 self.dispatcher.step(now, Event::Accepting { session, accepting });
                 self.mark_dirty_group_of(session);
+                // A TaskTracker that polls over HTTP can end its drain.
+                if accepting && self.stopping.contains(&session) {
+                    self.propose_stopping(TrackerStopping { session, stopping: false });
+                }
+            }
+            FromTracker::Stopping => {
+                self.dispatcher.step(now, Event::Accepting { session, accepting: false });
+                self.mark_dirty_group_of(session);
+                self.propose_stopping(TrackerStopping { session, stopping: true });
             }
             FromTracker::Resize(capacity) => self.resize(session, capacity)?,
             FromTracker::Samples(samples) => self.queue_samples(session, samples, permit),
             FromTracker::Left => self.propose_offline(session, OfflineReason::Left),
         }
         Ok(())
+    }
+
+    /// Proposes the command if it changes anything. The state machine needs it to route sticky keys and broadcasts.
+    fn propose_stopping(&mut self, command: TrackerStopping) {
+        let is_change = if command.stopping {
+            self.machine.read().feature_level() >= level::COMPOSITION && self.stopping.insert(command.session)
+        } else {
+            self.stopping.remove(&command.session)
+        };
+        if is_change {
+            self.queues.push(AdmissionQueue::Completion, Command::TrackerStopping(command), Origin::Internal);
+        }
     }
 
     /// Applies a concurrency change that the TaskTracker requested, as if its hello had specified the new
@@ -365,6 +386,9 @@ impl LeaderState {
             if row.slots.is_some() {
                 send(&outbox, resize);
             }
+            if row.state == TrackerState::Stopping {
+                self.stopping.insert(session);
+            }
         }
         for execution in &hello.running {
             let reason = match machine.tables().indexes().execution(*execution) {
@@ -410,6 +434,8 @@ impl LeaderState {
         if registered.is_none() && !hello.labels.is_empty() {
             self.unlabelled.insert(session);
         }
+        drop(machine);
+        self.propose_stopping(TrackerStopping { session, stopping: hello.draining });
         self.dirty.insert(hello.node_group);
         Ok(())
     }
@@ -463,6 +489,7 @@ impl LeaderState {
         // The runs that were counted for this session's dispatches must go to others.
         self.dirty.extend(self.dispatcher.roster().group_of(session).cloned());
         self.dispatcher.step(now, Event::Offline { session });
+        self.stopping.remove(&session);
         if let Some(stream) = self.close_stream(session) {
             send(&stream.outbox, ToTracker::Rejected(SessionRejection::SessionEnded));
         }

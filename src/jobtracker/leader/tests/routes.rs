@@ -99,6 +99,54 @@ fn sticky_runs_wait_for_their_busy_owner_and_move_when_it_is_drained_or_leaves()
 }
 
 #[test]
+fn stopping_tasktracker_gives_up_its_sticky_keys_and_gets_no_broadcast() {
+    let mut term = begin();
+    term.propose(Command::RaiseLevel(RaiseLevel { to: level::COMPOSITION }));
+    let mut trackers = ["w0", "w1"].map(|identity| connect(&mut term, identity, Labels::new()));
+    term.submit_jobs((0..3).map(|n| routed(&format!("t{n}"), Labels::new(), Some("key"))).collect());
+    if pushed(&mut trackers[0].1).is_empty() {
+        trackers.reverse();
+    }
+    let [(owner, _owner_inbox), (other, mut inbox)] = trackers;
+    term.receive(owner, FromTracker::Stopping);
+    term.commit();
+    assert_eq!(pushed(&mut inbox).len(), 1);
+
+    let mut broadcast = job("broadcast");
+    broadcast.extension.sharding = Some(Box::new(FanOut::of(Children::Broadcast)));
+    term.submit_jobs(vec![broadcast]);
+    let Ok(ToTracker::Push { pushes, .. }) = inbox.try_recv() else { panic!("no child was pushed") };
+    assert_eq!(pushes[0].spec.params["shard.total"], "1");
+
+    term.receive(other, success(pushes[0].execution));
+    term.receive(owner, FromTracker::Accepting(true));
+    term.commit();
+    term.submit_jobs(vec![routed("later", Labels::new(), Some("key"))]);
+    assert_eq!(pushed(&mut inbox), [], "the key has returned to its owner");
+}
+
+#[test]
+fn stopping_needs_its_feature_level_and_ends_with_a_hello_that_is_not_draining() {
+    // The start number 7 is the same process, and 8 a restarted one.
+    for start in [7, 8] {
+        let mut term = begin();
+        let (stream, _inbox) = term.hello(&[]);
+        term.commit();
+        term.receive(stream, FromTracker::Stopping);
+        assert_eq!(term.commit(), []);
+        term.propose(Command::RaiseLevel(RaiseLevel { to: level::COMPOSITION }));
+        term.receive(stream, FromTracker::Stopping);
+        assert!(term.commit().iter().any(|command| matches!(command, Command::TrackerStopping(_))));
+
+        let mut term = term.next();
+        let (_, mut inbox) = term.hello_of("g", start, &[]);
+        term.commit();
+        term.submit_jobs(vec![routed("t", Labels::new(), Some("key"))]);
+        assert_eq!(pushed(&mut inbox).len(), 1);
+    }
+}
+
+#[test]
 fn shards_are_dispatched_in_the_entry_that_releases_them() {
     let mut term = begin();
     let (stream, mut inbox) = connect(&mut term, "w", Labels::new());

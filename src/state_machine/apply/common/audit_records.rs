@@ -87,6 +87,10 @@ impl PendingAudit {
                 }),
                 _ => None,
             },
+            Command::StopWorkflow(stop) => match reply {
+                Reply::Terminating(_) => on_job(JobAuditEvent::Stopped(stop.run)),
+                _ => on_job(job_event(reply)?),
+            },
             Command::Terminate(terminate) => match reply {
                 Reply::Terminating(_) => on_job(JobAuditEvent::Terminated(terminate.run)),
                 _ => on_job(job_event(reply)?),
@@ -195,7 +199,8 @@ fn applied_event(command: &ApplyJobs, results: &[AppliedJob]) -> Option<AuditEve
             ApplyOutcome::Refused(_) => return None,
         }
     }
-    let is_changed = created + updated > 0 || results.iter().any(|result| result.joined);
+    let renames = command.jobs.iter().any(|job| job.extension.renamed_from.is_some());
+    let is_changed = created + updated > 0 || renames || results.iter().any(|result| result.joined);
     is_changed.then(|| AuditEvent::JobsApplied { set: command.set.clone(), created, updated })
 }
 
@@ -256,7 +261,7 @@ fn resolve_job(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseE
 fn signer_and_reason(command: &Command) -> (&str, &str) {
     match command {
         Command::Cancel(it) => ("", &it.reason),
-        Command::Terminate(it) => ("", &it.reason),
+        Command::Terminate(it) | Command::StopWorkflow(it) => ("", &it.reason),
         Command::Retry(it) => ("", &it.reason),
         Command::RetrySteps(it) => ("", &it.retry.reason),
         Command::Dismiss(it) => ("", &it.reason),

@@ -6,8 +6,11 @@ use raftsman_domain::{JobId, RunId};
 
 use crate::schema::command::{JobOperation, JobRef};
 use crate::schema::key::Key;
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::{OperationReply, Rejection};
-use crate::schema::row::{FinalState, JobRow, Recurrence, Row, StopReason, StoredReply};
+use crate::schema::row::{
+    ActiveRun, ActiveState, FinalState, JobRow, Recurrence, Row, StopReason, StoredReply,
+};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -51,7 +54,14 @@ pub(in crate::apply) fn find_with_revision(
 /// Whether the job was cancelled but still has an executing run.
 pub(in crate::apply) fn is_being_cancelled(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
     if let Some(row) = change.periodic(id)? {
-        return Ok(matches!(row.recurrence, Recurrence::Stopped { restart: false }));
+        // A prune also stops the recurrence, but the workflows and held runs that it leaves must remain controllable.
+        let continues = |live: &ActiveRun| {
+            live.stop != Some(StopReason::Cancel)
+                && (live.extension.is_workflow || matches!(live.state, ActiveState::Suspended { .. }))
+        };
+        return Ok(matches!(row.recurrence, Recurrence::Stopped { restart: false })
+            && !(change.feature_level() >= COMPOSITION
+                && change.active_runs(id)?.iter().any(|(_, live)| continues(live))));
     }
     Ok(change.active_runs(id)?.iter().any(|(_, live)| live.stop == Some(StopReason::Cancel)))
 }

@@ -3,15 +3,19 @@
 //! A job can move to another node group, change its kind or take over a task id at any entry. So the part of the check that
 //! depends on stored jobs runs in the state machine, directly before the command that it guards.
 
+mod detours;
 #[cfg(test)]
 mod tests;
 
-use raftsman_domain::{JobSpec, Kind, NodeGroup, OnConflict, Step, TaskId};
+use std::sync::Arc;
+
+use raftsman_domain::{JobId, JobSpec, Kind, NodeGroup, OnConflict, Step, TaskId};
 
 use crate::query::job_set::{StoredJob, applied_job};
 use crate::schema::command::{JobRef, Update};
 use crate::schema::command_table::commands_with;
 use crate::schema::guard::Guard;
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::Rejection;
 use crate::tables::base_store::BaseError;
 use crate::{Command, JobState, Rows};
@@ -41,10 +45,12 @@ impl Guard {
             // The holder of a task id is in the node group that the request names.
             Command::Submit(submit) => {
                 let replaces = || submit.jobs.iter().any(|job| job.on_conflict == OnConflict::Replace);
-                !self.scope.kinds.is_empty() || !self.script_kinds.is_empty() && replaces()
+                !self.scope.kinds.is_empty() || replaces()
             }
             Command::Update(_) | Command::ApplyJobs(_) | Command::TriggerWith(_) => true,
-            Command::PruneJobs(_) | commands_with!(scope, Target) => !self.scope.is_all(),
+            Command::PruneJobs(_) | commands_with!(scope, Target) => {
+                !self.scope.is_all() || matches!(command, Command::Retry(_) | Command::RetrySteps(_))
+            }
             commands_with!(scope, No) => false,
         }
     }
@@ -56,7 +62,32 @@ impl Guard {
     /// Fails if the disk fails.
     pub fn check_state(&self, rows: &Rows<'_>, command: &Command) -> Result<Option<Rejection>, BaseError> {
         let command = command.innermost();
-        let rejection = match command {
+        let rejection = match self.check_named_jobs(rows, command)? {
+            None if rows.meta().feature_level >= COMPOSITION => self.check_detours(rows, command)?,
+            rejection => rejection,
+        };
+        unless_retried(rows, command, rejection)
+    }
+
+    /// Makes only the checks that [`Guard::check_state`] omits below feature level 13. Until then, a JobTracker makes them
+    /// before it proposes the command.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn check_before_upgrade(
+        &self,
+        rows: &Rows<'_>,
+        command: &Command,
+    ) -> Result<Option<Rejection>, BaseError> {
+        let command = command.innermost();
+        if self.check_named_jobs(rows, command)?.is_some() {
+            return Ok(None);
+        }
+        unless_retried(rows, command, self.check_detours(rows, command)?)
+    }
+
+    fn check_named_jobs(&self, rows: &Rows<'_>, command: &Command) -> Result<Option<Rejection>, BaseError> {
+        Ok(match command {
             Command::Submit(submit) => {
                 submit.jobs.iter().find_map(|job| self.check_submit(rows, job).transpose()).transpose()?
             }
@@ -79,10 +110,7 @@ impl Guard {
                 Some(job) => self.check_target(rows, &job, |_| Ok(None))?,
                 None => None,
             },
-        };
-        let Some(rejection) = rejection else { return Ok(None) };
-        let first_reply = command.request_key().map(|key| rows.first_reply(&key)).transpose()?.flatten();
-        Ok(first_reply.is_none().then_some(rejection))
+        })
     }
 
     /// Whether the job, its steps or the steps that it may return have a script kind that the token does not name.
@@ -99,14 +127,10 @@ impl Guard {
         check_holder(rows, &job.node_group, &job.task_id, is_forbidden)
     }
 
-    /// A definition reaches the last job with its key, and a member that was moved away and would be moved back. The
-    /// former counts even if it has ended, because the definition could inherit its secret params.
     fn check_apply(&self, rows: &Rows<'_>, job: &JobSpec) -> Result<Option<Rejection>, BaseError> {
         let (group, task) = (&job.node_group, &job.task_id);
-        let last = rows.find_job(group, task)?.map(|id| rows.job_row(id)).transpose()?.flatten();
-        let member = applied_job(rows, group, task)?.filter(StoredJob::is_active).map(|job| job.row);
         let is_forbidden = |job: &JobSpec| !self.scope.has_job(job) || self.forbids_scripts_of(job);
-        let is_denied = last.into_iter().chain(member).any(|row| is_forbidden(row.spec.as_ref()));
+        let is_denied = jobs_reached_by(rows, group, task)?.iter().any(|job| is_forbidden(job));
         Ok(is_denied.then(|| foreign_job(group, task)))
     }
 
@@ -127,11 +151,7 @@ impl Guard {
         job: &JobRef,
         check_job: impl FnOnce(&JobSpec) -> Result<Option<Rejection>, BaseError>,
     ) -> Result<Option<Rejection>, BaseError> {
-        let id = match job {
-            JobRef::Id(id) => Some(*id),
-            JobRef::Key(group, task) => rows.find_job(group, task)?,
-        };
-        let row = id.map(|id| rows.job_row(id)).transpose()?.flatten();
+        let row = resolve(rows, job)?.map(|id| rows.job_row(id)).transpose()?.flatten();
         let parent = row.as_ref().and_then(|row| row.spec.extension.parent.as_ref());
         let root = parent.map(|parent| rows.job_row(parent.root.job)).transpose()?.flatten();
         let has_root = root.is_none_or(|root| self.scope.has_job(&root.spec));
@@ -225,6 +245,35 @@ impl Guard {
             ))
         })
     }
+}
+
+fn unless_retried(
+    rows: &Rows<'_>,
+    command: &Command,
+    rejection: Option<Rejection>,
+) -> Result<Option<Rejection>, BaseError> {
+    let Some(rejection) = rejection else { return Ok(None) };
+    let first_reply = command.request_key().map(|key| rows.first_reply(&key)).transpose()?.flatten();
+    Ok(first_reply.is_none().then_some(rejection))
+}
+
+fn resolve(rows: &Rows<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
+    match job {
+        JobRef::Id(id) => Ok(Some(*id)),
+        JobRef::Key(group, task) => rows.find_job(group, task),
+    }
+}
+
+/// A definition reaches the last job with its key, and a member that was moved away and would be moved back. The
+/// former counts even if it has ended, because the definition could inherit its secret params.
+fn jobs_reached_by(
+    rows: &Rows<'_>,
+    group: &NodeGroup,
+    task: &TaskId,
+) -> Result<Vec<Arc<JobSpec>>, BaseError> {
+    let last = rows.find_job(group, task)?.map(|id| rows.job_row(id)).transpose()?.flatten();
+    let member = applied_job(rows, group, task)?.filter(StoredJob::is_active).map(|job| job.row);
+    Ok(last.into_iter().chain(member).map(|row| Arc::clone(&row.spec)).collect())
 }
 
 fn all_steps(job: &JobSpec) -> Vec<&Step> {

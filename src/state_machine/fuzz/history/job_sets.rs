@@ -58,7 +58,7 @@ fn definition(source: &mut Source<'_>, at: u64) -> JobDefinition {
         2 => stored_secrets.push(PARAM.to_owned()),
         _ => {}
     }
-    JobDefinition { spec: Arc::new(spec), stored_secrets }
+    JobDefinition::new(Arc::new(spec), stored_secrets)
 }
 
 fn params(source: &mut Source<'_>) -> BTreeMap<String, String> {

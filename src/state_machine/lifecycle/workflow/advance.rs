@@ -9,7 +9,8 @@ use super::begin;
 use super::budget::{Budget, STEPS_PER_ROW};
 use super::control::{self, Control};
 use super::steps::Progress;
-use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::end::RunEnd;
+use crate::query::step_output::result_position;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState, StopReason};
 use crate::schema::workflow::{Halt, ParentState, StepState, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
@@ -79,7 +80,7 @@ fn continue_parent(
         change.put_workflow(id, new_row)?;
     }
     if let Some(run_end) = run_end {
-        return end::end_run(change, run, live.clone(), run_end);
+        return super::halt::end_parent(change, (run, live), (id, control), run_end);
     }
     // A new position moves the run to the back of the queue.
     state.queued = (has_work_left || must_halt || state.propagate_after.is_some()).then(|| change.new_id());
@@ -95,7 +96,7 @@ pub(super) fn halt_on_failure(definition: &Workflow, row: &WorkflowRow) -> Optio
     // A step that succeeded in an earlier run stays successful, even if a newer revision tolerates fewer failures.
     let failed = steps.find(|(step, row)| {
         row.state == StepState::Failed
-            || row.state == StepState::Running && row.failed > step.fan_out.tolerate
+            || row.state == StepState::Running && !step.optional && row.failed > step.fan_out.tolerate
     });
     failed.map(|(step, _)| Halt::Failure(step.name.clone()))
 }
@@ -115,7 +116,9 @@ fn run_end(
     live: &ActiveRun,
     control: Control,
 ) -> Result<RunEnd, BaseError> {
-    if row.halt.is_none() && !row.steps.iter().any(|step| step.state.is_failure()) {
+    if row.halt.as_ref().is_none_or(Halt::is_external)
+        && !row.steps.iter().any(|step| step.state.is_failure())
+    {
         let result = workflow_result(change, id, definition, row)?;
         return Ok(RunEnd { result, ..RunEnd::without_result(FinalState::Succeeded, "") });
     }
@@ -126,6 +129,7 @@ fn run_end(
         ),
         (_, Some(StopReason::Terminate), _) => RunEnd::without_result(FinalState::Failed, "terminated"),
         (_, _, Control::Stop) => RunEnd::without_result(FinalState::Cancelled, "cancelled"),
+        (Some(Halt::Parent | Halt::Requested), ..) => super::halt::run_end(row),
         (Some(Halt::Timeout), ..) => {
             RunEnd::without_result(FinalState::Dead, "the workflow did not finish within its run timeout")
         }
@@ -133,14 +137,15 @@ fn run_end(
     })
 }
 
-/// The result of a workflow is that of its last listed step that runs on success, if that step has one child.
+/// The result of a workflow is empty unless the step that provides it has one child.
 fn workflow_result(
     change: &Change<'_>,
     id: WorkflowId,
     definition: &Workflow,
     row: &WorkflowRow,
 ) -> Result<Bytes, BaseError> {
-    match definition.steps.iter().zip(&row.steps).rfind(|(step, _)| step.when == When::Success) {
+    match result_position(definition, row).map(|position| (&definition.steps[position], &row.steps[position]))
+    {
         Some((step, row)) if step.has_one_child() && row.state == StepState::Succeeded && row.created > 0 => {
             Ok(change.child(id, row.slot, 0)?.end.as_ref().map(|end| end.result.clone()).unwrap_or_default())
         }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use raftsman_domain::workflow::limits::DEPTH_MAX;
 use raftsman_domain::{Millis, RunId, Workflow};
 
-use super::{control, output, retry};
+use super::{control, enabled_steps, output, retry};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::gates;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState};
 use crate::schema::workflow::{
-    ItemBatch, ParentState, StepChoices, StepRow, TreeId, WorkflowId, WorkflowRow,
+    ItemBatch, ParentState, StepChoices, StepRow, TreeId, WorkflowExtension, WorkflowId, WorkflowRow,
 };
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -32,12 +32,20 @@ pub(super) fn from_ready(
     let mut choices = StepChoices::default();
     if let Some(resumption) = live.extension.resumption.clone() {
         let owner = RunId { number: resumption.from, ..run };
+        // An update can follow the retry command, so the approvals are checked again.
+        choices = match super::reapproval::choices(change, owner, &spec, &resumption.steps)? {
+            Ok(choices) => choices,
+            Err(error) => {
+                let cancelled = RunEnd::without_result(FinalState::Cancelled, error);
+                return end::end_run(change, run, live, cancelled).map(|()| 0);
+            }
+        };
         let Some(id) = change.take_tree_from(owner)? else {
             let error = format!("the steps of run {owner} have expired, or another retry has continued them");
             return end::end_run(change, run, live, RunEnd::without_result(FinalState::Cancelled, error))
                 .map(|()| 0);
         };
-        (live.extension.workflow, choices) = (Some(id), resumption.steps.clone());
+        live.extension.workflow = Some(id);
     }
     let definition = match (spec.definition(), live.extension.workflow) {
         (Some(definition), _) => definition,
@@ -54,7 +62,12 @@ pub(super) fn from_ready(
         return end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, error)).map(|()| 0);
     }
     let (id, row) = match live.extension.workflow {
-        Some(id) => (id, retry::resumed_row(change, (run, id), &definition, &choices)?),
+        Some(id) => {
+            let overridden = live.extension.overrides.as_ref().map(|overrides| overrides.applied_to(&spec));
+            let job = overridden.as_ref().unwrap_or(&spec);
+            choices.rerun.extend(enabled_steps::newly_enabled(&definition, &*change.workflow(id)?, job));
+            (id, retry::resumed_row(change, (run, id), &definition, &choices)?)
+        }
         None => {
             let node = change.new_id();
             let tree = live.extension.child.as_ref().map_or(TreeId(node), |link| link.workflow.tree);
@@ -99,7 +112,15 @@ fn new_row(
     let steps: Vec<StepRow> =
         (0..).zip(&definition.steps).map(|(slot, step)| StepRow::pending(step.name.clone(), slot)).collect();
     let next_slot = steps.last().map_or(0, |last| last.slot + 1);
-    WorkflowRow { run, started: change.now(), steps, next_slot, halt: None, returned }
+    WorkflowRow {
+        run,
+        started: change.now(),
+        steps,
+        next_slot,
+        halt: None,
+        returned,
+        extension: WorkflowExtension::default(),
+    }
 }
 
 fn become_parent(

@@ -9,6 +9,7 @@ use super::budget::{Budget, RUN_ROWS};
 use super::steps::Progress;
 use crate::lifecycle::{gates, start, suspension};
 use crate::schema::effect::Effect;
+use crate::schema::level;
 use crate::schema::row::{ActiveState, JobRow};
 use crate::schema::workflow::{ChildLink, ChildRow, WorkflowId};
 use crate::tables::base_store::BaseError;
@@ -61,6 +62,7 @@ impl Progress<'_> {
             let spec = self.spec_of_child(template, (position, index), item.as_deref());
             budget.spend(RUN_ROWS, spec_bytes(&spec));
             let resumed = self.resumed_workflow(change, &spec, earlier.as_deref())?;
+            super::failed_children::on_replaced(change, self.id.tree, earlier.as_deref())?;
             let job = self.create_job(change, (position, index), spec, resumed)?;
             let key = item.map(|item| item.key.clone()).unwrap_or_default();
             change.put_child(
@@ -85,6 +87,14 @@ impl Progress<'_> {
             let item = row.batch.map(|batch| change.item(self.id.tree, batch, row.next)).transpose()?;
             return Ok(item.map_or(NextInput::Template, NextInput::Item));
         };
+        // A step that counted more items than the source's own children emitted reads them from nested steps too.
+        if let Some(source) = self.row.steps.iter().find(|row| row.name == *source)
+            && self.row.steps[position].total > Some(source.items)
+        {
+            let cursor = self.row.extension.item_cursors.entry(self.row.steps[position].slot).or_default();
+            let item = cursor.next_item(change, (self.id, source), budget)?;
+            return Ok(item.map_or(NextInput::Later, NextInput::Item));
+        }
         let source_slot = self.row.step(source).map_or(0, |row| row.slot);
         let (producer, number) = &mut self.row.steps[position].source;
         loop {
@@ -106,14 +116,19 @@ impl Progress<'_> {
     fn template(&self, change: &Change<'_>, step: &Step) -> Result<JobSpec, BaseError> {
         let mut spec = step.child_spec(&*self.parent_spec(change)?, change.now());
         // A step that only waits executes nothing, and a broadcast must reach every TaskTracker.
-        let is_limited =
-            (step.kind.is_some() || step.workflow.is_some()) && step.fan_out.children != Children::Broadcast;
+        let is_limited = !step.only_waits() && step.fan_out.children != Children::Broadcast;
         if step.gate.is_none() && is_limited && spec.node_group == self.live.node_group {
             spec.extension.gate = gates::inherited(change, self.live)?;
         }
         if let Some(source) = step.payload_from.as_ref().and_then(|name| self.row.step(name)) {
             // A source that never started has no child, and so no result.
-            let child = if source.created > 0 { Some(change.child(self.id, source.slot, 0)?) } else { None };
+            let child = match source.created {
+                0 => None,
+                _ if change.feature_level() < level::COMPOSITION => {
+                    Some(change.child(self.id, source.slot, 0)?)
+                }
+                _ => self.result_step(change, &source.name)?.and_then(|source| source.child),
+            };
             spec.payload =
                 child.and_then(|child| Some(child.end.as_ref()?.result.clone())).unwrap_or_default();
         }
@@ -208,6 +223,9 @@ impl Progress<'_> {
         }));
         live.extension.is_workflow |= resumed.is_some();
         live.extension.workflow = resumed;
+        if step.approval {
+            super::approval::request(change, &mut live, &spec)?;
+        }
         change.count(&spec.node_group, |group| group.submitted += 1)?;
         let suspended = step.approval.then_some(now);
         change.put_new_job(job, JobRow { suspended, ..start::first_revision(now, Arc::new(spec)) });

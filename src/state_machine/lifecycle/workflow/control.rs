@@ -1,15 +1,22 @@
-//! Makes a cancel, a suspension and a resume reach all descendants of a run.
+//! Makes a cancel, a halt, a replacement, a suspension and a resume reach all descendants of a run.
 //!
 //! The ancestors' own rows decide whether a child may start, so these operations take effect at once. Propagation only
 //! brings the children's states in line with that, in batches.
 
-use raftsman_domain::RunId;
+use raftsman_domain::{RunId, Step};
 
 use super::budget::{Budget, RUN_ROWS};
+use super::{approval, halt, replacement};
+use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::{stop, suspension};
-use crate::schema::row::{ActiveRun, ActiveState};
+use crate::schema::level::COMPOSITION;
+use crate::schema::row::{ActiveRun, ActiveState, FinalState};
+use crate::schema::workflow::{ChildLink, Halt};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
+
+/// Bounds the entry that raises the feature level to 13. A further parent catches up when an operation reaches it.
+const UPGRADED_PARENTS_MAX: usize = 20_000;
 
 /// What a parent and its ancestors allow its children to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +76,27 @@ pub(crate) fn store(change: &mut Change<'_>, run: RunId, mut live: ActiveRun) ->
     change.put_active(run, live)
 }
 
-/// Brings the children that follow `after` in line with `control`, and cancels those in `halted_slots`. Returns the
+/// Makes the workflows in progress visit their children, so that the rules of feature level 13 apply to those too.
+pub(crate) fn revisit_all(change: &mut Change<'_>) -> Result<(), BaseError> {
+    for run in change.indexes().workflows().parents().values().flatten().take(UPGRADED_PARENTS_MAX) {
+        if let Some(live) = change.active_run(*run)? {
+            store(change, *run, ActiveRun::clone(&live))?;
+        }
+    }
+    Ok(())
+}
+
+/// Tests the step that created a child.
+pub(super) fn step_matches(
+    change: &Change<'_>,
+    link: &ChildLink,
+    test: fn(&Step) -> bool,
+) -> Result<bool, BaseError> {
+    let (definition, row) = (change.definition(link.workflow)?, change.workflow(link.workflow)?);
+    Ok(definition.steps.iter().zip(&row.steps).any(|(step, row)| row.slot == link.slot && test(step)))
+}
+
+/// Brings the children that follow `after` in line with `control`, and halts those in `halted_slots`. Returns the
 /// child after which to continue, if the budget ran out.
 pub(super) fn propagate(
     change: &mut Change<'_>,
@@ -85,9 +112,33 @@ pub(super) fn propagate(
         after = child;
         let Some(live) = change.active_run(child)? else { continue };
         let is_halted = live.extension.child.as_ref().is_some_and(|link| halted_slots.contains(&link.slot));
-        enforce(change, child, &live, if is_halted { Control::Stop } else { control })?;
+        let can_clean_up = live.parent_state().is_some() && change.feature_level() >= COMPOSITION;
+        if control == Control::Stop || is_halted && !can_clean_up {
+            enforce(change, child, &live, Control::Stop)?;
+        } else if is_halted {
+            halt::begin(change, child, ActiveRun::clone(&live), Halt::Parent)?;
+        } else {
+            revisit(change, child, &live, control)?;
+        }
     }
     Ok(None)
+}
+
+/// Updates a child whose step is neither cancelled nor halted.
+fn revisit(change: &mut Change<'_>, run: RunId, live: &ActiveRun, control: Control) -> Result<(), BaseError> {
+    let upgraded = approval::upgraded(change, run, live)?;
+    if let Some(live) = &upgraded {
+        change.put_active(run, live.clone())?;
+    }
+    let live = upgraded.as_ref().unwrap_or(live);
+    if live.awaits_approval() && replacement::is_replaced(change, live)? {
+        return approval::expire(change, run, live.clone());
+    }
+    if live.retries > 0 && !live.is_in_flight() && replacement::forbids_retry(change, live)? {
+        let failed = RunEnd::without_result(FinalState::Failed, replacement::REPLACED);
+        return end::end_run(change, run, live.clone(), failed);
+    }
+    enforce(change, run, live, control)
 }
 
 fn enforce(change: &mut Change<'_>, run: RunId, live: &ActiveRun, control: Control) -> Result<(), BaseError> {

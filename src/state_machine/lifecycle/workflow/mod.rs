@@ -5,12 +5,21 @@
 //! in the parent's row, and the next entry continues it.
 
 pub(crate) mod advance;
+pub(crate) mod approval;
 mod begin;
 pub(crate) mod budget;
 mod children;
 pub(crate) mod control;
+pub(crate) mod correction;
+mod data_flow;
+mod enabled_steps;
 pub(crate) mod ending;
+pub(crate) mod failed_children;
+pub(crate) mod halt;
+mod items;
 pub(crate) mod output;
+mod reapproval;
+pub(crate) mod replacement;
 pub(crate) mod retry;
 mod steps;
 

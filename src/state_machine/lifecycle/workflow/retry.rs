@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobSpec, RunId, Step, StepName, Workflow};
 
+use super::reapproval;
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::Rejection;
-use crate::schema::row::HistoryRow;
+use crate::schema::row::{FinalState, HistoryRow};
 use crate::schema::workflow::{Resumption, StepChoices, StepRow, StepState, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -51,7 +53,25 @@ pub(crate) fn plan(
         }
         None => return from_beginning(),
     };
-    match choices_error(&definition, &row, steps) {
+    let effective = match reapproval::choices(change, owner, spec, steps)? {
+        Ok(effective) => effective,
+        Err(problem) => return rejected(problem),
+    };
+    let has_succeeded =
+        change.feature_level() >= COMPOSITION && original.final_state == FinalState::Succeeded;
+    if has_succeeded && *steps == StepChoices::default() {
+        let carries = carries(change, &definition, (&*change.definition(id)?, &row), steps);
+        if carries.iter().all(|carry| *carry == Carry::Keep) {
+            return rejected(format!(
+                "all children of run {run} have succeeded, so a retry would execute nothing; name the steps to \
+                 repeat with `--rerun`, or trigger the job to start from the beginning"
+            ));
+        }
+    }
+    let carries = carries(change, &definition, (&*change.definition(id)?, &row), &effective);
+    let is_reset = |position: usize| carries[position] == Carry::Reset;
+    let discarded = super::data_flow::discarded_results_error(change, id, &definition, is_reset)?;
+    match choices_error(&definition, &row, &effective).or(discarded) {
         Some(problem) => rejected(problem),
         None => Ok(Ok(Some(Arc::new(Resumption { from, steps: steps.clone() })))),
     }
@@ -84,7 +104,7 @@ fn choices_error(definition: &Workflow, row: &WorkflowRow, steps: &StepChoices) 
 
 /// What a retry does with the progress of a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Carry {
+pub(super) enum Carry {
     /// The step does not run again.
     Keep,
     /// The step keeps its successful children.
@@ -101,13 +121,15 @@ pub(super) fn resumed_row(
     choices: &StepChoices,
 ) -> Result<WorkflowRow, BaseError> {
     let (old, old_definition) = (change.workflow(id)?, change.definition(id)?);
-    let carries = carries(definition, (&old_definition, &old), choices);
+    let carries = carries(change, definition, (&old_definition, &old), choices);
     let mut row =
         WorkflowRow { run, started: change.now(), steps: Vec::new(), halt: None, ..WorkflowRow::clone(&old) };
+    row.extension.outdated_slots.clear();
     for (step, carry) in definition.steps.iter().zip(carries) {
         let mut new = match (old.step(&step.name), carry) {
             (Some(old), Carry::Keep) => old.clone(),
             (Some(old), Carry::Resume) => StepRow {
+                keeps_results: old.keeps_results && change.feature_level() >= COMPOSITION,
                 total: old.total,
                 created: old.created,
                 succeeded: old.succeeded,
@@ -121,6 +143,12 @@ pub(super) fn resumed_row(
                 StepRow::pending(step.name.clone(), row.next_slot - 1)
             }
         };
+        if change.feature_level() >= COMPOSITION
+            && carry == Carry::Keep
+            && !has_same_children(step, (&old_definition, &old))
+        {
+            row.extension.outdated_slots.push(new.slot);
+        }
         new.skip |= choices.skip.contains(&step.name);
         row.steps.push(new);
     }
@@ -131,8 +159,21 @@ pub(super) fn resumed_row(
 }
 
 /// Decides for each step of `definition` what it carries over.
-fn carries(definition: &Workflow, old: (&Workflow, &WorkflowRow), choices: &StepChoices) -> Vec<Carry> {
+pub(super) fn carries(
+    change: &Change<'_>,
+    definition: &Workflow,
+    old: (&Workflow, &WorkflowRow),
+    choices: &StepChoices,
+) -> Vec<Carry> {
     let mut carries: Vec<Carry> = definition.steps.iter().map(|step| own_carry(step, old, choices)).collect();
+    // Repeating a tolerated failure also repeats the steps after it, so only the retry of a successful run does that.
+    if change.feature_level() >= COMPOSITION
+        && old.1.halt.is_none()
+        && !old.1.steps.iter().any(|step| step.state.is_failure())
+        && carries.iter().all(|carry| *carry == Carry::Keep)
+    {
+        carries = definition.steps.iter().map(|step| carry_after_success(step, old, choices)).collect();
+    }
     let predecessors: Vec<Vec<usize>> = definition
         .steps
         .iter()
@@ -148,6 +189,33 @@ fn carries(definition: &Workflow, old: (&Workflow, &WorkflowRow), choices: &Step
     carries
 }
 
+/// Whether the stored children of a step are those that it now describes, so that it can continue with them.
+fn has_same_children(step: &Step, (old_definition, old): (&Workflow, &WorkflowRow)) -> bool {
+    old_definition.position(&step.name).is_some_and(|position| {
+        old_definition.steps[position].fan_out.children == step.fan_out.children
+            && !old.extension.outdated_slots.contains(&old.steps[position].slot)
+    })
+}
+
+/// Decides what a step of a successful run carries over. Its children whose failure was tolerated run again.
+fn carry_after_success(
+    step: &Step,
+    (old_definition, old): (&Workflow, &WorkflowRow),
+    choices: &StepChoices,
+) -> Carry {
+    let Some(position) = old_definition.position(&step.name) else { return Carry::Reset };
+    let row = &old.steps[position];
+    let is_incomplete = row.state == StepState::FailureIgnored
+        || row.state == StepState::Succeeded && Some(row.succeeded) < row.total;
+    if !is_incomplete || choices.skip.contains(&step.name) {
+        Carry::Keep
+    } else if has_same_children(step, (old_definition, old)) {
+        Carry::Resume
+    } else {
+        Carry::Reset
+    }
+}
+
 /// Decides what a step carries over, provided that none of its predecessors runs again.
 fn own_carry(step: &Step, (old_definition, old): (&Workflow, &WorkflowRow), choices: &StepChoices) -> Carry {
     let Some(position) = old_definition.position(&step.name).filter(|_| !choices.rerun.contains(&step.name))
@@ -156,9 +224,11 @@ fn own_carry(step: &Step, (old_definition, old): (&Workflow, &WorkflowRow), choi
     };
     match old.steps[position].state {
         StepState::Succeeded | StepState::Skipped => Carry::Keep,
+        StepState::FailureIgnored if step.optional => Carry::Keep,
         // A newer revision may have changed the condition.
+        StepState::ConditionUnmet if old_definition.steps[position].has_sources_of(step) => Carry::Keep,
         StepState::NotNeeded if old_definition.steps[position].when == step.when => Carry::Keep,
-        _ if old_definition.steps[position].fan_out.children == step.fan_out.children => Carry::Resume,
+        _ if has_same_children(step, (old_definition, old)) => Carry::Resume,
         _ => Carry::Reset,
     }
 }

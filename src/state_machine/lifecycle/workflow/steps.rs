@@ -9,8 +9,10 @@ use raftsman_domain::{Children, Item, JobSpec, RunId, Step, When, Workflow};
 use super::advance::halt_on_failure;
 use super::budget::Budget;
 use super::control::Control;
+use super::data_flow::NotStarted;
 use super::tree_full_error;
 use crate::lifecycle::{gates, routing};
+use crate::schema::level;
 use crate::schema::row::ActiveRun;
 use crate::schema::workflow::{Halt, StepRow, StepState, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
@@ -41,7 +43,7 @@ impl Progress<'_> {
             for position in 0..self.row.steps.len() {
                 let before = self.row.steps[position].state;
                 if before == StepState::Pending {
-                    self.evaluate(change, position, budget)?;
+                    has_work_left |= self.evaluate(change, position, budget)?;
                 }
                 if self.row.steps[position].state == StepState::Running {
                     if self.control == Control::Run && !self.is_stopped(position) {
@@ -51,6 +53,10 @@ impl Progress<'_> {
                 }
                 let after = self.row.steps[position].state;
                 has_changed |= before != after;
+                if after.has_ended() {
+                    self.row.extension.item_cursors.remove(&self.row.steps[position].slot);
+                    self.row.extension.item_findings.remove(&self.row.steps[position].slot);
+                }
                 // A step that could not start may halt the workflow. The next turn does that before more steps start.
                 if before != after && after == StepState::Failed && self.must_halt() {
                     return Ok(true);
@@ -83,33 +89,58 @@ impl Progress<'_> {
         })
     }
 
+    /// Returns whether the budget ran out before the step could start.
     fn evaluate(
         &mut self,
         change: &mut Change<'_>,
         position: usize,
         budget: &mut Budget,
-    ) -> Result<(), BaseError> {
+    ) -> Result<bool, BaseError> {
         let step = &self.definition.steps[position];
         let states = || step.predecessors().filter_map(|name| self.row.step(name)).map(|row| row.state);
-        if self.control == Control::Hold || !states().all(StepState::has_ended) {
-            return Ok(());
+        // A suspension keeps cleanup steps from starting, but does not keep a halted workflow from ending.
+        let is_moot = self.row.halt.is_some()
+            && change.feature_level() >= level::COMPOSITION
+            && (step.when == When::Success
+                || step.when == When::Failure && !states().any(StepState::is_failure));
+        if self.control == Control::Hold && !is_moot || !states().all(StepState::has_ended) {
+            return Ok(false);
         }
         let state = match step.when {
             When::Failure if !states().any(StepState::is_failure) => StepState::NotNeeded,
             When::Success if !states().all(StepState::is_success) => StepState::Blocked,
             _ if self.is_stopped(position) => StepState::Blocked,
             _ if self.row.steps[position].skip => StepState::Skipped,
-            _ => return self.start(change, position, budget),
+            _ => return self.start_with_data(change, position, budget),
         };
         let row = &mut self.row.steps[position];
         (row.state, row.ended) = (state, Some(change.now()));
-        Ok(())
+        Ok(false)
+    }
+
+    /// Starts the step if its condition holds and its data is complete. Returns whether the budget ran out first.
+    fn start_with_data(
+        &mut self,
+        change: &mut Change<'_>,
+        position: usize,
+        budget: &mut Budget,
+    ) -> Result<bool, BaseError> {
+        let (state, reason) = match self.prepare_data(change, position, budget) {
+            Ok(items) => return self.start(change, (position, items), budget).map(|()| false),
+            Err(NotStarted::Later) => return Ok(true),
+            Err(NotStarted::Storage(error)) => return Err(error),
+            Err(NotStarted::Skipped(reason)) => (StepState::ConditionUnmet, reason),
+            Err(NotStarted::Failed(error)) => (failed_state(&self.definition.steps[position]), error),
+        };
+        let row = &mut self.row.steps[position];
+        (row.state, row.ended, row.error) = (state, Some(change.now()), reason);
+        Ok(false)
     }
 
     fn start(
         &mut self,
         change: &mut Change<'_>,
-        position: usize,
+        (position, items): (usize, u32),
         budget: &mut Budget,
     ) -> Result<(), BaseError> {
         let definition = self.definition;
@@ -125,16 +156,17 @@ impl Progress<'_> {
         let counted = match self.row.steps[position].total {
             _ if prepared.is_err() => prepared,
             Some(_) => Ok(()),
-            None => self.fix_children(change, position, budget)?,
+            None => self.fix_children(change, (position, items), budget)?,
         };
-        let has_successor =
-            || definition.steps.iter().flat_map(Step::predecessors).any(|name| *name == step.name);
+        let is_read = step.has_one_child() || self.has_reader(change, position)?;
         let row = &mut self.row.steps[position];
         row.started = Some(change.now());
-        row.keeps_results = step.has_one_child() || has_successor();
+        // A resumed step must not appear to have all results if its earlier children stored none.
+        let is_incomplete = change.feature_level() >= level::COMPOSITION && row.has_discarded_results();
+        row.keeps_results = is_read && !is_incomplete;
         match counted {
             Ok(()) => row.state = StepState::Running,
-            Err(error) => (row.state, row.ended, row.error) = (StepState::Failed, Some(change.now()), error),
+            Err(error) => (row.state, row.ended, row.error) = (failed_state(step), Some(change.now()), error),
         }
         Ok(())
     }
@@ -143,7 +175,7 @@ impl Progress<'_> {
     fn fix_children(
         &mut self,
         change: &mut Change<'_>,
-        position: usize,
+        (position, items): (usize, u32),
         budget: &mut Budget,
     ) -> Result<Result<(), String>, BaseError> {
         let step = &self.definition.steps[position];
@@ -156,7 +188,7 @@ impl Progress<'_> {
             Children::One => 1,
             Children::Shards(count) => *count as usize,
             Children::PlannedTimes(times) => times.len(),
-            Children::ItemsFrom(source) => self.row.step(source).map_or(0, |row| row.items as usize),
+            Children::ItemsFrom(_) => items as usize,
             Children::EachItem => {
                 batch = self.row.returned.map(|items| items.id);
                 self.row.returned.map_or(0, |items| items.count as usize)
@@ -211,13 +243,17 @@ impl Progress<'_> {
         row.state = match (total - row.succeeded <= tolerated, is_stopped && !caused_halt) {
             (true, _) => StepState::Succeeded,
             (false, true) => StepState::Cancelled,
-            (false, false) => StepState::Failed,
+            (false, false) => failed_state(step),
         };
         row.ended = Some(change.now());
-        if row.state == StepState::Failed && !step.has_one_child() {
+        if row.state == failed_state(step) && !step.has_one_child() {
             row.error = fan_out_error(row, total);
         }
     }
+}
+
+fn failed_state(step: &Step) -> StepState {
+    if step.optional { StepState::FailureIgnored } else { StepState::Failed }
 }
 
 fn fan_out_error(row: &StepRow, total: u32) -> String {

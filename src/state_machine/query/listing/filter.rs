@@ -58,6 +58,8 @@ pub struct JobFilter {
     pub top_level_only: bool,
     /// Whether only the jobs that a restore holds for review match.
     pub held: bool,
+    /// Selects only on-demand jobs, or only the others.
+    pub on_demand: Option<bool>,
 }
 
 /// The filterable attributes of a list entry that are not in its job row.
@@ -93,6 +95,7 @@ impl JobFilter {
         let omits_children = self.top_level_only || is_by_task_id;
         (!omits_children || spec.extension.parent.is_none())
             && (!self.held || row.is_held())
+            && self.on_demand.is_none_or(|wanted| wanted == spec.is_on_demand())
             && (self.ids.is_empty() || self.ids.contains(&id))
             && self.node_group.as_ref().is_none_or(|group| *group == spec.node_group)
             && self.task_id.as_ref().is_none_or(|task| *task == spec.task_id)

@@ -71,6 +71,7 @@ impl Tables {
                         .waiting_after(None)
                         .map(|(_, _, waiter)| waiter.job())
                         .chain(indexes.needs_plan())
+                        .chain(indexes.on_demand())
                         .chain(indexes.calendars().idle()),
                 ),
                 JobState::Suspended | JobState::Ended(_) => None,

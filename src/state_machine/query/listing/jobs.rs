@@ -254,7 +254,11 @@ impl PageReader<'_> {
             position.map(|position| (ListCursor::Ended(position), Candidate::Ended(position.run)))
         };
         if let Some(outcomes) = self.outcomes() {
-            let has_dead = outcomes.contains(&FinalStateKind::Dead);
+            // The dead-run table also holds failed children, if there are any workflows.
+            let (first, end) = Key::trees();
+            let has_dead = outcomes.contains(&FinalStateKind::Dead)
+                || outcomes.contains(&FinalStateKind::Failed)
+                    && self.rows.scan(Bound::Included(&first), &end).next().transpose()?.is_some();
             let dead_groups = if has_dead { self.rows.groups_with_history(only)? } else { Vec::new() };
             if let Some(ended) =
                 self.rows.ended_with_outcome_before(&outcomes, (only, dead_groups.as_slice()), from, before)

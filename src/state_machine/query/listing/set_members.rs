@@ -1,5 +1,6 @@
 //! Lists the members of a job set, ordered by node group and task id.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Bound;
 use std::str::FromStr;
@@ -24,6 +25,7 @@ pub struct MemberView {
     pub key: MemberKey,
     pub job: JobId,
     pub is_active: bool,
+    pub declared_suspended: bool,
 }
 
 impl Rows<'_> {
@@ -55,7 +57,12 @@ impl Rows<'_> {
             let key = MemberKey(group, task);
             if is_member {
                 let is_active = view.is_some_and(|view| !matches!(view.state, JobState::Ended(_)));
-                page.rows.push(MemberView { key: key.clone(), job: member.job, is_active });
+                page.rows.push(MemberView {
+                    key: key.clone(),
+                    job: member.job,
+                    is_active,
+                    declared_suspended: member.extension.declared_suspended,
+                });
             }
             if is_at_limit || page.rows.len() == limit {
                 page.next = rows.peek().is_some().then_some(key);
@@ -63,6 +70,20 @@ impl Rows<'_> {
             }
         }
         Ok(page)
+    }
+
+    /// Returns the sets that have a member within `scope`.
+    pub fn job_sets(&self, scope: &Scope) -> Result<BTreeSet<JobSet>, BaseError> {
+        let ((first, end), mut sets) = (Key::set_members(), BTreeSet::new());
+        for row in self.scan(Bound::Included(&first), &end) {
+            if let (Key::SetMember(group, _), Row::SetMember(member)) = row?
+                && let Some(set) = member.set.filter(|set| scope.has_group(&group) && !sets.contains(set))
+                && self.job_row(member.job)?.map_or(scope.kinds.is_empty(), |job| scope.has_job(&job.spec))
+            {
+                sets.insert(set);
+            }
+        }
+        Ok(sets)
     }
 }
 

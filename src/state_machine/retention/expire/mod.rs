@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use raftsman_domain::{ClientId, JobId, NodeGroup, Position, RequestId, RunId, Timestamp};
 
 use super::oldest_runs::PURGE_BYTES_MAX;
-use super::remove_job_details;
+use super::{deleted_children, remove_job_details};
 use crate::lifecycle::node_history;
 use crate::lifecycle::{active, dead_queue, end, feedback};
 use crate::schema::command::Purge;
@@ -215,7 +215,9 @@ impl RunPurge {
         let (from, to) = (Key::History(RunId { job, number: 0 }), Key::History(RunId::of_whole(job)));
         for (key, row) in change.scan(&from, &to, self.budget)? {
             let (Key::History(run), Row::History(ended)) = (&key, row) else { continue };
-            if !self.purge_run_log(change, *run)? {
+            if !self.purge_run_log(change, *run)?
+                || !deleted_children::delete(change, (*run, &ended), &mut self.budget)?
+            {
                 return Ok(false);
             }
             let ended_in = match dead_queue::remove(change, *run, ended.ended)? {

@@ -24,7 +24,7 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::ClientOpen(c) => put_frame(out, tag, c, &[]),
         Command::Submit(c) => put_extended(out, c, |out| put_frame(out, tag, c, &c.jobs)),
         Command::Cancel(c) => put_frame(out, tag, c, &[]),
-        Command::Terminate(c) => put_frame(out, tag, c, &[]),
+        Command::Terminate(c) | Command::StopWorkflow(c) => put_frame(out, tag, c, &[]),
         Command::Retry(c) => put_frame(out, tag, c, &[]),
         Command::Dismiss(c) => put_frame(out, tag, c, &[]),
         Command::TrackerOnline(c) => put_frame(out, tag, c, &[]),
@@ -88,9 +88,10 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::SetJobAlarms(c) => put_frame(out, tag, c, &[]),
         Command::Emit(c) => put_frame(out, tag, c, &[]),
         Command::RetrySteps(c) => put_frame(out, tag, c, &[]),
+        Command::TrackerStopping(c) => put_frame(out, tag, c, &[]),
         Command::TrackerOnlineWith(c) => put_frame(out, tag, c, &[]),
         Command::ChangeGate(c) => put_frame(out, tag, c, &[]),
-        Command::SetCalendar(c) => put_frame(out, tag, c, &[]),
+        Command::SetCalendar(c) => put_extended(out, c, |out| put_frame(out, tag, c, &[])),
     }
 }
 
@@ -108,6 +109,7 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
         Kind::ClientOpen => Command::ClientOpen(frame.body()?),
         Kind::Submit => Command::Submit(frame.submit(source)?),
         Kind::Cancel => Command::Cancel(frame.body()?),
+        Kind::StopWorkflow => Command::StopWorkflow(frame.body()?),
         Kind::Terminate => Command::Terminate(frame.body()?),
         Kind::Retry => Command::Retry(frame.body()?),
         Kind::Dismiss => Command::Dismiss(frame.body()?),
@@ -195,9 +197,10 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
         Kind::SetJobAlarms => Command::SetJobAlarms(frame.body()?),
         Kind::Emit => Command::Emit(frame.body()?),
         Kind::RetrySteps => Command::RetrySteps(frame.body()?),
+        Kind::TrackerStopping => Command::TrackerStopping(frame.body()?),
         Kind::TrackerOnlineWith => Command::TrackerOnlineWith(frame.body()?),
         Kind::ChangeGate => Command::ChangeGate(frame.body()?),
-        Kind::SetCalendar => Command::SetCalendar(frame.body()?),
+        Kind::SetCalendar => Command::SetCalendar(frame.extended(Frame::body)?),
     })
 }
 

@@ -12,12 +12,14 @@ use raftsman_domain::extension::{Extension, FieldReader, FieldWriter};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::CodecError;
 use super::frame::{Sink, decode_within, expect_end, length, need, put_value};
+use super::{CodecError, TreeRow};
 use crate::schema::alarm::AlarmRow;
+use crate::schema::calendar::{CalendarRow, SetCalendar};
 use crate::schema::command::{Plan, SetLimits, Submit, Update};
 use crate::schema::finished_index::FinishedRow;
-use crate::schema::job_set::ApplyJobs;
+use crate::schema::gate::GateRow;
+use crate::schema::job_set::{ApplyJobs, SetMemberRow};
 use crate::schema::row::{ActiveRun, GroupRow, HistoryRow, MetaRow, PeriodicRow};
 
 /// No command, reply or row has this tag.
@@ -169,10 +171,18 @@ impl Extended for Submit {
 impl Extended for ApplyJobs {
     fn visit(&self, visitor: &mut impl Visitor) {
         self.jobs.iter().for_each(|job| job.spec.visit(visitor));
+        // Earlier releases wrote no sections for the definitions, so these are present only if one of them is used.
+        if self.jobs.iter().any(|job| !job.extension.is_empty()) {
+            self.jobs.iter().for_each(|job| visitor.section(&job.extension));
+        }
     }
 
     fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
-        self.jobs.iter_mut().try_for_each(|job| job.spec.fill(block))
+        self.jobs.iter_mut().try_for_each(|job| job.spec.fill(block))?;
+        if block.rest.is_empty() {
+            return Ok(());
+        }
+        self.jobs.iter_mut().try_for_each(|job| block.section(&mut job.extension))
     }
 }
 
@@ -224,6 +234,20 @@ macro_rules! with_one_extension {
 }
 
 with_one_extension!(ActiveRun, AlarmRow, FinishedRow, GroupRow, HistoryRow, PeriodicRow);
+with_one_extension!(CalendarRow, GateRow, SetCalendar, SetMemberRow);
+
+impl Extended for TreeRow {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        if let TreeRow::Workflow(row) = self {
+            visitor.section(&row.extension);
+        }
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        let TreeRow::Workflow(row) = self else { return Ok(()) };
+        block.section(&mut Arc::make_mut(row).extension)
+    }
+}
 
 impl Extended for MetaRow {
     fn visit(&self, visitor: &mut impl Visitor) {

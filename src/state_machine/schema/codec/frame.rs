@@ -202,7 +202,7 @@ impl<'a> Frame<'a> {
 
     pub(super) fn apply_jobs(self, source: &Bytes) -> Result<ApplyJobs, CodecError> {
         let (request, set, take_over, reason, jobs): (_, _, _, _, Vec<(_, _)>) = self.decode()?;
-        let jobs = jobs.into_iter().map(|(spec, stored_secrets)| JobDefinition { spec, stored_secrets });
+        let jobs = jobs.into_iter().map(|(spec, stored_secrets)| JobDefinition::new(spec, stored_secrets));
         let mut apply = ApplyJobs { request, set, take_over, reason, jobs: jobs.collect() };
         self.fill(apply.jobs.iter_mut().map(|job| &mut job.spec), source)?;
         extension_block::fill(&mut apply, self.tag, self.extensions).map(|()| apply)

@@ -286,7 +286,7 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::RaftMeta(r) => put_frame(out, tag::RAFT_META, r, &[]),
         Row::Feedback(r) => put_frame(out, tag::FEEDBACK, r, &[]),
         Row::FeedbackGroup(r) => put_frame(out, tag::FEEDBACK_GROUP, r.as_ref(), &[]),
-        Row::SetMember(r) => put_frame(out, tag::SET_MEMBER, r.as_ref(), &[]),
+        Row::SetMember(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::SET_MEMBER, r, &[])),
         Row::Target(r) => put_frame(out, tag::TARGET, r.as_ref(), &[]),
         Row::Revision(r) => put_revision(out, r),
         Row::RunSummary(r) => put_frame(out, tag::RUN_SUMMARY, r, &[]),
@@ -294,13 +294,16 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::TreeOwner(r) => put_frame(out, tag::TREE_OWNER, r, &[]),
         Row::UnusedTree => put_frame(out, tag::UNUSED_TREE, &(), &[]),
         Row::TreeBytes(r) => put_frame(out, tag::TREE, &TreeRow::Bytes(*r), &[]),
-        Row::Workflow(r) => put_frame(out, tag::TREE, &TreeRow::Workflow(Arc::clone(r)), &[]),
+        Row::Workflow(r) => {
+            let row = TreeRow::Workflow(Arc::clone(r));
+            put_extended(out, &row, |out| put_frame(out, tag::TREE, &row, &[]));
+        }
         Row::Definition(r) => put_frame(out, tag::TREE, &TreeRow::Definition(Arc::clone(r)), &[]),
         Row::Child(r) => put_frame(out, tag::TREE, &TreeRow::Child(Arc::clone(r)), &[]),
         Row::Item(r) => put_frame(out, tag::TREE, &TreeRow::Item(Arc::clone(r)), &[]),
-        Row::Gate(r) => put_frame(out, tag::GATE, r, &[]),
+        Row::Gate(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::GATE, r, &[])),
         Row::GateKey(r) => put_frame(out, tag::GATE_KEY, r, &[]),
-        Row::Calendar(r) => put_frame(out, tag::CALENDAR, r, &[]),
+        Row::Calendar(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::CALENDAR, r, &[])),
     }
 }
 
@@ -352,17 +355,17 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
         tag::RAFT_META => Row::RaftMeta(frame.body()?),
         tag::FEEDBACK => Row::Feedback(Arc::new(frame.body()?)),
         tag::FEEDBACK_GROUP => Row::FeedbackGroup(Box::new(frame.body()?)),
-        tag::SET_MEMBER => Row::SetMember(Box::new(frame.body()?)),
+        tag::SET_MEMBER => Row::SetMember(Box::new(frame.extended(Frame::body)?)),
         tag::TARGET => Row::Target(Box::new(frame.body()?)),
         tag::REVISION => Row::Revision(Arc::new(frame.revision(&bytes)?)),
         tag::RUN_SUMMARY => Row::RunSummary(Arc::new(frame.body()?)),
         tag::TRACKER_LABELS => Row::TrackerLabels(Arc::new(frame.body()?)),
-        tag::GATE => Row::Gate(Arc::new(frame.body()?)),
+        tag::GATE => Row::Gate(Arc::new(frame.extended(Frame::body)?)),
         tag::GATE_KEY => Row::GateKey(Arc::new(frame.body()?)),
-        tag::CALENDAR => Row::Calendar(Arc::new(frame.body()?)),
+        tag::CALENDAR => Row::Calendar(Arc::new(frame.extended(Frame::body)?)),
         tag::TREE_OWNER => Row::TreeOwner(frame.body()?),
         tag::UNUSED_TREE => frame.body::<()>().map(|()| Row::UnusedTree)?,
-        tag::TREE => match frame.body::<TreeRow>()? {
+        tag::TREE => match frame.extended(Frame::body::<TreeRow>)? {
             TreeRow::Bytes(r) => Row::TreeBytes(r),
             TreeRow::Workflow(r) => Row::Workflow(r),
             TreeRow::Definition(r) => Row::Definition(r),

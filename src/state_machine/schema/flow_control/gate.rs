@@ -3,10 +3,13 @@
 //! Permits are never stored: the gate index counts them from the active runs, so they cannot leak. Rows hold only the
 //! limits and the history that active runs do not show.
 
+use raftsman_domain::extension::extension;
 use raftsman_domain::{
-    GateKey, GateLimits, GateName, KeyLimits, Millis, NodeGroup, Position, Rate, RunId, Timestamp,
+    GateKey, GateLimits, GateName, JobSet, KeyLimits, Millis, NodeGroup, Position, Rate, RunId, Timestamp,
 };
 use serde::{Deserialize, Serialize};
+
+use crate::schema::level::{COMPOSITION, GATES};
 
 /// The parts of one token in a [`TokenBucket`].
 const TOKEN: u64 = 1_000_000_000;
@@ -18,10 +21,20 @@ const REOPEN_BATCH: Millis = Millis::new(10);
 pub struct GateRow {
     pub limits: GateLimits,
     pub revision: u64,
-    /// Whether the limits come from a job's declaration. Otherwise an operator set them, and declarations are ignored.
+    /// Whether the limits come from a job's declaration. Otherwise declarations are ignored.
     pub declared: bool,
     /// The bucket of the total rate.
     pub bucket: TokenBucket,
+    #[serde(skip)]
+    pub extension: GateExtension,
+}
+
+extension! {
+    /// Further fields of a [`GateRow`].
+    pub struct GateExtension {
+        /// The job set that owns the gate, and the limits that it last applied.
+        [tag 1, level 13] owner: Option<(JobSet, GateLimits)> = None,
+    }
 }
 
 /// The override and the history of one key. The row exists only while one of them matters.
@@ -93,6 +106,36 @@ pub enum GateChange {
         key: GateKey,
     },
     Delete,
+    /// Sets the limits from the files of a job set, which then owns the gate.
+    Apply {
+        set: JobSet,
+        limits: GateLimits,
+        /// Whether another set's ownership and an operator's limits are replaced.
+        take_over: bool,
+    },
+    /// Deletes a gate that the set owns. A gate that is in use or overridden only leaves the set.
+    Prune {
+        set: JobSet,
+        /// Whether an active job names the gate. The API searches for one, because no index has the answer.
+        is_named: bool,
+    },
+}
+
+impl GateRow {
+    /// Returns the first revision of a gate that no job set owns.
+    pub fn new(limits: GateLimits) -> GateRow {
+        let (bucket, extension) = Default::default();
+        GateRow { limits, revision: 1, declared: false, bucket, extension }
+    }
+
+    pub fn job_set(&self) -> Option<&JobSet> {
+        self.extension.owner.as_ref().map(|(set, _)| set)
+    }
+
+    /// Whether the limits are an operator's. Restoring those of the gate's job set ends the override.
+    pub fn is_overridden(&self) -> bool {
+        !self.declared && self.extension.owner.as_ref().is_none_or(|(_, applied)| *applied != self.limits)
+    }
 }
 
 impl RunGate {
@@ -158,9 +201,20 @@ impl GateChange {
     /// Returns the audit action name, which is the CLI subcommand that performs the operation.
     pub fn action_name(&self) -> &'static str {
         match self {
-            GateChange::Set { .. } | GateChange::SetKey { .. } => "gate set",
+            GateChange::Set { .. } | GateChange::SetKey { .. } | GateChange::Apply { .. } => "gate set",
             GateChange::Release { .. } => "gate release",
-            GateChange::Delete => "gate delete",
+            GateChange::Delete | GateChange::Prune { .. } => "gate delete",
+        }
+    }
+
+    /// The feature level that introduced the operation.
+    pub fn level(&self) -> u32 {
+        match self {
+            GateChange::Set { .. }
+            | GateChange::SetKey { .. }
+            | GateChange::Release { .. }
+            | GateChange::Delete => GATES,
+            GateChange::Apply { .. } | GateChange::Prune { .. } => COMPOSITION,
         }
     }
 }

@@ -5,7 +5,7 @@
 use std::fmt;
 
 use raftsman_domain::extension::Extension as _;
-use raftsman_domain::{Millis, ShiftProgress, Timestamp};
+use raftsman_domain::{JobSpec, Millis, ShiftProgress, Timestamp};
 
 use crate::schema::calendar::CalendarRow;
 use crate::schema::command::JobPlan;
@@ -30,7 +30,7 @@ impl PeriodicRow {
     /// The next scheduled time, if one is known and the job is not suspended.
     pub fn next_scheduled_time(&self) -> Option<Timestamp> {
         match &self.recurrence {
-            _ if self.suspended => None,
+            _ if self.suspended || self.extension.on_demand => None,
             Recurrence::Planned { ahead, .. } => ahead.front().copied(),
             Recurrence::Grid { next, .. } => (!self.is_exhausted()).then_some(*next),
             Recurrence::Stopped { .. } => None,
@@ -67,6 +67,12 @@ impl PeriodicRow {
             }
             Recurrence::Grid { .. } | Recurrence::Stopped { .. } => self.settled,
         }
+    }
+
+    /// Whether the plan of a cron job covers every occurrence until `time`.
+    pub(crate) fn is_planned_beyond(&self, time: Timestamp) -> bool {
+        let Recurrence::Planned { ended, .. } = self.recurrence else { return false };
+        ended || self.extension.idle_until.is_some() || self.planned_until() > time
     }
 
     /// Whether the job has no occurrences left.
@@ -115,6 +121,27 @@ impl PeriodicRow {
         {
             ahead.extend(old_ahead.iter().take_while(|scheduled| **scheduled <= now));
             (self.settled, self.extension.complete_until) = (old.settled, now);
+        }
+    }
+
+    /// Makes a new row continue where `old` stands, because both revisions have the same cron expression. As in
+    /// [`PeriodicRow::follow`], the old plan holds until `now`, and the next plan covers any time that it did not reach.
+    pub(crate) fn continue_from(&mut self, old: &PeriodicRow, specs: (&JobSpec, &JobSpec), now: Timestamp) {
+        let Recurrence::Planned { ahead, .. } = &old.recurrence else { return };
+        let is_complete = old.is_planned_beyond(now);
+        let ahead = ahead.iter().copied().take_while(|scheduled| *scheduled <= now).collect();
+        self.recurrence = Recurrence::Planned { ahead, ended: false, stalled: false };
+        (self.settled, self.resumed) = (old.settled, old.resumed);
+        self.extension.complete_until = if is_complete { now } else { old.extension.complete_until };
+        let (before, after) = (&specs.0.extension, &specs.1.extension);
+        // Dates outside the old start and end have passed without a run, but are not overdue.
+        let was_held_back = before.start != after.start && before.start > Some(old.settled);
+        if after.shift != 0 && !was_held_back && before.end.is_none_or(|end| end > now) {
+            let until = self.planned_until();
+            let reached = old.extension.shift_progress.iter().filter(|progress| progress.since <= until);
+            self.extension.shift_progress = reached.copied().collect();
+            self.extension.unshifted_until =
+                if before.calendar.is_none() { Some(until) } else { old.extension.unshifted_until };
         }
     }
 

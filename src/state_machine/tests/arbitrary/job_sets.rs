@@ -101,7 +101,7 @@ fn target_row() -> BoxedStrategy<Box<TargetRow>> {
 
 fn job_command() -> BoxedStrategy<Command> {
     let definition = (described_spec(), vec(text(), 0..2))
-        .prop_map(|(spec, stored_secrets)| JobDefinition { spec, stored_secrets });
+        .prop_map(|(spec, stored_secrets)| JobDefinition::new(spec, stored_secrets));
     let apply = (request(), set(), any::<bool>(), text(), vec(definition, 0..3)).prop_map(
         |(request, set, take_over, reason, jobs)| ApplyJobs { request, set, take_over, reason, jobs },
     );
@@ -245,8 +245,15 @@ fn extended_row() -> BoxedStrategy<Row> {
 }
 
 pub(in crate::tests) fn row() -> BoxedStrategy<Row> {
-    let member = (option::of(set()), job(), any::<(u32, Option<u64>)>())
-        .prop_map(|(set, job, (revision, definition))| SetMemberRow { set, job, revision, definition });
+    let member = (option::of(set()), job(), any::<(u32, Option<u64>)>()).prop_map(
+        |(set, job, (revision, definition))| SetMemberRow {
+            set,
+            job,
+            revision,
+            definition,
+            extension: Default::default(),
+        },
+    );
     let revision = (timestamp(), text(), text(), option::of(set()), vec(text(), 0..2), described_spec())
         .prop_map(|(at, by, reason, set, changed_secrets, previous)| RevisionRow {
             at,

@@ -104,6 +104,9 @@ fn step(nested: BoxedStrategy<Option<Arc<Workflow>>>) -> BoxedStrategy<Step> {
                 need_feedback,
                 workflow,
                 gate: None,
+                only_if: None,
+                optional: false,
+                secrets: None,
             }
         })
         .boxed()
@@ -236,6 +239,7 @@ fn workflow_row() -> BoxedStrategy<WorkflowRow> {
             next_slot,
             halt,
             returned,
+            extension: crate::schema::workflow::WorkflowExtension::default(),
         })
         .boxed()
 }

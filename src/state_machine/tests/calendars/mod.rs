@@ -31,7 +31,12 @@ fn fixture() -> Fixture {
 /// Without a weekend mask, the command deletes the calendar.
 fn set(weekend: Option<u8>, expected_revision: Option<u64>) -> Command {
     let calendar = weekend.map(|weekend| Arc::new(WorkCalendar { weekend, ..WorkCalendar::default() }));
-    Command::SetCalendar(SetCalendar { name: "cn".parse().unwrap(), calendar, expected_revision })
+    Command::SetCalendar(SetCalendar {
+        name: "cn".parse().unwrap(),
+        calendar,
+        expected_revision,
+        extension: Default::default(),
+    })
 }
 
 fn cron_job() -> JobSpec {
@@ -221,7 +226,12 @@ fn calendar_beyond_the_limit_is_rejected_but_existing_ones_still_change() {
     let mut it = fixture();
     let named = |number: usize| {
         let (name, calendar) = (format!("c{number}").parse().unwrap(), Some(Arc::default()));
-        Command::SetCalendar(SetCalendar { name, calendar, expected_revision: None })
+        Command::SetCalendar(SetCalendar {
+            name,
+            calendar,
+            expected_revision: None,
+            extension: Default::default(),
+        })
     };
     let replies = it.entry((1..=CALENDARS_MAX).map(named).collect());
     let (last, accepted) = replies.split_last().unwrap();

@@ -113,7 +113,12 @@ fn commands() -> Vec<Command> {
     ];
     commands.extend(changes.map(change));
     let set_calendar = |calendar, expected_revision| {
-        Command::SetCalendar(SetCalendar { name: "cn".parse().unwrap(), calendar, expected_revision })
+        Command::SetCalendar(SetCalendar {
+            name: "cn".parse().unwrap(),
+            calendar,
+            expected_revision,
+            extension: Default::default(),
+        })
     };
     let plan = JobPlan {
         job: RunId::default().job,
@@ -165,12 +170,13 @@ fn rows() -> Vec<Row> {
             delay: Millis::new(6),
             end: Some(at(7)),
             shift_progress: shift_progress(),
+            ..PeriodicExtension::default()
         }
         .into(),
     };
     let first_revision = CalendarRow::next(None, at(1), Arc::default());
     vec![
-        Row::Gate(Arc::new(GateRow { limits: LIMITS, revision: 3, declared: true, bucket })),
+        Row::Gate(Arc::new(GateRow { revision: 3, declared: true, bucket, ..GateRow::new(LIMITS) })),
         Row::GateKey(Arc::new(GateKeyRow {
             limits: KEY_LIMITS,
             last_start,

@@ -1,9 +1,15 @@
 //! Tests that the stored formats stay readable: golden bytes, and logs that earlier releases recorded.
 
 mod codec;
+mod edits;
 mod gates;
 mod golden_retries;
 mod history_size;
+mod job_files;
 mod job_sets;
+mod on_demand;
 pub(super) mod released;
+mod step_options;
+mod tracker_stopping;
+mod workflow_control;
 mod workflows;

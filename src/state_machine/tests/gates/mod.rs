@@ -1,6 +1,7 @@
 //! Tests of gates and debouncing. The fixture checks the invariants after every entry.
 
 mod debounce;
+mod edits;
 mod limits;
 mod order;
 mod random;

@@ -7,8 +7,9 @@ use raftsman_domain::{Action, GateHold, GateLimits, JobSpec, Millis, Rate, RunId
 
 use super::{gated, key, ordered, per_key};
 use crate::Command;
-use crate::schema::command::{Dispatch, RequestKey, Retry, RetryTarget};
+use crate::schema::command::{Dispatch, RaiseLevel, RequestKey, Retry, RetryTarget};
 use crate::schema::gate::GateChange;
+use crate::schema::level::NEWEST;
 use crate::schema::reply::{Push, Reply};
 use crate::tests::workflows::{Fixture, cancel, operation, terminate};
 
@@ -177,7 +178,8 @@ proptest! {
         limits in limits(),
         operations in prop::collection::vec((0..19_u8, 0..1000_usize), 40..90),
     ) {
-        let it = Fixture::with_gate(limits);
+        let mut it = Fixture::with_gate(limits);
+        it.run(Command::RaiseLevel(RaiseLevel { to: NEWEST }));
         let mut scenario = Scenario { it, limits, runs: BTreeMap::new(), executing: Vec::new(), starts: Vec::new() };
         operations.into_iter().for_each(|(code, choice)| scenario.perform(code, choice));
         scenario.drain();

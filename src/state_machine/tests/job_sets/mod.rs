@@ -218,8 +218,7 @@ fn described(spec: &JobSpec) -> JobSpec {
 }
 
 fn definitions(specs: &[&JobSpec]) -> ApplyJobs {
-    let definition =
-        |spec: &&JobSpec| JobDefinition { spec: Arc::new(JobSpec::clone(spec)), stored_secrets: Vec::new() };
+    let definition = |spec: &&JobSpec| JobDefinition::new(Arc::new(JobSpec::clone(spec)), Vec::new());
     let jobs = specs.iter().map(definition).collect();
     ApplyJobs {
         request: RequestKey::None,

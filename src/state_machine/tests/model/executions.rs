@@ -6,6 +6,7 @@ use raftsman_domain::{Action, ExecutionId, Millis, RunId, SessionId, Timestamp};
 
 use super::{Model, Recurrence, Run, State, Tracker, forced_final_state};
 use crate::schema::command::{Completion, ReclaimReason, RunClass};
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::{CompleteReply, Dispatched, Push, Rejection, Reply};
 use crate::schema::row::{FinalState, SkipReason};
 
@@ -154,8 +155,11 @@ impl Model {
         run.executions -= u32::from(!began);
         let group = run.group.clone();
         self.counts(&group).returned += u64::from(!began);
+        let skips_unstarted = self.level >= COMPOSITION;
         let run = self.run_mut(id).expect("the same lookup succeeded above");
+        let skipped = FinalState::Skipped { reason: SkipReason::Superseded, last: run.due, count: 1 };
         match forced_final_state(run) {
+            Some(_) if skips_unstarted && run.stop.is_none() && run.executions == 0 => self.end(id, skipped),
             Some(final_state) => self.end(id, final_state),
             None => self.requeue(id),
         }

@@ -9,6 +9,7 @@ use raftsman_domain::{JobId, JobSet, JobSpec, NodeGroup, OnConflict, Schedule, T
 use super::{Job, Model, Recurrence, Run, Upcoming};
 use crate::schema::command::{JobOperation, JobRef, TriggerWith};
 use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, PruneJobs};
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::{OperationReply, Rejection, Reply, SubmitReply};
 use crate::schema::row::StopReason;
 use crate::schema::target::SetTarget;
@@ -22,6 +23,7 @@ pub(in crate::tests) struct Member {
     pub(in crate::tests) job: JobId,
     /// `None` if the job was deleted before it ended.
     pub(in crate::tests) definition: Option<JobSpec>,
+    pruned_while_suspended: bool,
 }
 
 /// The expected outcome of a definition, and the job that it was compared with.
@@ -111,12 +113,12 @@ impl Model {
             };
         }
         let is_released = moved.is_some() && moved != compared;
-        if !is_released && owned.is_some_and(|member| member.definition == Some(essence(spec))) {
+        if !is_released && owned.is_some_and(|member| member.definition == Some(self.essence(spec))) {
             return (ApplyOutcome::Ended, compared);
         }
         let Some(job) = compared.map(|id| &self.jobs[&id]) else { return (ApplyOutcome::Created, None) };
         let is_pruned = self.members.get(&key).is_some_and(|it| it.set.is_none() && Some(it.job) == compared);
-        if !is_pruned && essence(&self.next_spec(spec, job)) == essence(&job.spec) {
+        if !is_pruned && self.essence(&self.next_spec(spec, job)) == self.essence(&job.spec) {
             (ApplyOutcome::Ended, compared)
         } else if !job.active {
             (ApplyOutcome::Created, None)
@@ -132,7 +134,7 @@ impl Model {
     }
 
     fn execute(&mut self, set: &JobSet, spec: &JobSpec, verdict: Verdict) -> Verdict {
-        let (key, definition) = (key_of(spec), Some(essence(spec)));
+        let (key, definition) = (key_of(spec), Some(self.essence(spec)));
         if verdict.0 == ApplyOutcome::Ended
             && let Some(member) = self.members.get_mut(&key)
             && member.set.is_some()
@@ -147,7 +149,8 @@ impl Model {
             (outcome, Some(id)) => (outcome, id),
             (_, None) => (ApplyOutcome::Created, self.create(spec)),
         };
-        self.members.insert(key, Member { set: Some(set.clone()), job, definition });
+        self.members
+            .insert(key, Member { set: Some(set.clone()), job, definition, pruned_while_suspended: false });
         (outcome, Some(job))
     }
 
@@ -170,7 +173,7 @@ impl Model {
         } else {
             self.settle_before_update(id, &next);
             if !self.jobs[&id].active {
-                return match essence(&old) == essence(&next) {
+                return match self.essence(&old) == self.essence(&next) {
                     true => (ApplyOutcome::Ended, id),
                     false => (ApplyOutcome::Created, self.create(&next)),
                 };
@@ -184,7 +187,25 @@ impl Model {
     fn create(&mut self, spec: &JobSpec) -> JobId {
         let spec = Arc::new(spec.clone());
         let SubmitReply::Accepted(id) = self.submit(&spec) else { panic!("the task key must be free") };
+        if self.members.get(&key_of(&spec)).is_some_and(|member| member.pruned_while_suspended) {
+            // The line in the job log consumes an id.
+            self.next_id();
+            let job = self.jobs.get_mut(&id).expect("the job was just created");
+            (job.suspended, job.next_number, job.runs) = (true, 0, Default::default());
+            self.start(id);
+        }
         id
+    }
+
+    /// Returns the specification without the fields that the random test varies and that do not decide what runs.
+    fn essence(&self, spec: &JobSpec) -> JobSpec {
+        let mut spec = JobSpec { on_conflict: OnConflict::Ignore, ..spec.clone() };
+        spec.extension.description.clear();
+        if self.level < COMPOSITION {
+            return spec;
+        }
+        let JobSpec { node_group, task_id, kind, payload, params, schedule, .. } = spec;
+        JobSpec { payload, params, schedule, ..JobSpec::new(node_group, task_id, kind) }
     }
 
     /// Returns the definition as the next revision of the job.
@@ -212,10 +233,12 @@ impl Model {
             let Some(member) = member else { continue };
             self.coverage("pruned");
             self.members.remove(key);
+            let pruned_while_suspended =
+                self.level >= COMPOSITION && job.is_some_and(|id| self.jobs[&id].suspended);
             if let Some(id) = job
                 && (self.end_schedule(id) || self.jobs[&id].spec.is_periodic())
             {
-                self.members.insert(key.clone(), Member { set: None, ..member });
+                self.members.insert(key.clone(), Member { set: None, pruned_while_suspended, ..member });
             }
         }
         Reply::Pruned(results)
@@ -292,11 +315,4 @@ impl Model {
 
 fn key_of(spec: &JobSpec) -> TaskKey {
     (spec.node_group.clone(), spec.task_id.clone())
-}
-
-/// Returns the specification without the fields that the random test varies and that do not decide what runs.
-fn essence(spec: &JobSpec) -> JobSpec {
-    let mut spec = JobSpec { on_conflict: OnConflict::Ignore, ..spec.clone() };
-    spec.extension.description.clear();
-    spec
 }

@@ -7,6 +7,7 @@ use raftsman_domain::{JobId, JobSpec, OnConflict, RunId, Schedule, Timestamp};
 
 use super::{Job, Model, Recurrence, Run, State, Upcoming};
 use crate::schema::command::JobRef;
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::{CancelReply, SubmitReply};
 use crate::schema::row::{FinalState, SkipReason, StopReason};
 
@@ -41,11 +42,28 @@ impl Model {
                 self.coverage("unchanged");
                 SubmitReply::Unchanged(job, self.jobs[&job].revision)
             }
+            (Some(job), OnConflict::Replace) if self.is_only_tuned(job, spec) => {
+                let schedule = self.jobs[&job].spec.schedule.clone();
+                self.revise(job, Arc::new(JobSpec { schedule, ..JobSpec::clone(spec) }));
+                // The line in the job log consumes an id.
+                self.next_id();
+                SubmitReply::Replaced(job, self.jobs[&job].revision)
+            }
             (Some(job), OnConflict::Replace) => {
                 self.settle_all_due(job);
                 if self.jobs[&job].is_active() { self.replace(job, spec) } else { self.submit(spec) }
             }
         }
+    }
+
+    fn is_only_tuned(&self, id: JobId, spec: &JobSpec) -> bool {
+        let old = &self.jobs[&id].spec;
+        let mut same = JobSpec { priority: old.priority, run_timeout: old.run_timeout, ..spec.clone() };
+        same.extension.description.clone_from(&old.extension.description);
+        same.extension.owner.clone_from(&old.extension.owner);
+        same.extension.tags.clone_from(&old.extension.tags);
+        same.extension.notify = old.extension.notify;
+        self.level >= COMPOSITION && self.is_unchanged(id, &same)
     }
 
     pub(super) fn replace(&mut self, id: JobId, spec: &Arc<JobSpec>) -> SubmitReply {

@@ -6,6 +6,7 @@ use raftsman_domain::{JobId, JobSpec, PatchError, RepeatSchedule, RunId, Schedul
 
 use super::{Job, Model, Recurrence, State, Upcoming};
 use crate::schema::command::{JobRef, Update};
+use crate::schema::level::COMPOSITION;
 use crate::schema::reply::UpdateReply;
 use crate::schema::row::{FinalState, SkipReason};
 
@@ -50,6 +51,16 @@ impl Model {
     }
 
     pub(super) fn settle_before_update(&mut self, id: JobId, new: &JobSpec) {
+        let recurs = self.jobs[&id].recurrence.as_ref().is_some_and(|recurrence| !recurrence.is_exhausted());
+        for number in self.jobs[&id].active_run_numbers() {
+            let run = &self.jobs[&id].runs[&number];
+            let is_late = run.executions == 0 && run.start_by.is_some_and(|start_by| self.now > start_by);
+            if self.level >= COMPOSITION && recurs && run.state == State::Ready && is_late {
+                let skipped =
+                    FinalState::Skipped { reason: SkipReason::DeadlinePassed, last: run.due, count: 1 };
+                self.end(RunId { job: id, number }, skipped);
+            }
+        }
         if self.jobs[&id].spec.schedule == new.schedule {
             while self.settle_next(id) {}
             self.end_job_if_done(id);
@@ -98,6 +109,7 @@ impl Model {
                 && !run.manual
             {
                 run.due = (*at).max(now);
+                run.start_by = old.start_deadline.map(|deadline| run.due + deadline);
                 run.state = if run.due <= now { State::Ready } else { State::Waiting(run.due) };
                 if job.suspended {
                     run.ignores_suspension = false;
@@ -135,7 +147,10 @@ impl Model {
         {
             return;
         }
-        run.start_by = spec.start_deadline.filter(|_| !run.manual).map(|deadline| run.due + deadline);
+        let was_triggered =
+            self.level >= COMPOSITION && run.start_by.is_none() && run.spec.start_deadline.is_some();
+        run.start_by =
+            spec.start_deadline.filter(|_| !run.manual && !was_triggered).map(|deadline| run.due + deadline);
         if run.executions == 0 {
             run.group = spec.node_group.clone();
         }

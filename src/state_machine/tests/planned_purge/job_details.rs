@@ -46,7 +46,7 @@ fn with_ended_members() -> Replica {
     play(&mut replica, "at 1000 online w1 trade 9");
     let entry = parse(&replica, "at 1000 submit kept trade every=60000 , pruned trade every=60000");
     let Command::Submit(submit) = &entry.commands[0] else { panic!("{entry:?}") };
-    let definition = |spec| JobDefinition { spec, stored_secrets: Vec::new() };
+    let definition = |spec| JobDefinition::new(spec, Vec::new());
     let jobs = ApplyJobs {
         request: RequestKey::None,
         set: "billing".parse().unwrap(),

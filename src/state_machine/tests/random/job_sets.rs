@@ -8,7 +8,7 @@ use raftsman_domain::{AlarmTarget, JobSet, JobSpec, OnConflict, RunOverrides};
 use super::{Simulation, rows, run_seeds};
 use crate::schema::command::{Command, RequestKey, TriggerWith};
 use crate::schema::job_set::{ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs};
-use crate::schema::level::JOB_SETS;
+use crate::schema::level::{COMPOSITION, JOB_SETS};
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
 use crate::schema::target::SetTarget;
@@ -28,7 +28,7 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
 #[test]
 #[ignore = "slow"]
 fn machine_model_and_disk_agree_on_job_sets() {
-    run_seeds(|_| JOB_SETS, REQUIRED_CASES);
+    run_seeds(|seed| if seed.is_multiple_of(2) { JOB_SETS } else { COMPOSITION }, REQUIRED_CASES);
 }
 
 impl Simulation {
@@ -42,7 +42,7 @@ impl Simulation {
                 for _ in 0..=self.rng.below(3) {
                     let spec = Arc::new(self.definition());
                     let key = (spec.node_group.clone(), spec.task_id.clone());
-                    jobs.insert(key, JobDefinition { spec, stored_secrets: Vec::new() });
+                    jobs.insert(key, JobDefinition::new(spec, Vec::new()));
                 }
                 let (take_over, jobs) = (self.rng.one_in(2), jobs.into_values().collect());
                 vec![Command::ApplyJobs(ApplyJobs { request, set, take_over, reason, jobs })]

@@ -1,11 +1,16 @@
 //! Tests of workflows, and the fixture that they share. It checks the invariants after every entry.
 
 mod bounds;
+mod conditions;
 mod control;
+mod corrections;
 mod corruption;
+mod data_flow;
 mod fan_out;
 mod graphs;
+mod operations;
 mod random;
+mod retention;
 mod retries;
 
 use std::ops::Bound;

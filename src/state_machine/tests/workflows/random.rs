@@ -9,6 +9,8 @@ use std::sync::Arc;
 use raftsman_domain::{Children, Kind, Millis, RunId, SpawnTarget, Step, StepName, When, Workflow};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::conditions::in_production;
+use super::data_flow::upgraded;
 use super::{
     Fixture, ROUNDS_MAX, cancel, fails_if, fan_out, job_of, name, operation, place, terminate, workflow,
 };
@@ -225,4 +227,60 @@ fn random_workflows_match_the_interpreter_and_leave_no_rows() {
         states.iter().any(|state| matches!(state, FinalState::Cancelled | FinalState::Failed)),
         "{states:?}"
     );
+}
+
+/// Makes some steps optional, and gives some a condition that does not hold.
+fn with_options(dice: &mut Dice, definition: &Workflow) -> Arc<Workflow> {
+    let steps = definition.steps.iter().map(|step| {
+        let workflow = step.workflow.as_ref().map(|inner| with_options(dice, inner));
+        let step = Step { workflow, optional: dice.below(6) == 0, ..step.clone() };
+        if dice.below(8) == 0 { in_production(step) } else { step }
+    });
+    workflow(steps.collect())
+}
+
+/// A retry matches stored rows to steps by name, so it must cope with any other step under that name. A missing row would
+/// stop every replica. Returns the number of retries that were accepted.
+fn correct_repeatedly(seed: u64) -> u64 {
+    let it = if seed.is_multiple_of(3) { Fixture::new() } else { upgraded(Fixture::new()) };
+    let mut trial = Trial { it, dice: Dice { seed, throws: 0 }, is_repaired: false };
+    let mut definition = random_workflow(&mut trial.dice, 0);
+    let mut spec = job_of(Arc::clone(&definition));
+    let target = |kind: &str| SpawnTarget { kind: Kind::new(kind).unwrap(), node_group: None };
+    spec.extension.may_spawn = vec![target("bad"), target("ok")];
+    let mut run = trial.it.submit(spec);
+    trial.finish(run, true);
+    trial.it = upgraded(trial.it);
+    let mut retries = 0;
+    for _ in 0..5 {
+        if matches!(trial.it.final_state(run), FinalState::Dead | FinalState::Failed) {
+            if trial.dice.below(3) > 0 {
+                definition = random_workflow(&mut trial.dice, 0);
+            }
+            trial.it.replace_steps(run.job, with_options(&mut trial.dice, &definition));
+        }
+        let chosen = vec![definition.steps[trial.dice.below(definition.steps.len())].name.clone()];
+        let choices = match trial.dice.below(4) {
+            0 => StepChoices { rerun: chosen, skip: Vec::new() },
+            1 => StepChoices { rerun: Vec::new(), skip: chosen },
+            _ => StepChoices::default(),
+        };
+        if let Reply::Retried(retry) = trial.it.try_retry(run, choices) {
+            (run, retries) = (retry, retries + 1);
+            trial.finish(run, seed.is_multiple_of(2));
+        }
+    }
+    (0..8).for_each(|_| trial.it.wait(400 * 24 * 3600));
+    assert_eq!(trial.it.tree_rows(), 0);
+    retries
+}
+
+#[test]
+fn retries_with_any_other_steps_keep_the_invariants_and_end() {
+    let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(SEEDS, |text| text.parse().unwrap()).max(SEEDS);
+    let results: Vec<_> =
+        (0..seeds).map(|seed| std::panic::catch_unwind(|| correct_repeatedly(seed)).or(Err(seed))).collect();
+    let failed: Vec<u64> = results.iter().filter_map(|result| result.err()).collect();
+    assert!(failed.is_empty(), "these seeds failed: {failed:?}");
+    assert!(results.into_iter().flatten().sum::<u64>() >= seeds, "too few retries were accepted");
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use raftsman_domain::{
-    JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Parent, RunId, Scope, SpawnTarget, Step, StepName,
-    TaskId, Timestamp, Workflow,
+    Children, FanOut, JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Parent, RunId, Scope,
+    SpawnTarget, Step, StepName, TaskId, Timestamp, Workflow,
 };
 
+use crate::query::backfills;
 use crate::schema::command::{JobOperation, JobRef, RaiseLevel, RequestKey, Submit, TriggerWith, Update};
 use crate::schema::guard::Guard;
-use crate::schema::level::WORKFLOWS;
+use crate::schema::level::{COMPOSITION, WORKFLOWS};
 use crate::schema::reply::SubmitReply;
 use crate::{Command, EmptyBaseStore, LogEntry, Reply, StateMachine};
 
@@ -140,5 +141,19 @@ fn acting_on_a_child_requires_access_to_its_root() {
             Some(Box::new(Parent { root, run: root, step: StepName::new("a").unwrap(), index: 0 }));
         let child = fixture.submit(child);
         assert_eq!(fixture.denies(&Command::Resume(operation(child))), expected);
+    }
+}
+
+#[test]
+fn backfill_cannot_be_pointed_at_a_job_with_a_foreign_approval() {
+    for (group, expected) in [("own", false), ("other", true)] {
+        let mut fixture = Fixture::new();
+        fixture.run(Command::RaiseLevel(RaiseLevel { to: COMPOSITION }));
+        let source = fixture.submit(workflow(Step { approval: true, ..step("", group) }));
+        let times = FanOut::of(Children::PlannedTimes(Arc::new(vec![Timestamp::ZERO])));
+        let mut backfill = backfills::backfill_job(&job("own"), TaskId::new("copy").unwrap(), times);
+        backfill.extension.description = backfills::description(source, &(Timestamp::ZERO..Timestamp::ZERO));
+        let backfill = fixture.submit(backfill);
+        assert_eq!(fixture.denies(&Command::Trigger(operation(backfill))), expected);
     }
 }

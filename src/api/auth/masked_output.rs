@@ -1,0 +1,76 @@
+//! Masks secret params in the log lines and failures that TaskTrackers report, before they enter the Raft log.
+//!
+//! The result of a successful execution is data for its consumers, and is never changed. A success without log lines
+//! therefore reads no row here.
+
+use std::sync::Arc;
+
+use raftsman_domain::{Action, ExecutionId, JobSpec, Outcome, RunId};
+use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::session_messages::{ExecutionResult, LogLines};
+use raftsman_state_machine::{BaseError, Tables};
+
+use super::secret_mask::SecretMask;
+
+const WITHHELD: &str = "[withheld, because the JobTracker could not read the job's secret params]";
+
+type SpecLookup = Result<Option<Arc<JobSpec>>, BaseError>;
+type MaskLookup = Result<Option<SecretMask>, BaseError>;
+
+pub(crate) fn mask_lines(tracker: &JobTracker, batches: &mut [LogLines]) {
+    let specs = specs_of(tracker, batches.iter().map(|batch| (batch.execution, None)));
+    for (batch, mask) in batches.iter_mut().zip(specs.into_iter().map(mask_of)) {
+        batch.lines.iter_mut().for_each(|line| apply(&mask, &mut line.text));
+    }
+}
+
+pub(crate) fn mask_results(tracker: &JobTracker, results: &mut [ExecutionResult]) {
+    let has_failed = |outcome: &Outcome| outcome.action != Action::ExecuteSuccess;
+    let failures: Vec<_> =
+        results.iter_mut().filter(|it| has_failed(&it.outcome) || !it.outcome.error.is_empty()).collect();
+    if failures.is_empty() {
+        return;
+    }
+    let specs = specs_of(tracker, failures.iter().map(|result| (result.execution, result.run)));
+    for (ExecutionResult { outcome, .. }, mask) in failures.into_iter().zip(specs.into_iter().map(mask_of)) {
+        apply(&mask, &mut outcome.error);
+        if has_failed(outcome)
+            && let Some(mask) = mask.transpose()
+        {
+            outcome.result = mask.map_or(WITHHELD.into(), |mask| mask.overwritten(&outcome.result).into());
+        }
+    }
+}
+
+fn apply(mask: &MaskLookup, text: &mut String) {
+    match mask {
+        Ok(None) => {}
+        Ok(Some(mask)) => mask.apply(text),
+        Err(_) => WITHHELD.clone_into(text),
+    }
+}
+
+fn mask_of(spec: SpecLookup) -> MaskLookup {
+    Ok(spec?.filter(|spec| !spec.secret_params.is_empty()).map(|spec| SecretMask::of(&spec.secret_params)))
+}
+
+fn specs_of(
+    tracker: &JobTracker,
+    executions: impl Iterator<Item = (ExecutionId, Option<RunId>)>,
+) -> Vec<SpecLookup> {
+    tracker.read(|machine| {
+        executions.map(|(execution, run)| spec_of(machine.tables(), execution, run)).collect()
+    })
+}
+
+/// Returns the revision that the execution received, so a secret that was rotated since is still masked. A stale result
+/// reaches only the Raft log, and is masked with the newest revision of the job that it names.
+fn spec_of(tables: &Tables, execution: ExecutionId, named: Option<RunId>) -> SpecLookup {
+    match (tables.indexes().execution(execution), named) {
+        (Some((run, _)), _) => {
+            tables.active_run(run)?.map_or(Ok(None), |active| tables.spec_of(run, &active))
+        }
+        (None, Some(run)) => Ok(tables.job_row(run.job)?.map(|row| Arc::clone(&row.spec))),
+        (None, None) => Ok(None),
+    }
+}

@@ -1,0 +1,211 @@
+//! Replaces the values of a job's secret params in text with `***`.
+//!
+//! It protects against accidents such as `set -x`. Code that holds a secret can always print it in a form that is not
+//! recognised.
+
+use std::collections::BTreeSet;
+use std::ops::{Bound, Range};
+
+use raftsman_domain::SecretParams;
+
+/// It is shorter than anything that it replaces, so masked text stays within its size limit.
+const MASK: &str = "***";
+/// Shorter values, such as `1` or the `},` of a JSON key, occur in unrelated text, which would also give them away.
+const VALUE_BYTES_MIN: usize = 4;
+/// The shortest part of a value that is masked where a line was cut. Shorter parts are often ordinary words.
+const PART_BYTES_MIN: usize = 12;
+/// How the marker of the shell runner for omitted output begins and ends.
+const CUT_MARKER: (&str, &str) = ("[... ", " bytes cut ...]");
+
+pub(super) struct SecretMask {
+    /// The lines of all values, each followed by a line break.
+    lines: String,
+    /// Each value and each of its lines, as it is and with common kinds of escaping.
+    forms: BTreeSet<Vec<u8>>,
+}
+
+impl SecretMask {
+    pub(super) fn of(secrets: &SecretParams) -> SecretMask {
+        let values = || secrets.reveal().values().map(|value| value.trim());
+        let lines = || values().flat_map(str::lines).map(str::trim);
+        let texts = values().chain(lines()).filter(|text| text.len() >= VALUE_BYTES_MIN);
+        SecretMask {
+            lines: lines().flat_map(|line| [line, "\n"]).collect(),
+            forms: texts.flat_map(forms_of).map(String::into_bytes).collect(),
+        }
+    }
+
+    /// Values that overlap or touch become one mask, so that no part of either remains.
+    pub(super) fn apply(&self, text: &mut String) {
+        let mut found: Vec<_> = self.whole_values(text.as_bytes()).chain(self.cut_values(text)).collect();
+        if found.is_empty() {
+            return;
+        }
+        found.sort_by_key(|range| range.start);
+        let (mut masked, mut copied) = (String::new(), 0);
+        for range in found {
+            if range.start > copied || copied == 0 {
+                masked.extend([&text[copied..range.start], MASK]);
+            }
+            copied = copied.max(range.end);
+        }
+        *text = masked + &text[copied..];
+    }
+
+    /// Masks a result without changing its length, on which binary formats and the recognition of a cut result depend.
+    pub(super) fn overwritten(&self, result: &[u8]) -> Vec<u8> {
+        let mut masked = result.to_vec();
+        self.whole_values(result).for_each(|range| masked[range].fill(b'*'));
+        masked
+    }
+
+    fn whole_values(&self, text: &[u8]) -> impl Iterator<Item = Range<usize>> {
+        (0..text.len())
+            .map(move |at| at..at + self.longest_form(&text[at..]))
+            .filter(|range| !range.is_empty())
+    }
+
+    /// Returns the length of the longest form with which the text begins, or 0. Such a form is also a prefix of the
+    /// text's predecessor in sorted order, so the search does not try each form.
+    fn longest_form(&self, mut text: &[u8]) -> usize {
+        while text.len() >= VALUE_BYTES_MIN
+            && let Some(form) =
+                self.forms.range::<[u8], _>((Bound::Unbounded, Bound::Included(text))).next_back()
+        {
+            let common = form.iter().zip(text).take_while(|(a, b)| a == b).count();
+            if common == form.len() {
+                return common;
+            }
+            text = &text[..common];
+        }
+        0
+    }
+
+    /// Finds the parts of values at both ends of the text and around a cut marker. Runners split or shorten long output
+    /// without regard to secrets.
+    fn cut_values(&self, text: &str) -> impl Iterator<Item = Range<usize>> {
+        let marker_end = text.find(CUT_MARKER.1);
+        let marker_start = marker_end.and_then(|end| text[..end].rfind(CUT_MARKER.0));
+        let starts = marker_end.map(|at| at + CUT_MARKER.1.len()).into_iter().chain([0]);
+        let ends = marker_start.into_iter().chain([text.len()]);
+        let tails = starts.filter_map(move |at| Some(at..at + self.leading_part(&text[at..])?));
+        tails.chain(ends.filter_map(move |at| Some(at - self.trailing_part(&text[..at])?..at)))
+    }
+
+    /// The length of the end of a value with which the text begins.
+    fn leading_part(&self, text: &str) -> Option<usize> {
+        let first = (PART_BYTES_MIN..=text.len()).find_map(|end| text.get(..end))?;
+        let rest = self.lines[self.lines.find(first)?..].lines().next()?;
+        (rest.len() >= PART_BYTES_MIN && text.starts_with(rest)).then_some(rest.len())
+    }
+
+    /// The length of the beginning of a value with which the text ends.
+    fn trailing_part(&self, text: &str) -> Option<usize> {
+        let last = (0..=text.len().checked_sub(PART_BYTES_MIN)?).rev().find_map(|start| text.get(start..))?;
+        let beginning = self.lines[..self.lines.find(last)? + last.len()].lines().next_back()?;
+        (beginning.len() >= PART_BYTES_MIN && text.ends_with(beginning)).then_some(beginning.len())
+    }
+}
+
+/// The text as it is, and as shells, JSON, Python and URLs escape it.
+fn forms_of(text: &str) -> Vec<String> {
+    let json = serde_json::Value::from(text).to_string();
+    let json = &json[1..json.len() - 1];
+    let form: String = form_urlencoded::byte_serialize(text.as_bytes()).collect();
+    let url = form.replace('+', "%20").replace("%7E", "~").replace('*', "%2A");
+    let backslashed = |special: &str| escaped(text, |c| special.contains(c).then(|| format!("\\{c}")));
+    let literal = |special| backslashed(special).replace('\t', r"\t");
+    let utf16 = |c: char| {
+        c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect::<Vec<_>>().concat()
+    };
+    let octal =
+        |c: char| c.to_string().bytes().map(|byte| format!("\\{byte:03o}")).collect::<Vec<_>>().concat();
+    vec![
+        text.to_owned(),
+        // A shell's single quotes, double quotes, `printf %q` and `$'...'`.
+        text.replace('\'', r"'\''"),
+        text.replace('\'', r#"'"'"'"#),
+        backslashed(r#"\"$`"#),
+        backslashed(r#" !"$&'()*,;<>?[\]^`{|}"#),
+        escaped(&literal(r"\'"), |c| (!c.is_ascii()).then(|| octal(c))),
+        // Python's `repr`, with either kind of quotes.
+        literal(r"\'"),
+        literal(r"\"),
+        json.to_owned(),
+        escaped(json, |c| (!c.is_ascii()).then(|| utf16(c))),
+        url.replace("%2F", "/"),
+        url.replace("%20", "+"),
+        url,
+        form,
+    ]
+}
+
+fn escaped(text: &str, escape: impl Fn(char) -> Option<String>) -> String {
+    text.chars().fold(String::new(), |mut escaped, c| {
+        match escape(c) {
+            Some(sequence) => escaped.push_str(&sequence),
+            None => escaped.push(c),
+        }
+        escaped
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn masked(values: &[&str], text: &str) -> String {
+        let params = values.iter().enumerate().map(|(name, value)| (name.to_string(), (*value).to_owned()));
+        let mut text = text.to_owned();
+        SecretMask::of(&SecretParams::new(params.collect())).apply(&mut text);
+        text
+    }
+
+    #[test]
+    fn values_are_masked_even_if_they_overlap_or_span_lines() {
+        assert_eq!(masked(&["plum\n"], "plum, é plum"), "***, é ***");
+        assert_eq!(masked(&["abcd", "abcdef", "efgh"], "abcdez abcdefgh"), "***ez ***");
+        assert_eq!(masked(&["{\r\n  密码密码\r\n}"], "{ got 密码密码"), "{ got ***");
+        assert_eq!(masked(&["", "1", "    "], "exit    status 1"), "exit    status 1");
+    }
+
+    #[test]
+    fn result_keeps_its_length() {
+        let mask = SecretMask::of(&SecretParams::new([("key".into(), "plums".into())].into()));
+        assert_eq!(mask.overwritten(b"\xff plums"), b"\xff *****");
+    }
+
+    #[test]
+    fn escaped_values_are_masked() {
+        for text in [r#"a'\''b "c"#, r#"a'b \"c"#, "a%27b+%22c", "a%27b%20%22c"] {
+            assert_eq!(masked(&["a'b \"c"], text), "***", "{text}");
+        }
+    }
+
+    #[test]
+    fn values_are_masked_as_bash_and_python_print_them() {
+        for (value, text) in [
+            (r#"a'b "$c\d/~*"#, "a%27b%20%22%24c%5Cd/~%2A"),
+            (r#"a'b "$c\d/~*"#, "a%27b+%22%24c%5Cd%2F~%2A"),
+            (r#"a'b "$c\d/~*"#, r#"a\'b "$c\\d/~*"#),
+            (r#"a'b "$c\d/~*"#, r#"a'"'"'b "$c\d/~*"#),
+            (r#"a'b "$c\d/~*"#, r#"a\'b\ \"\$c\\d/~\*"#),
+            (r#"a'b "$c\d/~*"#, r#"a'b \"\$c\\d/~*"#),
+            ("Passwört😀", r"Passw\u00f6rt\ud83d\ude00"),
+            ("Passwört😀", r"Passw\303\266rt\360\237\230\200"),
+        ] {
+            assert_eq!(masked(&[value], text), "***", "{text}");
+        }
+    }
+
+    #[test]
+    fn parts_of_a_value_are_masked_where_the_text_was_cut() {
+        let value = ["abcdefghijklmnöpqrstuvwxyz"];
+        assert_eq!(masked(&value, "nöpqrstuvwxyz and abcdefghijklm"), "*** and ***");
+        assert_eq!(
+            masked(&value, "1 abcdefghijklmnö[... 9 bytes cut ...]nöpqrstuvwxyz 2"),
+            "1 ***[... 9 bytes cut ...]*** 2"
+        );
+        assert_eq!(masked(&value, "wxyz and abcd"), "wxyz and abcd");
+    }
+}

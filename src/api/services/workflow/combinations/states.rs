@@ -1,0 +1,178 @@
+//! Brings a job into each of its states, and names the reasons to wait that the API reports there.
+
+use raftsman_domain::{Action, GateHold, GateLimits, JobSpec, Labels, Rate, RunId};
+use raftsman_protocol::pb::WaitReason;
+use raftsman_state_machine::schema::command::{
+    Drain, OfflineReason, PauseQueue, TrackerOffline, TrackerStopping,
+};
+use raftsman_state_machine::schema::gate::GateChange;
+use raftsman_state_machine::schema::row::ActiveRun;
+use raftsman_state_machine::{Command, GateCause};
+
+use super::cluster::{Cluster, MINUTE, name, submit};
+use super::operations::Operation;
+use super::shapes::{Shape, Timing, gate};
+use crate::services::job::wait_reasons::{WaitDetail, WaitExplainer, WaitExplanation};
+
+dimension!(State:
+    Ready, Executing, NotDue, RetryDelay, QueuedRetry, Suspended, ChildSuspended, Approval, GroupPaused, Offline,
+    OtherKind, Drained, ShuttingDown, Labels, Sticky, GateMissing, GateHalted, GateOrder, GateConcurrency,
+    GateTotalConcurrency, GateRate, GateTotalRate, Stopping, Dead, DeadAfterApproval, Succeeded,
+);
+dimension!(Reason:
+    NotDue, Retry, NextOccurrence, Planning, Suspended, GroupPaused, NoTaskTracker, KindNotAccepted, Drained, SlotsBusy,
+    Approval, AncestorSuspended, Labels, PinnedOffline, PinnedBusy, Sticky, GateMissing, GateHalted, GateOrder,
+    GateConcurrency, GateTotalConcurrency, GateRate, GateTotalRate,
+);
+
+impl State {
+    /// The timing that the state needs.
+    pub(super) fn timing(self) -> Option<Timing> {
+        match self {
+            State::NotDue | State::GateMissing => Some(Timing::Once),
+            State::QueuedRetry => Some(Timing::Cron),
+            _ => None,
+        }
+    }
+
+    pub(super) fn gate_limits(self) -> Option<GateLimits> {
+        let (open, rate) = (GateLimits::default(), Some(Rate { count: 1, period: MINUTE, burst: Some(1) }));
+        let ordered = GateLimits { ordered: true, hold: GateHold::Run, ..open };
+        Some(match self {
+            State::GateMissing | State::GateConcurrency => GateLimits { concurrency: Some(1), ..open },
+            State::GateHalted => GateLimits { halt_on_failure: true, ..ordered },
+            State::GateOrder => ordered,
+            State::GateTotalConcurrency => GateLimits { total_concurrency: Some(1), ..open },
+            State::GateRate => GateLimits { rate, ..open },
+            State::GateTotalRate => GateLimits { total_rate: rate, ..open },
+            _ => return None,
+        })
+    }
+}
+
+impl Cluster {
+    pub(super) fn reach_state(&mut self) {
+        self.start_job();
+        let (node_group, by, reason, session) = (name("trade"), String::new(), String::new(), self.session);
+        match self.case.state {
+            State::Executing => self.dispatch(),
+            State::RetryDelay => self.perform(Operation::Throw),
+            State::QueuedRetry => {
+                self.finish(Action::ExecuteException);
+                self.perform(Operation::Trigger);
+                self.perform(Operation::Retry);
+            }
+            State::Suspended => self.perform(Operation::Suspend),
+            State::ChildSuspended => self.perform(Operation::SuspendChild),
+            State::GroupPaused => _ = self.apply(Command::PauseQueue(PauseQueue { node_group, by, reason })),
+            State::Offline => {
+                _ = self
+                    .apply(Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent }))
+            }
+            State::OtherKind => self.connect(vec![name("other")], Labels::new()),
+            State::Drained => {
+                _ = self.apply(Command::Drain(Drain {
+                    node_group,
+                    identity: name("worker"),
+                    by,
+                    reason,
+                    leave: false,
+                }))
+            }
+            State::ShuttingDown => {
+                _ = self.apply(Command::TrackerStopping(TrackerStopping { session, stopping: true }))
+            }
+            State::GateMissing => {
+                self.finish(Action::ExecuteException);
+                self.change_gate(GateChange::Delete);
+                self.perform(Operation::Retry);
+            }
+            State::Stopping => {
+                self.dispatch();
+                self.perform(Operation::Terminate);
+            }
+            State::Dead | State::DeadAfterApproval => self.finish(Action::ExecuteException),
+            State::Succeeded => self.finish(Action::ExecuteSuccess),
+            // The job's own fields make it wait.
+            State::Ready
+            | State::NotDue
+            | State::Approval
+            | State::Labels
+            | State::Sticky
+            | State::GateHalted
+            | State::GateOrder
+            | State::GateConcurrency
+            | State::GateTotalConcurrency
+            | State::GateRate
+            | State::GateTotalRate => {}
+        }
+        // The rules do not hold before the upgrade.
+        self.faults.retain(|_, _| self.case.first_level >= super::COMPOSITION);
+    }
+
+    /// Starts a run, behind another job if there is a gate.
+    fn start_job(&mut self) {
+        if let Some(limits) = self.case.state.gate_limits() {
+            let mut ahead = JobSpec::new(name("trade"), name("ahead"), name("ahead"));
+            ahead.extension.gate = Some(gate());
+            self.apply(submit(ahead));
+            self.dispatch();
+            self.complete(|_| limits.halt_on_failure.then_some(Action::ExecuteFailed));
+        }
+        self.perform(Operation::Apply);
+        assert!(!self.jobs.is_empty(), "the job was refused: {:?}", self.case.job(0).check());
+        match self.case.timing {
+            Timing::Once | Timing::Repeat => _ = self.apply(Command::Tick),
+            Timing::Cron | Timing::OnDemand => self.perform(Operation::Trigger),
+        }
+        if matches!(self.case.shape, Shape::Returned | Shape::ReturnedByStep) {
+            self.dispatch();
+            self.complete(|kind| (kind == "spawn").then_some(Action::ExecuteSuccess));
+        }
+    }
+
+    pub(super) fn reasons(&self) -> Vec<Reason> {
+        let tables = self.machine.tables();
+        let load = tables.load_snapshot();
+        let gates = |run: RunId, live: &ActiveRun| tables.indexes().gates().wait_of(run, live);
+        let explainer = WaitExplainer::new(tables, &load).with_gates(&gates);
+        let jobs = self.active_runs().into_iter().map(|(run, _)| run.job).chain(self.jobs.iter().copied());
+        jobs.filter_map(|job| explainer.explain(&tables.job_view(job).unwrap()?).unwrap())
+            .map(reason)
+            .collect()
+    }
+}
+
+/// A new reason needs a variant of [`Reason`], and a [`State`] that reaches it.
+fn reason(explanation: WaitExplanation) -> Reason {
+    match explanation.detail {
+        Some(WaitDetail::Approval) => Reason::Approval,
+        Some(WaitDetail::HeldBy(_)) => Reason::AncestorSuspended,
+        Some(WaitDetail::LabelsNotOffered(_)) => Reason::Labels,
+        Some(WaitDetail::PinnedUnavailable(_)) => Reason::PinnedOffline,
+        Some(WaitDetail::PinnedBusy) => Reason::PinnedBusy,
+        Some(WaitDetail::Sticky) => Reason::Sticky,
+        Some(WaitDetail::Gate(wait)) => match wait.cause {
+            GateCause::Missing => Reason::GateMissing,
+            GateCause::Halted => Reason::GateHalted,
+            GateCause::Order => Reason::GateOrder,
+            GateCause::Concurrency(_) => Reason::GateConcurrency,
+            GateCause::TotalConcurrency(_) => Reason::GateTotalConcurrency,
+            GateCause::Rate(_) => Reason::GateRate,
+            GateCause::TotalRate(_) => Reason::GateTotalRate,
+        },
+        None => match explanation.details.reason() {
+            WaitReason::NotDue => Reason::NotDue,
+            WaitReason::Retry => Reason::Retry,
+            WaitReason::NextInstant => Reason::NextOccurrence,
+            WaitReason::Planning => Reason::Planning,
+            WaitReason::Suspended => Reason::Suspended,
+            WaitReason::GroupPaused => Reason::GroupPaused,
+            WaitReason::NoTasktracker => Reason::NoTaskTracker,
+            WaitReason::KindNotTaken => Reason::KindNotAccepted,
+            WaitReason::Drained => Reason::Drained,
+            WaitReason::SlotsBusy => Reason::SlotsBusy,
+            WaitReason::Unspecified => panic!("{:?} has no reason", explanation.sentence),
+        },
+    }
+}

@@ -1,0 +1,67 @@
+//! The general test "an unrelated edit does not matter".
+//!
+//! Each seed gives a job and a story, which runs twice on the real state machine and cron planner: once as it is, and once
+//! with edits. Both must start the same executions at the same times and record the same outcomes.
+//!
+//! `RAFTSMAN_SEEDS=n` runs n cases, `RAFTSMAN_SEED=n` replays one, and `RAFTSMAN_LEVEL=n` selects an earlier feature level.
+
+mod case;
+mod completeness;
+mod examples;
+mod world;
+
+use std::collections::BTreeSet;
+
+use raftsman_state_machine::schema::level::NEWEST;
+
+use case::Case;
+use world::World;
+
+const SEEDS_DEFAULT: u64 = 200;
+/// The most failures that are listed.
+const FAILURES_MAX: usize = 30;
+
+#[test]
+fn unrelated_edit_does_not_matter() {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
+    let all = 0..number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT);
+    let seeds = number("RAFTSMAN_SEED").map_or(all, |seed| seed..seed + 1);
+    let level = number("RAFTSMAN_LEVEL").map_or(NEWEST, |level| u32::try_from(level).unwrap());
+    let (mut reached, mut failures) = (BTreeSet::new(), Vec::new());
+    for seed in seeds.clone() {
+        let case = Case::generate(seed);
+        if difference(&case, level, &mut reached).is_some() {
+            failures.push(report(case, level));
+        }
+        if failures.len() == FAILURES_MAX {
+            break;
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+    if seeds.end - seeds.start >= SEEDS_DEFAULT {
+        let missing: Vec<_> = completeness::required().filter(|state| !reached.contains(state)).collect();
+        assert!(missing.is_empty(), "no edit reached {missing:?}");
+    }
+}
+
+/// Returns the first observation that the edits have changed.
+fn difference(case: &Case, level: u32, reached: &mut BTreeSet<String>) -> Option<String> {
+    let (plain, edited) = (World::play(&case.without_edits(), level), World::play(case, level));
+    reached.extend(edited.reached);
+    let (plain, edited) = (plain.observed, edited.observed);
+    let line = (0..plain.len().max(edited.len())).find(|line| plain.get(*line) != edited.get(*line))?;
+    Some(format!("without edits: {:?}\nwith edits:    {:?}", plain.get(line), edited.get(line)))
+}
+
+/// Describes a failing case without the events that it does not need.
+fn report(mut case: Case, level: u32) -> String {
+    let failure = |case: &Case| difference(case, level, &mut BTreeSet::new());
+    for position in (0..case.events.len()).rev() {
+        let mut shorter = case.clone();
+        shorter.events.remove(position);
+        if failure(&shorter).is_some() {
+            case = shorter;
+        }
+    }
+    format!("{case}\n{}", failure(&case).unwrap_or_default())
+}

@@ -1,0 +1,144 @@
+//! Reads the inputs of a child: the states and results of the children of the steps that precede it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use raftsman_domain::{RunId, Step, StepName, Workflow};
+
+use super::lookup::Page;
+use super::step_output::ResultStep;
+use super::steps::{ChildView, PAGE_BYTES, StepsView};
+use crate::schema::level;
+use crate::schema::row::FinalState;
+use crate::schema::workflow::{ChildLink, StepRow, StepState, WorkflowId, WorkflowRow};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+
+/// The position of a step in its definition, and the index of one of its children.
+pub type InputCursor = (usize, u32);
+
+/// The step whose predecessors are the inputs of a child.
+#[derive(Clone, Debug)]
+pub struct InputScope {
+    id: WorkflowId,
+    definition: Arc<Workflow>,
+    progress: Arc<WorkflowRow>,
+    position: usize,
+    crosses_groups: bool,
+}
+
+impl InputScope {
+    pub fn step(&self) -> &Step {
+        &self.definition.steps[self.position]
+    }
+
+    /// The run that the step belongs to.
+    pub fn run(&self) -> RunId {
+        self.progress.run
+    }
+
+    /// Whether the step has the named predecessor or, without a name, any predecessor.
+    pub fn has_predecessor(&self, only: Option<&StepName>) -> bool {
+        self.step().predecessors().any(|name| only.is_none_or(|only| only == name))
+    }
+}
+
+impl Rows<'_> {
+    /// Returns the child's own step or, if that lacks the wanted predecessors, the nearest enclosing step that has them.
+    ///
+    /// # Errors
+    /// Fails if the disk fails, as do all other reads in this file.
+    pub fn input_scope(
+        &self,
+        link: &ChildLink,
+        feature_level: u32,
+        only: Option<&StepName>,
+    ) -> Result<Option<InputScope>, BaseError> {
+        let Some((StepsView { definition, progress: Some((id, progress)) }, position)) =
+            self.step_of_child(link)?
+        else {
+            return Ok(None);
+        };
+        // The pages of one list can come from different JobTrackers, so all of them change the rules together.
+        let crosses_groups = feature_level >= level::COMPOSITION;
+        let own = InputScope { id, definition, progress, position, crosses_groups };
+        if crosses_groups
+            && !own.has_predecessor(only)
+            && let Some(outer) =
+                self.active_run(link.parent)?.and_then(|parent| parent.extension.child.clone())
+            && let Some(outer) = self.input_scope(&outer, feature_level, only)?
+            && outer.has_predecessor(only)
+        {
+            return Ok(Some(outer));
+        }
+        Ok(Some(own))
+    }
+
+    /// Returns a page of the children of the scope's predecessors, in the order of the definition. `only` selects one
+    /// predecessor.
+    pub fn inputs(
+        &self,
+        scope: &InputScope,
+        only: Option<&StepName>,
+        first: InputCursor,
+        limit: usize,
+    ) -> Result<Page<(StepName, ChildView), InputCursor>, BaseError> {
+        let mut page = Page { rows: Vec::new(), next: None };
+        let wanted: BTreeSet<&StepName> =
+            scope.step().predecessors().filter(|name| only.is_none_or(|only| only == *name)).collect();
+        let mut bytes = 0;
+        for (source, step) in scope.progress.steps.iter().enumerate().skip(first.0) {
+            if !wanted.contains(&step.name) {
+                continue;
+            }
+            let from = if source == first.0 { first.1 } else { 0 };
+            let (id, row) = self.input_step(scope, source)?;
+            let children = self.step_children((id, &row), None, from, limit - page.rows.len())?;
+            for mut child in children.rows {
+                if bytes >= PAGE_BYTES {
+                    page.next = Some((source, child.index));
+                    return Ok(page);
+                }
+                if scope.crosses_groups {
+                    self.show_ignored_failure(id, &mut child)?;
+                }
+                bytes += child.bytes();
+                page.rows.push((step.name.clone(), child));
+            }
+            if let Some(index) = children.next {
+                page.next = Some((source, index));
+                break;
+            }
+        }
+        Ok(page)
+    }
+
+    /// Marks a successful group as failed if its result is missing because an optional step failed.
+    fn show_ignored_failure(&self, id: WorkflowId, child: &mut ChildView) -> Result<(), BaseError> {
+        if child.row.has_succeeded()
+            && child.row.end.as_ref().is_some_and(|end| end.result.is_empty())
+            && let Some(inner) = ResultStep::within(self, id, &child.row)?
+            && inner.row.state == StepState::FailureIgnored
+            && let Some(end) = &mut Arc::make_mut(&mut child.row).end
+        {
+            end.final_state = FinalState::Failed;
+            end.error = format!("step {} failed: {}", inner.path, inner.row.error);
+        }
+        Ok(())
+    }
+
+    /// Returns the step whose children represent the predecessor at `position`.
+    fn input_step(&self, scope: &InputScope, position: usize) -> Result<(WorkflowId, StepRow), BaseError> {
+        let row = &scope.progress.steps[position];
+        if scope.crosses_groups {
+            let inner = ResultStep::of(self, scope.id, (&scope.definition.steps[position], row))?;
+            // A group that failed in a different step represents itself, so that the failure remains visible.
+            let has_same_outcome = row.state == StepState::Succeeded
+                || inner.row.state == StepState::Failed && inner.row.failed > 0;
+            if has_same_outcome && !inner.row.has_discarded_results() {
+                return Ok((inner.workflow, inner.row));
+            }
+        }
+        Ok((scope.id, row.clone()))
+    }
+}

@@ -1,0 +1,167 @@
+//! The gates of applied jobs: which ones an apply writes, which declarations it ignores, and which gates are in use.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use raftsman_domain::{GateName, JobId, JobSpec, NodeGroup, RunId};
+
+use super::Planner;
+use crate::query::references::{self, Declaration, Getter, gate_row, named_gates};
+use crate::schema::gate::GateRow;
+use crate::schema::job_set::{ApplyOutcome, JobDefinition};
+use crate::schema::key::Key;
+use crate::schema::reply::Rejection;
+use crate::schema::row::Row;
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+
+impl Planner<'_, '_> {
+    /// Reads a gate or a calendar as it will be when the jobs are applied.
+    pub fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
+        self.assumed.get(key).map_or_else(|| self.rows.get(key), |row| Ok(Some(row.clone())))
+    }
+
+    /// Returns the definitions whose declarations take effect. Those of ended jobs do not.
+    pub fn declaring<'d>(
+        &self,
+        definitions: impl IntoIterator<Item = &'d JobDefinition>,
+    ) -> Result<Vec<JobDefinition>, BaseError> {
+        let mut declaring = Vec::new();
+        for definition in definitions.into_iter().filter(|it| references::declares_gates(&it.spec)) {
+            if !self.has_composition() || self.plan(definition)?.result.outcome != ApplyOutcome::Ended {
+                declaring.push(definition.clone());
+            }
+        }
+        Ok(declaring)
+    }
+
+    /// Returns the gates that applying an active job would create or change.
+    pub fn pending_gates<'d>(
+        &self,
+        definition: &'d JobDefinition,
+    ) -> Result<Vec<Declaration<'d>>, BaseError> {
+        pending_gates(definition, &|key| self.get(key))
+    }
+
+    /// Returns the reason why the job cannot use its gates or its calendar.
+    pub fn reference_error(&self, definition: &JobDefinition) -> Result<Option<Rejection>, BaseError> {
+        let fallbacks = missing_fallbacks(definition, &|key| self.get(key))?;
+        let get = |key: &Key| {
+            let is_key = |it: &&Declaration<'_>| matches!(key, Key::Gate(group, name) if (group, name) == (it.group, it.name));
+            match fallbacks.iter().find(is_key) {
+                Some(fallback) => Ok(Some(Row::Gate(Arc::new(GateRow::new(fallback.limits))))),
+                None => self.get(key),
+            }
+        };
+        let gates = self.rows.meta().extension.gates;
+        let checked = references::check(&definition.spec, self.definitions, &get)?;
+        let error = checked.and_then(|found| found.within_limit(gates)).err();
+        if error.is_some() || !self.has_composition() {
+            return Ok(error);
+        }
+        // An unchanged job is not checked, so the job that would change the gate must notice that they disagree.
+        for Declaration { group, name, current, .. } in self.pending_gates(definition)? {
+            let Some(current) = current else { continue };
+            let disagrees = |other: &&JobDefinition| {
+                references::declaration(&other.spec, group, name) == Some(current.limits)
+            };
+            if let Some(other) = self.definitions.iter().find(disagrees) {
+                return Ok(Some(Rejection::GateConflict(format!(
+                    "job {} declares other limits for gate {name}; declare them once, or equally everywhere",
+                    other.spec.task_id
+                ))));
+            }
+        }
+        Ok(references::check_room(gates).err().filter(|_| !fallbacks.is_empty()))
+    }
+
+    /// Describes each declaration that leaves its gate with other limits.
+    pub fn ignored_declarations(
+        &self,
+        spec: &JobSpec,
+        outcome: &ApplyOutcome,
+    ) -> Result<Vec<String>, BaseError> {
+        let mut warnings = Vec::new();
+        for (group, gate) in named_gates(spec) {
+            let Some(limits) = gate.limits else { continue };
+            let row = gate_row(&|key| self.get(key), group, &gate.name)?;
+            let Some(row) = row.filter(|row| row.limits != limits) else { continue };
+            let is_declared = |other: &JobDefinition| {
+                references::declaration(&other.spec, group, &gate.name) == Some(limits)
+            };
+            let reason = if let Some(set) = row.job_set() {
+                format!("job set {set} defines the gate; change them under its `gates`")
+            } else if !row.declared {
+                "an operator has set the gate; change them with `raftsman gate set`, or define the gate under `gates` \
+                 and apply with `--take-over`".to_owned()
+            } else if !row.limits.has_mode_of(&limits) {
+                format!("the gate {}; define it under `gates`", row.limits.mode())
+            } else if *outcome == ApplyOutcome::Ended && !self.definitions.iter().any(is_declared) {
+                "the job has ended; define the gate under `gates`".to_owned()
+            } else {
+                continue;
+            };
+            warnings.push(format!(
+                "the declared limits of gate {group}/{} are ignored, because {reason}",
+                gate.name
+            ));
+        }
+        warnings.sort();
+        warnings.dedup();
+        Ok(warnings)
+    }
+}
+
+pub(crate) fn pending_gates<'d>(
+    definition: &'d JobDefinition,
+    get: &Getter<'_>,
+) -> Result<Vec<Declaration<'d>>, BaseError> {
+    let mut pending = references::pending_declarations(&definition.spec, get)?;
+    pending.extend(missing_fallbacks(definition, get)?);
+    Ok(pending)
+}
+
+/// A fallback counts only for a gate that the job names, so it allows nothing that a declaration does not.
+fn missing_fallbacks<'d>(
+    definition: &'d JobDefinition,
+    get: &Getter<'_>,
+) -> Result<Vec<Declaration<'d>>, BaseError> {
+    let mut missing: Vec<Declaration<'d>> = Vec::new();
+    for (group, name, limits) in &definition.extension.fallback_gates {
+        if named_gates(&definition.spec).any(|(its_group, gate)| (its_group, &gate.name) == (group, name))
+            && references::declaration(&definition.spec, group, name).is_none()
+            && !missing.iter().any(|it| (it.group, it.name) == (group, name))
+            && gate_row(get, group, name)?.is_none()
+        {
+            missing.push(Declaration { group, name, limits: *limits, current: None });
+        }
+    }
+    Ok(missing)
+}
+
+impl Rows<'_> {
+    /// Whether a periodic job or a workflow may still create a run at this gate. It scans all active runs.
+    pub fn is_gate_named(&self, group: &NodeGroup, name: &GateName) -> Result<bool, BaseError> {
+        // The table of periodic rows lies between those of the active and the finished runs.
+        let first = RunId { job: JobId::default(), number: 0 };
+        for row in self.scan(Bound::Included(&Key::Active(first)), &Key::History(first)) {
+            let (job, revision) = match row? {
+                (Key::Active(run), Row::Active(live)) if live.extension.is_workflow => {
+                    (run.job, Some(live.revision))
+                }
+                (Key::Periodic(job), _) => (job, None),
+                _ => continue,
+            };
+            let old = revision.map(|revision| self.get(&Key::OldSpec(job, revision))).transpose()?.flatten();
+            let names_it = |spec: &JobSpec| {
+                named_gates(spec).any(|(its_group, gate)| (its_group, &gate.name) == (group, name))
+            };
+            if matches!(old, Some(Row::OldSpec(old)) if names_it(&old.spec))
+                || self.job_row(job)?.is_some_and(|row| names_it(&row.spec))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,114 @@
+//! Compares the work that two revisions of a job describe, which is what a person approves. Schedules, metadata, secrets
+//! and tuning such as priorities and timeouts are not part of it.
+
+use std::sync::Arc;
+
+use raftsman_domain::{FanOut, JobSpec, RetryPolicy, RunId, Step, StepName, Timestamp, Workflow};
+
+use super::lookup::{RunState, RunView};
+use crate::schema::workflow::{StepState, WorkflowId};
+use crate::tables::base_store::BaseError;
+use crate::tables::row_reader::Rows;
+
+/// Names the parts of the work that differ.
+pub fn changed_work(old: &JobSpec, new: &JobSpec) -> Vec<&'static str> {
+    let steps = |spec: &JobSpec| spec.definition().as_deref().map(without_tuning);
+    let parts = [
+        ("node group", old.node_group == new.node_group),
+        ("kind", old.kind == new.kind),
+        ("payload", old.payload == new.payload && old.content_type == new.content_type),
+        ("params", old.params == new.params),
+        ("routing", old.extension.route == new.extension.route),
+        ("steps", steps(old) == steps(new)),
+    ];
+    parts.into_iter().filter(|(_, is_same)| !is_same).map(|(name, _)| name).collect()
+}
+
+impl Rows<'_> {
+    /// For a retry that has started: names the top-level steps whose success it kept, although its revision has changed
+    /// their work.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn ignored_corrections(&self, run: &RunView) -> Result<Vec<StepName>, BaseError> {
+        let from = match &run.state {
+            RunState::Active(active) => active.extension.resumption.as_ref().map(|it| it.from),
+            RunState::Ended(row) => row.extension.resumes,
+        };
+        if let (Some(number), Some(id)) = (from, run.workflow())
+            && let Some(progress) = self.workflow(id)?.filter(|progress| progress.run == run.id)
+            && let Some(earlier) = self.run(RunId { number, ..run.id })?
+            && let (Some(old), Some(new)) = (self.work_of(&earlier)?, self.work_of(run)?)
+        {
+            return self.changed_successes(id, (&old, &new), progress.started);
+        }
+        Ok(Vec::new())
+    }
+
+    /// Returns the job with the run's input, if the run's revision is retained.
+    fn work_of(&self, run: &RunView) -> Result<Option<JobSpec>, BaseError> {
+        let (revision, overrides) = match &run.state {
+            RunState::Active(active) => (active.revision, active.extension.overrides.as_deref()),
+            RunState::Ended(row) => (row.revision, row.extension.overrides.as_deref()),
+        };
+        let spec = match self.job_row(run.id.job)?.filter(|job| job.revision == revision) {
+            Some(job) => Some(Arc::clone(&job.spec)),
+            None => self.revision(run.id.job, revision + 1)?.map(|next| Arc::clone(&next.previous)),
+        };
+        Ok(spec.map(|spec| overrides.map_or_else(|| JobSpec::clone(&spec), |it| it.applied_to(&spec))))
+    }
+
+    /// Names the steps with changed work that succeeded before `since`, and the resumed groups that contain one.
+    fn changed_successes(
+        &self,
+        id: WorkflowId,
+        (old, new): (&JobSpec, &JobSpec),
+        since: Timestamp,
+    ) -> Result<Vec<StepName>, BaseError> {
+        let mut names = Vec::new();
+        let (Some(before), Some(after), Some(progress)) =
+            (old.definition(), new.definition(), self.workflow(id)?)
+        else {
+            return Ok(names);
+        };
+        for step in after.steps.iter().filter(|step| !step.only_waits()) {
+            let (Some(at), Some(row)) = (before.position(&step.name), progress.step(&step.name)) else {
+                continue;
+            };
+            let earlier = &before.steps[at];
+            let (old, new) = (earlier.child_spec(old, since), step.child_spec(new, since));
+            let is_changed = if row.state == StepState::Succeeded && row.started < Some(since) {
+                !changed_work(&old, &new).is_empty()
+                    || !earlier.has_sources_of(step)
+                    || earlier.fan_out.children != step.fan_out.children
+            } else if let Some(child) = self.child(id, row.slot, 0)?.filter(|_| step.workflow.is_some()) {
+                let nested = match &child.end {
+                    Some(end) => end.node.map(|node| WorkflowId { node, ..id }),
+                    None => self
+                        .active_run(RunId { job: child.job, number: 0 })?
+                        .and_then(|run| run.extension.workflow),
+                };
+                let inner = nested.map(|id| self.changed_successes(id, (&old, &new), since)).transpose()?;
+                inner.is_some_and(|names| !names.is_empty())
+            } else {
+                false
+            };
+            names.extend(is_changed.then(|| step.name.clone()));
+        }
+        Ok(names)
+    }
+}
+
+fn without_tuning(workflow: &Workflow) -> Arc<Workflow> {
+    let steps = workflow.steps.iter().map(|step| Step {
+        priority: None,
+        retry: RetryPolicy::default(),
+        run_timeout: None,
+        start_deadline: None,
+        gate: None,
+        fan_out: FanOut::of(step.fan_out.children.clone()),
+        workflow: step.workflow.as_deref().map(without_tuning),
+        ..step.clone()
+    });
+    Arc::new(Workflow { steps: steps.collect(), ..Workflow::default() })
+}

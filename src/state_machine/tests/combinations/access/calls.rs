@@ -1,0 +1,181 @@
+//! Generates the token's calls. Every input that it chooses carries the mark.
+
+use std::sync::Arc;
+
+use raftsman_domain::{
+    Children, FanOut, JobId, JobPatch, JobSet, JobSpec, OnConflict, RunId, RunOverrides, SecretParams, Step,
+    TaskId, Timestamp,
+};
+
+use super::coverage::TOKEN_CALLS;
+use super::definitions::{MARK, SECRET_NAME, SPAWN, group, plain_job, step, workflow};
+use super::world::World;
+use crate::query::backfills::{self, backfill_job};
+use crate::schema::command::{
+    Dismiss, JobRef, RequestKey, Retry, RetryTarget, RunRef, Submit, Terminate, TriggerWith, Update,
+};
+use crate::schema::command_table::CommandKind as Kind;
+use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
+use crate::schema::workflow::{RetrySteps, StepChoices};
+use crate::tests::workflows::{cancel, operation, terminate};
+use crate::{Command, Order};
+
+impl World {
+    /// Returns a command and a description of its arguments. It prefers the calls that can succeed in the current state.
+    pub(super) fn random_call(&mut self) -> Option<(Command, String)> {
+        let root = if self.dice.one_in(3) { self.dice.pick(&self.roots) } else { self.roots[0] };
+        let active: Vec<RunId> = self.active_runs().into_iter().map(|(run, _)| run).collect();
+        let newest = self.machine.tables().runs(root, Order::Newest, None, 1).unwrap().rows.pop();
+        let newest = newest.map_or(RunId { job: root, number: 0 }, |run| run.id);
+        let (run, likely) = if active.contains(&newest) {
+            (
+                self.dice.pick(&active),
+                [Kind::Update, Kind::Update, Kind::Resume, Kind::Resume, Kind::TriggerWith],
+            )
+        } else {
+            (newest, [Kind::RetrySteps, Kind::RetrySteps, Kind::Retry, Kind::Trigger, Kind::TriggerWith])
+        };
+        let kind = if self.dice.one_in(3) { self.dice.pick(TOKEN_CALLS) } else { self.dice.pick(&likely) };
+        let (request, reason, job) = (RequestKey::None, String::new(), run.job);
+        let target = self.dice.pick(&[
+            RetryTarget::Run(run),
+            RetryTarget::Unresolved(run),
+            RetryTarget::LastDead(JobRef::Id(job)),
+        ]);
+        let mut details = run.to_string();
+        let command = match kind {
+            Kind::Submit => {
+                let jobs = vec![Arc::new(self.submission(root)?)];
+                Command::Submit(Submit { request, jobs, rejected: Vec::new() })
+            }
+            Kind::ApplyJobs => apply(self.definition()),
+            Kind::PruneJobs => {
+                let spec = self.spec(job)?;
+                let tasks = vec![(spec.node_group.clone(), spec.task_id.clone())];
+                Command::PruneJobs(PruneJobs { request, set: job_set(), reason, tasks })
+            }
+            Kind::Update => {
+                let (field, patch) = self.patch();
+                details = format!("{field} of {job}");
+                update(job, patch)
+            }
+            Kind::TriggerWith => {
+                let params = [("mode".to_owned(), MARK.to_owned())].into();
+                let overrides =
+                    Arc::new(RunOverrides { payload: Some(MARK.into()), content_type: None, params });
+                Command::TriggerWith(TriggerWith { operation: operation(job), overrides })
+            }
+            Kind::RetrySteps => {
+                let steps = self.choices();
+                details = format!("{run} {steps:?}");
+                Command::RetrySteps(RetrySteps { retry: Retry { request, target, reason }, steps })
+            }
+            Kind::Retry => Command::Retry(Retry { request, target, reason }),
+            Kind::Dismiss => Command::Dismiss(Dismiss { request, run: RunRef::Id(run), reason }),
+            Kind::StopWorkflow => Command::StopWorkflow(Terminate { request, run, reason }),
+            Kind::Terminate => terminate(run),
+            Kind::Cancel => cancel(job),
+            Kind::Suspend => Command::Suspend(operation(job)),
+            Kind::Resume => Command::Resume(operation(job)),
+            Kind::Trigger => Command::Trigger(operation(job)),
+            Kind::Delete => Command::Delete(operation(job)),
+            other => panic!("the test cannot generate {other:?} yet"),
+        };
+        Some((command, details))
+    }
+
+    fn choices(&mut self) -> StepChoices {
+        let mut choices = StepChoices::default();
+        for step in &self.revisions.open.definition().unwrap().steps {
+            match self.dice.below(5) {
+                0 => choices.skip.push(step.name.clone()),
+                1 => choices.rerun.push(step.name.clone()),
+                _ => {}
+            }
+        }
+        choices
+    }
+
+    /// A replacement, a backfill of `root`, or a backfill of the token's own job that claims to be one of `root`.
+    fn submission(&mut self, root: JobId) -> Option<JobSpec> {
+        let source = match self.dice.below(3) {
+            0 => return Some(JobSpec { on_conflict: OnConflict::Replace, ..self.own_job("flow") }),
+            1 => self.spec(root).filter(|job| job.is_periodic() && self.token.may_submit(job))?,
+            _ => Arc::new(self.own_job("other")),
+        };
+        let fan_out = FanOut::of(Children::PlannedTimes(Arc::new(vec![Timestamp::ZERO])));
+        let mut backfill = backfill_job(&source, TaskId::new("other").unwrap(), fan_out);
+        backfill.extension.description = backfills::description(root, &(Timestamp::ZERO..self.machine.now()));
+        Some(backfill)
+    }
+
+    /// A definition that keeps the stored secret of the admin's job, under its task id or a new one.
+    fn definition(&mut self) -> JobDefinition {
+        let task = self.dice.pick(&["flow", "other"]);
+        let spec = JobSpec { secret_params: SecretParams::default(), ..self.own_job(task) };
+        let mut definition = JobDefinition::new(Arc::new(spec), vec![SECRET_NAME.to_owned()]);
+        definition.extension.renamed_from = (task == "other").then(|| TaskId::new("flow").unwrap());
+        definition.extension.suspended = self.dice.one_in(6);
+        definition
+    }
+
+    fn own_job(&mut self, task: &str) -> JobSpec {
+        let job = if self.dice.one_in(2) { self.revisions.open.clone() } else { plain_job(task) };
+        let job = JobSpec { task_id: TaskId::new(task).unwrap(), payload: MARK.into(), ..job };
+        if self.dice.one_in(3) { self.patch().1.applied_to(&job).unwrap_or(job) } else { job }
+    }
+
+    fn patch(&mut self) -> (&'static str, JobPatch) {
+        let (mut patch, forbidden) = (JobPatch::default(), self.token.forbidden_target());
+        let marked = |name: &str| [(name.to_owned(), MARK.to_owned())].into();
+        let field = self.dice.pick(&[
+            "payload",
+            "payload",
+            "params",
+            "secrets",
+            "group",
+            "target",
+            "steps",
+            "foreign steps",
+            "may_spawn",
+        ]);
+        match field {
+            "params" => patch.params = Some(marked("mode")),
+            "secrets" => patch.secret_params = Some(SecretParams::new(marked(SECRET_NAME))),
+            "group" => patch.node_group = Some(group("side")),
+            "target" => (patch.kind, patch.node_group) = (Some(forbidden.kind), forbidden.node_group),
+            "steps" => patch.extension.workflow = Some(self.revisions.open.definition()),
+            "foreign steps" => {
+                let step =
+                    Step { kind: Some(forbidden.kind), node_group: forbidden.node_group, ..step("extra") };
+                patch.extension.workflow = Some(Some(workflow(vec![step])));
+            }
+            "may_spawn" => {
+                (patch.extension.may_spawn, patch.params) = (Some(vec![forbidden]), Some(marked(SPAWN)))
+            }
+            _ => {}
+        }
+        patch.payload = (!["params", "secrets", "group"].contains(&field)).then(|| MARK.into());
+        (field, patch)
+    }
+}
+
+pub(super) fn apply(definition: JobDefinition) -> Command {
+    let (request, jobs) = (RequestKey::None, vec![definition]);
+    Command::ApplyJobs(ApplyJobs { request, set: job_set(), take_over: false, reason: String::new(), jobs })
+}
+
+pub(super) fn update(job: JobId, patch: JobPatch) -> Command {
+    let (job, patch) = (JobRef::Id(job), Some(Box::new(patch)));
+    Command::Update(Update {
+        request: RequestKey::None,
+        job,
+        expected_revision: 0,
+        patch,
+        reason: String::new(),
+    })
+}
+
+fn job_set() -> JobSet {
+    JobSet::new("files").unwrap()
+}

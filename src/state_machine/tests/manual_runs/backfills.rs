@@ -1,0 +1,129 @@
+//! A backfill neither repeats the work of its periodic job nor leaves it to be repeated.
+
+use std::sync::Arc;
+
+use raftsman_domain::{Action, Children, FanOut, JobId, JobPatch, Millis, RunId, Timestamp};
+
+use super::{at_level, every_minute, update};
+use crate::query::backfills::{backfill_job, description};
+use crate::schema::command::{RaiseLevel, RequestKey, Retry, RetryTarget};
+use crate::schema::level::{COMPOSITION, HISTORY_BYTES};
+use crate::schema::reply::Rejection;
+use crate::schema::workflow::StepChoices;
+use crate::tests::workflows::Fixture;
+use crate::{Command, Reply};
+
+/// Returns a job whose first three runs are dead, and their scheduled times.
+fn with_dead_runs(level: u32) -> (Fixture, JobId, [Timestamp; 3]) {
+    let mut it = at_level(level);
+    let job = it.submit(every_minute("report")).job;
+    let times = [0, 60, 60].map(|seconds| {
+        it.wait(seconds);
+        execute(&mut it, Action::ExecuteException);
+        it.now
+    });
+    (it, job, times)
+}
+
+fn execute(it: &mut Fixture, action: Action) {
+    let pushes = it.dispatch();
+    assert_eq!(pushes.len(), 1);
+    it.complete(&pushes[0], action);
+}
+
+fn backfill(it: &mut Fixture, job: JobId, times: &[Timestamp]) -> RunId {
+    let (tables, range) = (it.machine.tables(), times[0]..times[times.len() - 1] + Millis::new(1));
+    let source = Arc::clone(&tables.job_row(job).unwrap().unwrap().spec);
+    let fan_out =
+        FanOut { children: Children::PlannedTimes(Arc::new(times.to_vec())), parallel: 1, tolerate: 0 };
+    let mut spec = backfill_job(&source, tables.backfill_task_id((job, &source), &range).unwrap(), fan_out);
+    spec.extension.description = description(job, &range);
+    it.submit(spec)
+}
+
+fn dismissed(it: &Fixture, job: JobId) -> [bool; 3] {
+    [0, 1, 2].map(|number| it.ended(RunId { job, number }).extension.dismissed)
+}
+
+fn bulk_retry(it: &mut Fixture, run: RunId) -> Reply {
+    let target = RetryTarget::Unresolved(run);
+    it.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }))
+}
+
+#[test]
+fn repaired_runs_and_backfills_leave_the_dead_queue() {
+    let (mut it, job, times) = with_dead_runs(COMPOSITION);
+    let first = backfill(&mut it, job, &times);
+    execute(&mut it, Action::ExecuteSuccess);
+    let repaired = RunId { job, number: 0 };
+    assert_eq!(bulk_retry(&mut it, repaired), Reply::Rejected(Rejection::AlreadyDismissed(repaired)));
+    execute(&mut it, Action::ExecuteException);
+    execute(&mut it, Action::ExecuteSuccess);
+    assert_eq!(dismissed(&it, job), [true, false, true]);
+    let unrelated = backfill(&mut it, job, &times[..1]);
+    it.finish(unrelated);
+    assert!(!it.ended(first).extension.dismissed);
+    let second = backfill(&mut it, job, &times[1..2]);
+    it.finish(second);
+    assert_eq!(dismissed(&it, job), [true; 3]);
+    assert_eq!(bulk_retry(&mut it, first), Reply::Rejected(Rejection::AlreadyDismissed(first)));
+}
+
+#[test]
+fn backfill_from_before_the_upgrade_repairs_all_its_times() {
+    let (mut it, job, times) = with_dead_runs(HISTORY_BYTES);
+    let run = backfill(&mut it, job, &times);
+    execute(&mut it, Action::ExecuteSuccess);
+    assert_eq!(dismissed(&it, job), [false; 3]);
+    it.run(Command::RaiseLevel(RaiseLevel { to: COMPOSITION }));
+    assert_eq!(it.finish(run).len(), 2);
+    assert_eq!(dismissed(&it, job), [true; 3]);
+}
+
+#[test]
+fn retry_repeats_the_failed_times_with_the_newest_revision() {
+    for (level, payload) in [(COMPOSITION - 1, ""), (COMPOSITION, "fixed")] {
+        let (mut it, job, times) = with_dead_runs(HISTORY_BYTES);
+        let run = backfill(&mut it, job, &times[..2]);
+        execute(&mut it, Action::ExecuteSuccess);
+        execute(&mut it, Action::ExecuteException);
+        update(&mut it, job, JobPatch { payload: Some("fixed".into()), ..JobPatch::default() });
+        it.run(Command::RaiseLevel(RaiseLevel { to: level }));
+        let retry = it.retry(run, StepChoices::default());
+        let payloads: Vec<_> = it.finish(retry).iter().map(|push| push.spec.payload.clone()).collect();
+        assert_eq!(payloads, [payload]);
+    }
+}
+
+#[test]
+fn backfill_does_not_follow_its_job_into_another_scope() {
+    let (mut it, job, times) = with_dead_runs(COMPOSITION);
+    let run = backfill(&mut it, job, &times[..2]);
+    update(&mut it, job, JobPatch { kind: Some("other".parse().unwrap()), ..JobPatch::default() });
+    execute(&mut it, Action::ExecuteSuccess);
+    execute(&mut it, Action::ExecuteException);
+    assert_eq!(dismissed(&it, job), [false; 3]);
+    let reply = bulk_retry(&mut it, run);
+    assert!(
+        matches!(&reply, Reply::Rejected(Rejection::Workflow(text)) if text.contains("--missing")),
+        "{reply:?}"
+    );
+}
+
+#[test]
+fn active_runs_and_backfills_cover_their_times_even_after_a_move() {
+    let (mut it, job, times) = with_dead_runs(COMPOSITION);
+    let covered = |it: &Fixture| {
+        let (tables, range) = (it.machine.tables(), Timestamp::ZERO..Timestamp::MAX);
+        let row = tables.job_row(job).unwrap().unwrap();
+        let covered = tables.covered_times((job, &row.spec), &range).unwrap().unwrap();
+        (Vec::from_iter(covered.succeeded), Vec::from_iter(covered.in_progress))
+    };
+    backfill(&mut it, job, &times);
+    assert_eq!(covered(&it), (vec![], times.to_vec()));
+    execute(&mut it, Action::ExecuteException);
+    execute(&mut it, Action::ExecuteSuccess);
+    it.wait(60);
+    update(&mut it, job, JobPatch { node_group: Some("other".parse().unwrap()), ..JobPatch::default() });
+    assert_eq!(covered(&it), (vec![times[1]], vec![times[2], it.now]));
+}
