@@ -71,6 +71,8 @@ class Cluster:
             if listed.HasField("parent"):
                 continue
             job = self.call("JobService", "GetJob", job_id=listed.job_id).job
+            if job.spec.on_demand:
+                job.spec.ClearField("repeat")  # The cluster fills in this placeholder.
             renamed = {"Job.trigger_time": "Job.trigger_delay"} if job.spec.task_id == DELAYED else {}
             found |= {(renamed.get(name, name), value) for name, value in values_of(job.spec)}
             found |= {("Job.secret_params", name) for name in job.secret_param_names}

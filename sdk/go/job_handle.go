@@ -18,6 +18,7 @@ type JobHandle struct {
 	Submission SubmitResult // The response to the submit, if that created the handle.
 
 	client *Client
+	runID  string // Set only inside a RunHandle.
 }
 
 // Job returns a handle for a job id without contacting the cluster.
@@ -45,6 +46,9 @@ func (j *JobHandle) Wait(ctx context.Context) (Ended, error) {
 		var failure *Error
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.As(err, &failure) && failure.Reason == "DEADLINE_EXCEEDED" {
 			failure.Message = "job " + j.ID + " did not finish before the context's deadline; it was not cancelled, so wait again"
+		}
+		if j.runID != "" {
+			response.State = response.Run.State // The response's own state is that of the job.
 		}
 		if err != nil || response.Done {
 			return Ended{State: response.State, Result: response.Run.Result, Error: response.Run.Error}, err
@@ -113,17 +117,25 @@ type TriggerParams struct {
 
 // Trigger runs the job now, regardless of its schedule. It returns TRIGGERED, ALREADY_READY or ALREADY_RUNNING.
 func (j *JobHandle) Trigger(ctx context.Context, params TriggerParams) (string, error) {
+	body, err := j.triggerBody(ctx, params)
+	if err != nil {
+		return "", err
+	}
+	return j.perform(ctx, j.path("trigger"), body)
+}
+
+func (j *JobHandle) triggerBody(ctx context.Context, params TriggerParams) (object, error) {
 	overrides := object{}.set("params", params.Params)
 	if err := setPayload(overrides, params.Payload); err != nil {
-		return "", err
+		return nil, err
 	}
 	if len(overrides) > 0 {
 		// A scoped token may be unable to read the level. An older JobTracker still rejects the unknown field.
 		if err := j.client.require(ctx, overridesFeature); err != nil && !errors.Is(err, ErrNotAllowed) {
-			return "", err
+			return nil, err
 		}
 	}
-	return j.perform(ctx, j.path("trigger"), object{}.set("overrides", overrides).set("reason", params.Reason))
+	return object{}.set("overrides", overrides).set("reason", params.Reason), nil
 }
 
 // UpdateParams describe the changes of [JobHandle.Update].
@@ -163,7 +175,12 @@ func setPayload(target object, value any) error {
 	return err
 }
 
-func (j *JobHandle) path(resource string) string { return apiPath("jobs", j.ID, resource) }
+func (j *JobHandle) path(resource string) string {
+	if j.runID != "" {
+		return runPath(j.runID, resource)
+	}
+	return apiPath("jobs", j.ID, resource)
+}
 
 func (j *JobHandle) perform(ctx context.Context, path string, body object) (string, error) {
 	var response struct{ Outcome string }

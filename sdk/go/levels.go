@@ -23,27 +23,31 @@ var (
 	gatesFeature = feature{10, "gates, debounce, calendars, start and end times, and spread", []string{
 		"gate", "debounce", "start_time", "end_time", "spread",
 	}}
+	compositionFeature = feature{13, "on-demand jobs, step options and stopping with cleanup", []string{
+		"on_demand", "only_if", "optional", "secrets",
+	}}
 )
 
 // requiredFeature returns the newest feature that an encoded job or step uses.
 func requiredFeature(job object) feature {
+	var newest feature
 	if cron, ok := job["cron"].(*CronSchedule); ok && (cron.Calendar != "" || cron.Shift != 0) {
-		return gatesFeature
+		newest = gatesFeature
 	}
 	steps, _ := job["steps"].([]object)
 	for _, step := range steps {
-		if requiredFeature(step).level == gatesFeature.level {
-			return gatesFeature
+		if needed := requiredFeature(step); needed.level > newest.level {
+			newest = needed
 		}
 	}
-	for _, candidate := range []feature{gatesFeature, workflowsFeature} {
+	for _, candidate := range []feature{compositionFeature, gatesFeature, workflowsFeature} {
 		for _, field := range candidate.fields {
-			if _, isUsed := job[field]; isUsed {
+			if _, isUsed := job[field]; isUsed && candidate.level > newest.level {
 				return candidate
 			}
 		}
 	}
-	return feature{}
+	return newest
 }
 
 // require reads the cluster's level only while the known one is too low, because it never decreases.
@@ -67,10 +71,14 @@ func (c *Client) require(ctx context.Context, needed feature) error {
 		return err
 	}
 	if response.Level < needed.level {
-		return &Error{Reason: "NODE_BEHIND", status: http.StatusConflict, Message: fmt.Sprintf(
-			"the cluster has feature level %d, but level %d is required for %s; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`",
-			response.Level, needed.level, needed.name)}
+		return needed.unsupportedAt(response.Level)
 	}
 	c.featureLevel.Store(response.Level)
 	return nil
+}
+
+func (f feature) unsupportedAt(level int32) error {
+	return &Error{Reason: "NODE_BEHIND", status: http.StatusConflict, Message: fmt.Sprintf(
+		"the cluster has feature level %d, but level %d is required for %s; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`",
+		level, f.level, f.name)}
 }

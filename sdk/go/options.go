@@ -44,6 +44,8 @@ type Options struct {
 	Shift int
 	// Repeat runs the job at a fixed interval.
 	Repeat *Repeat
+	// OnDemand stores the job without a schedule. Each [JobHandle.StartRun] starts a run, and runs may overlap.
+	OnDemand bool
 	// StartTime and EndTime limit the occurrences of a periodic job. EndTime is exclusive.
 	StartTime, EndTime time.Time
 	// Spread delays every occurrence by a fixed offset below this duration, so that many schedules do not start together.
@@ -185,8 +187,8 @@ type Notify struct {
 // merged applies overrides field by field, in order.
 func (o Options) merged(overrides ...Options) Options {
 	for _, override := range overrides {
-		if override.Delay != 0 || !override.RunAt.IsZero() || override.Cron != nil || override.Repeat != nil {
-			o.Delay, o.RunAt, o.Cron, o.Repeat = 0, time.Time{}, nil, nil
+		if override.Delay != 0 || !override.RunAt.IsZero() || override.Cron != nil || override.Repeat != nil || override.OnDemand {
+			o.Delay, o.RunAt, o.Cron, o.Repeat, o.OnDemand = 0, time.Time{}, nil, nil, false
 			if override.Cron == nil {
 				o.DST, o.Calendar, o.Shift = "", "", 0
 			}
@@ -213,7 +215,7 @@ func (o Options) encode() (object, error) {
 		set("misfire_after", o.MisfireAfter).set("retry", encodeRetry(o.MaxRetries, o.Backoff)).set("run_timeout", o.Timeout).
 		set("start_deadline", o.StartDeadline).set("labels", o.Labels).set("sticky_key", o.StickyKey).set("may_spawn", o.MaySpawn).
 		set("need_feedback", o.FeedbackGroup != "").set("submit_node_group", firstOf(o.FeedbackGroup, o.SubmitterGroup)).
-		set("description", o.Description).set("owner", o.Owner).set("tags", o.Tags)
+		set("description", o.Description).set("owner", o.Owner).set("tags", o.Tags).set("on_demand", o.OnDemand)
 	cron := CronSchedule{DST: o.DST, Calendar: o.Calendar, Shift: o.Shift}
 	if o.Cron != nil {
 		cron.Cron = *o.Cron

@@ -137,13 +137,22 @@ type clusterSteps struct {
 }
 
 func (c clusterSteps) emit(ctx context.Context, fields object) error {
-	if needed := requiredFeature(fields); needed.level > workflowsFeature.level {
+	needed := requiredFeature(fields)
+	if needed.level > workflowsFeature.level {
 		// A TaskTracker's token may not read the level. The JobTracker still rejects a gate that it does not support.
 		if err := c.client.require(ctx, needed); err != nil && !errors.Is(err, ErrNotAllowed) {
 			return err
 		}
 	}
-	return c.send(ctx, "emit", fields, &None{})
+	var response struct {
+		Level int32 `json:"feature_level"`
+	}
+	err := c.send(ctx, "emit", fields, &response)
+	// An older leader ignores the options of a step. Failing the execution discards the steps.
+	if err == nil && needed.level >= compositionFeature.level && response.Level < needed.level {
+		return needed.unsupportedAt(response.Level)
+	}
+	return err
 }
 
 func (c clusterSteps) readInputs(ctx context.Context, step, token string) ([]Input, string, error) {

@@ -25,6 +25,9 @@ type Step struct {
 	When     When          // The condition on the predecessors. Default: [WhenSuccess].
 	Delay    time.Duration // How long each child waits before it becomes due.
 	Approval bool          // Whether each child waits for [JobHandle.Approve].
+	OnlyIf   Condition     // Skips the step unless the condition holds.
+	Optional bool          // Whether later steps and the workflow treat a failure of this step as a success.
+	Secrets  []string      // The workflow's secret params that the step receives: all if it is nil, and none if it is empty.
 
 	Payload     any    // The payload, encoded like that of a job. Default: the workflow's payload.
 	PayloadFrom string // A step with one child, whose result becomes the payload. It implies After.
@@ -48,6 +51,26 @@ type Step struct {
 	Gate            *Gate  // Default: the workflow's gate, if that is held per execution.
 	GateKey         string // The key at the gate.
 	GateKeyFromItem bool   // Whether each child uses the key of its item instead.
+}
+
+// Condition compares a param or a result with a fixed text. Set either Param or ResultOf.
+type Condition struct {
+	Param    string // The name of a param. One that is not set counts as empty.
+	ResultOf string // A step with one child. It implies After.
+	Field    string // With ResultOf: a path into a JSON result, such as "checks.0.state". Default: the whole result.
+	Equals   string // The text to compare with.
+	Not      bool   // Negates the condition.
+}
+
+func (c Condition) encode() object {
+	if c == (Condition{}) {
+		return nil
+	}
+	comparison := "equals"
+	if c.Not {
+		comparison = "not_equals"
+	}
+	return object{comparison: c.Equals}.set("param", c.Param).set("result_of", c.ResultOf).set("field", c.Field)
 }
 
 // When is the condition under which a step runs.
@@ -124,7 +147,10 @@ func (s Step) encode() (object, error) {
 		set("each_item", s.EachItem).set("node_group", s.NodeGroup).set("content_type", firstOf(s.ContentType, contentType)).
 		set("params", s.Params).set("priority", s.Priority).set("retry", encodeRetry(s.MaxRetries, s.Backoff)).
 		set("run_timeout", s.Timeout).set("start_deadline", s.StartDeadline).set("labels", s.Labels).set("sticky", s.Sticky).
-		set("may_spawn", s.MaySpawn).set("need_feedback", s.Feedback)
+		set("may_spawn", s.MaySpawn).set("need_feedback", s.Feedback).set("only_if", s.OnlyIf.encode()).set("optional", s.Optional)
+	if s.Secrets != nil {
+		step["secrets"] = object{"names": s.Secrets}
+	}
 	if s.Payload != nil {
 		step["payload_base64"] = append([]byte{}, payload...) // An empty payload still replaces that of the workflow.
 	}

@@ -3,9 +3,12 @@
 package raftsman
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -70,13 +73,14 @@ func (j *JobHandle) Explain(ctx context.Context) (Explanation, error) {
 }
 
 // Approve lets the waiting children of a step run. The error is [ErrConflict] if the step is not waiting for an approval.
+// Use [RunHandle.Approve] if the job's work has changed since the run started, or if runs with different input are waiting.
 func (j *JobHandle) Approve(ctx context.Context, step, reason string) error {
-	return j.decide(ctx, step, reason, (*JobHandle).Resume)
+	return j.decide(ctx, step, reason, "resume")
 }
 
 // Reject cancels the waiting children of a step. The error is [ErrConflict] if the step is not waiting for an approval.
 func (j *JobHandle) Reject(ctx context.Context, step, reason string) error {
-	return j.decide(ctx, step, reason, (*JobHandle).Cancel)
+	return j.decide(ctx, step, reason, "cancel")
 }
 
 // BackfillParams select the scheduled times of [JobHandle.Backfill].
@@ -117,9 +121,7 @@ func (j *JobHandle) readSteps(ctx context.Context) (runID string, steps []StepSt
 	return response.Run.ID, steps, err
 }
 
-type jobAction func(job *JobHandle, ctx context.Context, reason string) (string, error)
-
-func (j *JobHandle) decide(ctx context.Context, step, reason string, action jobAction) error {
+func (j *JobHandle) decide(ctx context.Context, step, reason, action string) error {
 	runID, steps, err := j.readSteps(ctx)
 	if err != nil {
 		return err
@@ -132,14 +134,60 @@ func (j *JobHandle) decide(ctx context.Context, step, reason string, action jobA
 			message := fmt.Sprintf("step %q of job %s is not waiting for an approval; its state is %s", step, j.ID, status.State)
 			return &Error{Reason: "WORKFLOW_REJECTED", Message: message, status: http.StatusConflict}
 		}
+		if j.runID == "" {
+			if err := j.checkUnambiguous(ctx, runID, step, action); err != nil {
+				return err
+			}
+		}
 		// The list is read first, because each decision lets the step create another child.
 		children, err := j.client.Children(runID, step).All(ctx)
 		for _, child := range children {
 			if err == nil && child.State == "SUSPENDED" {
-				_, err = action(j.client.Job(child.JobID), ctx, reason)
+				_, err = j.perform(ctx, apiPath("jobs", child.JobID, action), object{}.set("reason", reason))
 			}
 		}
 		return err
 	}
 	return invalid("step", "job %s has no step %q; Steps lists its steps", j.ID, step)
+}
+
+// checkUnambiguous fails if the job's id leaves it unclear which work is being decided.
+func (j *JobHandle) checkUnambiguous(ctx context.Context, runID, step, action string) error {
+	conflict := func(problem string) error {
+		return &Error{Reason: "WORKFLOW_REJECTED", Message: problem + "; select the run with Client.Run", status: http.StatusConflict}
+	}
+	if action == "resume" {
+		explanation, err := j.client.Run(runID).Explain(ctx)
+		if err != nil {
+			return err
+		}
+		for _, cause := range explanation.Causes {
+			if cause.Code == "older_revision" {
+				return conflict(cause.Description)
+			}
+		}
+	}
+	type run struct {
+		ID        string `json:"run_id"`
+		EndTime   string `json:"end_time"`
+		Overrides json.RawMessage
+	}
+	runs, err := list[run](j.client, j.path("runs"), "runs", object{"newest_first": true, "page_size": 1000}).NextPage(ctx)
+	if err != nil {
+		return err
+	}
+	active := slices.DeleteFunc(runs, func(r run) bool { return r.EndTime != "" })
+	for _, other := range active {
+		if bytes.Equal(other.Overrides, active[0].Overrides) {
+			continue
+		}
+		steps, err := j.client.Run(other.ID).Steps(ctx)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(steps, func(s StepStatus) bool { return s.Name == step && s.AwaitingApproval }) {
+			return conflict(fmt.Sprintf("runs %s and %s are waiting with different input", other.ID, active[0].ID))
+		}
+	}
+	return nil
 }

@@ -73,6 +73,31 @@ func TestApprovalAndPayloadFrom(t *testing.T) {
 	equal(t, errors.Is(approved.Approve(f.ctx, "third", ""), raftsman.ErrInvalid), true)
 }
 
+func TestOnDemandRunsAreApprovedAndStoppedByTheirIDs(t *testing.T) {
+	f := setUp(t)
+	workflow := raftsman.Workflow{Steps: []raftsman.Step{
+		{Name: "ok", Approval: true, OnlyIf: raftsman.Condition{Param: "env", Not: true}},
+		{Name: "unlock", After: []string{"ok"}, When: raftsman.WhenAlways, Secrets: []string{}},
+	}}
+	job := must(f.client.SubmitRequest(f.ctx, workflow.Request("", raftsman.Options{OnDemand: true})))
+	start := func(env string) *raftsman.RunHandle {
+		return must(job.StartRun(f.ctx, raftsman.TriggerParams{Params: map[string]string{"env": env}}))
+	}
+	equal(t, must(start("").Wait(f.ctx)).State, "SUCCEEDED")
+	first, second := start("eu"), start("us")
+	eventually(t, "both runs wait", func() bool {
+		return must(first.Steps(f.ctx))[0].AwaitingApproval && must(second.Steps(f.ctx))[0].AwaitingApproval
+	})
+	equal(t, errors.Is(job.Approve(f.ctx, "ok", ""), raftsman.ErrConflict), true)
+	must(first.TerminateWithCleanup(f.ctx, ""))
+	equal(t, must(first.Wait(f.ctx)).State, "FAILED")
+	equal(t, must(first.Steps(f.ctx))[1].State, "SUCCEEDED")
+	must(job.Update(f.ctx, raftsman.UpdateParams{Payload: "changed"}))
+	equal(t, errors.Is(job.Approve(f.ctx, "ok", ""), raftsman.ErrConflict), true)
+	equal(t, second.Approve(f.ctx, "ok", ""), nil)
+	equal(t, must(second.Wait(f.ctx)).State, "SUCCEEDED")
+}
+
 func TestBackfill(t *testing.T) {
 	f := setUp(t)
 	from := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
-from raftsman import Gate, Job, JobClient, Rejected, Step, Steps
+from raftsman import Condition, Gate, Job, JobClient, Rejected, Step, Steps
 
 
 def submit_examples(client: JobClient, node_group: str) -> dict[str, Any]:
@@ -53,6 +53,7 @@ def _plain_jobs() -> list[Job]:
 def _scheduled_jobs() -> list[Job]:
     tomorrow = datetime.now(timezone.utc) + timedelta(days=1)
     return [
+        Job("manual", on_demand=True),
         Job("at", at=tomorrow),
         Job("delay", task_id="delay", delay="1h"),
         Job("every", every="1h", count=5, first_time=tomorrow, misfire="SKIP"),
@@ -99,6 +100,8 @@ def _workflows(node_group: str) -> list[Job]:
         .add("publish", payload_from=split)
         .add(None, name="review", approval=True, after=split)
         .add("page", when="FAILURE", after=split)
+        .add("announce", only_if=Condition(param="env", not_equals="test"), optional=True, secrets=["key"])
+        .add("migrate", only_if=Condition(result_of=split, field="changed", equals="true"))
         .add("shard", shards=3)
         .add("auto", shards="auto")
         .add("everywhere", broadcast=True)

@@ -32,3 +32,5 @@ steps:
   - {name: auto, kind: k, after: first, auto_shards: true}
   - {name: everywhere, kind: k, after: first, broadcast: true}
   - {name: nested, after: first, on_failure: stop, steps: [{name: inner, kind: k}]}
+  - {name: announce, kind: k, after: first, only_if: {param: env, not_equals: test}, optional: true, secrets: [key]}
+  - {name: migrate, kind: k, only_if: {result_of: first, field: changed, equals: "true"}}

@@ -39,6 +39,7 @@ func exampleOptions(nodeGroup string) map[string]r.Options {
 			Labels: map[string]string{"zone": "a"}, StickyKey: "ann", MaySpawn: spawnable, Gate: limitedGate, GateKey: "ann",
 		},
 		"delay":     {Delay: time.Hour, MaxRetries: r.Ptr(2), Backoff: exponential, Gate: orderedGate},
+		"manual":    {OnDemand: true},
 		"timed":     {RunAt: tomorrow},
 		"debounced": {Debounce: &r.Debounce{Delay: time.Minute, MaxWait: time.Hour}},
 		"cron": {
@@ -71,6 +72,8 @@ func exampleWorkflow(nodeGroup string, spawnable []r.SpawnTarget) *r.Workflow {
 			MaxRetries: r.Ptr(2), Backoff: exponential, Gate: orderedGate, GateKeyFromItem: true,
 		},
 		{Kind: "total", PayloadFrom: "split", After: []string{"each"}, When: r.WhenAlways, Delay: time.Second, Approval: true},
+		{Kind: "announce", OnlyIf: r.Condition{Param: "env", Equals: "test", Not: true}, Optional: true, Secrets: []string{"key"}},
+		{Kind: "migrate", OnlyIf: r.Condition{ResultOf: "split", Field: "changed", Equals: "true"}},
 		{Kind: "shards", FanOut: r.FanOut{Shards: 2}},
 		{Kind: "auto", FanOut: r.FanOut{AutoShards: true}},
 		{Kind: "broadcast", FanOut: r.FanOut{Broadcast: true}},

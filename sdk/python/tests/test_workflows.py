@@ -189,3 +189,16 @@ def test_async_job_emits_its_inputs() -> None:
     assert run(leader, job)["action"] == "EXECUTE_SUCCESS"
     assert [base64.b64decode(item["payload_base64"]) for item in leader.emits[0]["items"]] == [b'{"n":%d}' % n for n in range(3)]
     assert "labels" not in leader.polls[0]
+
+
+def test_on_demand_jobs_step_options_and_cleanup_need_feature_level_13() -> None:
+    with jobtracker(lambda _: {"feature_level": 12}) as server, JobClient(server.address) as client:
+        calls: list[Callable[[], Any]] = [
+            lambda: client.submit("a", on_demand=True),
+            lambda: client.submit(Steps().then(Steps().then("a", secrets=[]), name="group")),
+            lambda: client.job("1.0").update(steps=Steps().then("a", optional=True)),
+            lambda: client.job("1.0").terminate(run_id="1.0/0", cleanup=True),
+        ]
+        for call in calls:
+            with pytest.raises(Conflict, match="feature level is too low"):
+                call()

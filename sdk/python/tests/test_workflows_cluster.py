@@ -13,7 +13,7 @@ import pytest
 
 import raftsman
 from python_kit import wait_until
-from raftsman import Conflict, Failed, Item, JobClient, JobContext, JobFailed, Steps, TaskTracker
+from raftsman import Condition, Conflict, Failed, Item, JobClient, JobContext, JobFailed, Steps, TaskTracker
 from raftsman.dev import DevCluster
 
 TIMEOUT = 30
@@ -58,6 +58,11 @@ def close(ctx: JobContext) -> Steps:
 def odd_fails(ctx: JobContext) -> None:
     if ctx.shard_index % 2:
         raise Failed("odd")
+
+
+@tracker.job("lenient", may_spawn=[odd_fails])
+def lenient() -> Steps:
+    return Steps().then(odd_fails, shards=2, optional=True)
 
 
 @pytest.fixture(scope="module")
@@ -132,6 +137,28 @@ def test_retry_skips_a_failed_step_and_an_approval_releases_the_rest(client: Job
     wait_until(lambda: job.steps()["ok"].awaiting_approval, timeout_seconds=TIMEOUT)
     job.approve("ok")
     assert job.result(TIMEOUT, returns=Account) == Account("1", 2)
+
+
+def test_runs_of_an_on_demand_workflow_are_approved_and_stopped_by_their_ids(client: JobClient) -> None:
+    steps = Steps().then(None, name="ok", approval=True, only_if=Condition(param="env", not_equals=""))
+    job = client.submit(steps.then(echo, when="ALWAYS", secrets=[]), Account("1", 2), on_demand=True)
+    assert job.wait(TIMEOUT, run_id=job.start_run()).state == "SUCCEEDED"
+    first, second = (job.start_run(params={"env": env}) for env in ("eu", "us"))
+    wait_until(lambda: all(job.steps(run_id=run)["ok"].awaiting_approval for run in (first, second)), timeout_seconds=TIMEOUT)
+    with pytest.raises(Conflict, match="different input"):
+        job.approve("ok")
+    job.terminate(run_id=first, cleanup=True)
+    assert job.wait(TIMEOUT, run_id=first).state == "FAILED"
+    assert job.steps(run_id=first)["echo"].state == "SUCCEEDED"
+    job.update(params={"version": "2"})
+    with pytest.raises(Conflict, match="uses revision 1"):
+        job.approve("ok")
+    job.approve("ok", run_id=second)
+    job.result(TIMEOUT, run_id=second)
+
+
+def test_returned_optional_step_may_fail(client: JobClient) -> None:
+    assert client.submit(lenient).wait(TIMEOUT).state == "SUCCEEDED"
 
 
 def test_backfill_runs_each_scheduled_time(client: JobClient) -> None:

@@ -24,6 +24,7 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
   startTime: (time) => ({ start_time: timestamp(time) }),
   endTime: (time) => ({ end_time: timestamp(time) }),
   spread: (spread) => ({ spread: duration(spread) }),
+  onDemand: (on_demand) => (on_demand ? { on_demand } : {}),
   allowOverlap: (allow) => ({ rely_on_previous_cycle: !allow }),
   misfire: (rule) => ({ misfire: typeof rule === "number" ? { catch_up: rule } : rule && { [rule.toLowerCase()]: {} } }),
   misfireAfter: (after) => ({ misfire_after: duration(after) }),

@@ -33,7 +33,16 @@ export { type Execution, type Handler, TaskTracker } from "./legacy/tasktracker.
 export type { Logger } from "./logger.js";
 export type { ExecutionMiddleware, Submission, SubmitMiddleware, SubmitResult } from "./middleware.js";
 export type { CronSchedule, ExponentialBackoff, GateLimits, JobOptions, NotifyPolicy, RepeatSchedule, TraceContext } from "./options.js";
-export { type Continuation, continueWith, type Step, type StepLinks, type StepOptions, type StepRef, step } from "./steps.js";
+export {
+  type Condition,
+  type Continuation,
+  continueWith,
+  type Step,
+  type StepLinks,
+  type StepOptions,
+  type StepRef,
+  step,
+} from "./steps.js";
 export type { Duration } from "./time.js";
 export { currentJob, type JobContext, type JobHandler, type StepInput } from "./worker/context.js";
 export type { Action } from "./worker/protocol.js";

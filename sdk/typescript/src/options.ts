@@ -34,6 +34,8 @@ export interface JobOptions {
   endTime?: Date;
   /** Delays every occurrence of a periodic job by a fixed offset below this duration. At most 24 hours. */
   spread?: Duration;
+  /** Stores the job without a schedule. Each `JobHandle.startRun` starts a run, and runs may overlap. */
+  onDemand?: boolean;
   /** Whether a scheduled run may start while an earlier run is still active. Defaults to false. */
   allowOverlap?: boolean;
   /** The policy for missed occurrences: run the latest one (the default), skip them all, or run the latest N. */
@@ -168,7 +170,7 @@ export interface TraceContext {
 
 /** Options that exclude each other. Setting one of them replaces a default for any other. */
 export const EXCLUSIVE_OPTIONS = [
-  ["at", "delay", "cron", "every"],
+  ["at", "delay", "cron", "every", "onDemand"],
   ["shards", "broadcast", "itemsFrom", "eachItem"],
 ];
 

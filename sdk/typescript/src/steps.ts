@@ -3,7 +3,7 @@
 import { checkDefinition, checkStepRef, JOB_CHECKS, jobChecks } from "./checks/jobs.js";
 import * as is from "./checks/values.js";
 import type { JobDefinition } from "./definition.js";
-import { type Encoders, encodeOptions } from "./encode.js";
+import { type Encoders, encodeOptions, message } from "./encode.js";
 import type { Fields } from "./http/json.js";
 import { type JobOptions, withDefaults } from "./options.js";
 import type { Duration } from "./time.js";
@@ -20,6 +20,12 @@ export interface Step<Result = unknown> {
 /** A step, or its name. */
 export type StepRef<Result = unknown> = Step<Result> | string;
 
+/**
+ * Compares a param, or the result of a step with one child, with a fixed text. `field` is a path into a JSON result, such as
+ * `checks.0.state`. `resultOf` implies `after`.
+ */
+export type Condition = ({ param: string } | { resultOf: StepRef; field?: string }) & ({ equals: string } | { notEquals: string });
+
 /** The job options that a step has too. It takes their defaults from its job definition. */
 const SHARED_OPTIONS = [
   ...["nodeGroup", "params", "priority", "contentType", "retries", "backoff", "timeout", "startDeadline", "gate", "gateKey"],
@@ -32,6 +38,12 @@ export interface StepLinks<Input = unknown> {
   after?: readonly StepRef[];
   /** Runs the step if all its predecessors succeeded (the default), if one did not, or in either case. */
   when?: "SUCCESS" | "FAILURE" | "ALWAYS";
+  /** Skips the step unless the condition holds. Later steps still run, except those that need its result or its items. */
+  onlyIf?: Condition;
+  /** Whether later steps and the workflow treat a failure of this step as a success. */
+  optional?: boolean;
+  /** The names of the workflow's secret params that the step receives. Defaults to all of them. */
+  secrets?: readonly string[];
   /** A step with one child, whose result becomes the payload. It implies `after`. */
   payloadFrom?: StepRef<Input>;
   /** Creates one child for each item that this step emitted. It implies `after`. */
@@ -61,6 +73,9 @@ const STEP_CHECKS: is.Checks<StepOptions> = {
   payload: is.anything,
   after: is.listOf(checkStepRef),
   when: is.string,
+  onlyIf: is.objectOf({ param: is.string, resultOf: checkStepRef, field: is.string, equals: is.string, notEquals: is.string }),
+  optional: is.boolean,
+  secrets: is.listOf(is.string),
   payloadFrom: checkStepRef,
   itemsFrom: checkStepRef,
   eachItem: is.boolean,
@@ -74,6 +89,9 @@ const STEP_CHECKS: is.Checks<StepOptions> = {
 const LINK_ENCODERS: Encoders<StepLinks> = {
   after: (steps) => ({ after: steps.map(stepName) }),
   when: (when) => ({ when }),
+  onlyIf: (test) => ({ only_if: message("resultOf" in test && test.resultOf ? { ...test, resultOf: stepName(test.resultOf) } : test) }),
+  optional: (optional) => (optional ? { optional } : {}),
+  secrets: (names) => ({ secrets: { names } }),
   payloadFrom: (source) => ({ payload_from: stepName(source) }),
   itemsFrom: (source) => ({ items_from: stepName(source) }),
   eachItem: (each_item) => (each_item ? { each_item } : {}),

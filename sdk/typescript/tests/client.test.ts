@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { describe, it } from "node:test";
-import { defineJob, InvalidValueError, JobClient, type JobOptions, prepareJob, type SubmitMiddleware, textCodec } from "raftsman";
+import { defineJob, InvalidValueError, JobClient, type JobOptions, prepareJob, type SubmitMiddleware, step, textCodec } from "raftsman";
 import { z } from "zod";
 import { collect, fakeJobTracker, fixture, until, untilAborted } from "./support.js";
 
@@ -29,6 +29,23 @@ describe("a client", { concurrency: true }, () => {
     assert.deepEqual([spec.retry, spec.runTimeout, spec.params], [{ retriesMax: 0, fixed: "5s" }, "20s", { a: "3", b_c: "2" }]);
     assert.deepEqual([jobType, nextTime instanceof Date, (spec.gate as { key: string }).key], ["TRIGGER_TIME", true, "k"]);
     assert.equal((await client.gates().get("g")).gate.limits?.concurrency, 2);
+  });
+
+  it("approves and stops the runs of an on-demand workflow by their ids", async (t) => {
+    const ok = step("ok", null, { approval: true, onlyIf: { param: "env", notEquals: "" } });
+    const steps = [ok, step("unlock", null, { after: [ok], when: "ALWAYS", secrets: [] })];
+    const job = await fixture(t).client.submit(echo, 1, { steps, onDemand: true });
+    const start = async (env: string) => ({ runId: await job.startRun({ params: { env } }) });
+    assert.equal((await job.wait(await start(""))).state, "SUCCEEDED");
+    const [first, second] = [await start("eu"), await start("us")];
+    for (const run of [first, second]) await until(async () => (await job.steps(run))[0]?.awaitingApproval);
+    await assert.rejects(job.approve(ok), /different input/);
+    await job.terminateWithCleanup(first);
+    assert.deepEqual([(await job.wait(first)).state, (await job.steps(first))[1]?.state], ["FAILED", "SUCCEEDED"]);
+    await job.update({ payload: 2 });
+    await assert.rejects(job.approve(ok), /uses revision 1/);
+    await job.approve(ok, second);
+    assert.equal((await job.wait(second)).state, "SUCCEEDED");
   });
 
   it("rejects invalid options and payloads before sending them", async (t) => {

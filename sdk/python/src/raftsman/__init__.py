@@ -29,7 +29,7 @@ from .items import Input, Item
 from .middleware import Middleware
 from .options import Job, JobOptions, SubmitOptions
 from .progress import Backfill, Cause, Child, Explanation, StepStatus
-from .steps import Step, StepOptions, Steps
+from .steps import Condition, Step, StepOptions, Steps
 from .tasktracker import TaskTracker
 
 Ended = JobResult
@@ -51,6 +51,7 @@ __all__ = [
     "Calendars",
     "Cause",
     "Child",
+    "Condition",
     "Conflict",
     "Ended",
     "Explanation",

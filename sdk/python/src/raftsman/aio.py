@@ -183,20 +183,22 @@ class AsyncJobHandle(Generic[Result, Typed]):
         self.id, self.outcome, self.revision, self.unchanged = job.id, job.outcome, job.revision, job.unchanged
 
     @overload
-    async def result(self: AsyncJobHandle[Value, Literal[True]], timeout: float | None = None) -> Value: ...  # type: ignore[overload-overlap]
+    async def result(  # type: ignore[overload-overlap]
+        self: AsyncJobHandle[Value, Literal[True]], timeout: float | None = None, *, run_id: str | None = None
+    ) -> Value: ...
     @overload
-    async def result(self: AsyncJobHandle[Plain, bool], timeout: float | None = None) -> Plain: ...
+    async def result(self: AsyncJobHandle[Plain, bool], timeout: float | None = None, *, run_id: str | None = None) -> Plain: ...
     @overload
-    async def result(self, timeout: float | None = None) -> Any: ...
+    async def result(self, timeout: float | None = None, *, run_id: str | None = None) -> Any: ...
     @overload
-    async def result(self, timeout: float | None = None, *, returns: type[T]) -> T: ...
-    async def result(self, timeout: float | None = None, *, returns: Any = NOT_GIVEN) -> Any:
+    async def result(self, timeout: float | None = None, *, returns: type[T], run_id: str | None = None) -> T: ...
+    async def result(self, timeout: float | None = None, *, returns: Any = NOT_GIVEN, run_id: str | None = None) -> Any:
         """See `JobHandle.result`. Cancelling the `await` ends the wait; the job continues."""
-        return await self._client._perform(_job_operations.result(self.id, timeout, returns, self.job._function))
+        return await self._client._perform(_job_operations.result(self.id, timeout, returns, self.job._function, run_id))
 
-    async def wait(self, timeout: float | None = None) -> JobResult:
+    async def wait(self, timeout: float | None = None, *, run_id: str | None = None) -> JobResult:
         """See `JobHandle.wait`."""
-        return await self._client._perform(_job_operations.wait(self.id, timeout))
+        return await self._client._perform(_job_operations.wait(self.id, timeout, run_id))
 
     async def info(self) -> JobInfo:
         """See `JobHandle.info`."""
@@ -254,9 +256,11 @@ class AsyncJobHandle(Generic[Result, Typed]):
         """See `JobHandle.cancel`."""
         return await self._client._perform(_job_operations.change(self.id, "cancel", reason))
 
-    async def terminate(self, reason: str = "", *, run_id: str | None = None) -> str:
+    async def terminate(self, reason: str = "", *, run_id: str | None = None, cleanup: bool = False) -> str:
         """See `JobHandle.terminate`."""
-        return await self._client._perform(_job_operations.terminate(self.id, reason, run_id))
+        return await self._client._perform(
+            _job_operations.terminate(self.job.client._level, self.id, reason, run_id, cleanup=cleanup)
+        )
 
     async def suspend(self, reason: str = "") -> str:
         """See `JobHandle.suspend`."""
@@ -279,6 +283,21 @@ class AsyncJobHandle(Generic[Result, Typed]):
             _job_operations.trigger(
                 self.job.client._level, self.id, reason, payload=payload, content_type=content_type, params=params
             )
+        )
+
+    async def start_run(
+        self,
+        reason: str = "",
+        *,
+        payload: Any = NOT_GIVEN,
+        content_type: str | None = None,
+        params: dict[str, str] | None = None,
+        request_id: str | None = None,
+    ) -> str:
+        """See `JobHandle.start_run`."""
+        overrides = {"payload": payload, "content_type": content_type, "params": params}
+        return await self._client._perform(
+            _job_operations.start_run(self.job.client._level, self.id, reason, request_id=request_id, **overrides)
         )
 
     async def retry(self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = ()) -> str:

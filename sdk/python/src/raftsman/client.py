@@ -261,24 +261,24 @@ class JobHandle(Generic[Result, Typed]):
     _function: Callable[..., Any] | None = field(default=None, repr=False, compare=False)
 
     @overload
-    def result(self: JobHandle[Value, Literal[True]], timeout: float | None = None) -> Value: ...  # type: ignore[overload-overlap]
+    def result(self: JobHandle[Value, Literal[True]], timeout: float | None = None, *, run_id: str | None = None) -> Value: ...  # type: ignore[overload-overlap]
     @overload
-    def result(self: JobHandle[Plain, bool], timeout: float | None = None) -> Plain: ...
+    def result(self: JobHandle[Plain, bool], timeout: float | None = None, *, run_id: str | None = None) -> Plain: ...
     @overload
-    def result(self, timeout: float | None = None) -> Any: ...
+    def result(self, timeout: float | None = None, *, run_id: str | None = None) -> Any: ...
     @overload
-    def result(self, timeout: float | None = None, *, returns: type[T]) -> T: ...
-    def result(self, timeout: float | None = None, *, returns: Any = NOT_GIVEN) -> Any:
-        """Waits for the job to finish and returns its result, converted to the type `returns` if one is given.
+    def result(self, timeout: float | None = None, *, returns: type[T], run_id: str | None = None) -> T: ...
+    def result(self, timeout: float | None = None, *, returns: Any = NOT_GIVEN, run_id: str | None = None) -> Any:
+        """Waits for the job, or for its run `run_id`, and returns its result, converted to the type `returns` if one is given.
 
         If the client has `typed_results=True`, `returns` defaults to the return type of the submitted function.
         Raises `JobFailed` if the job did not succeed, and `NotFinished` if it is still active after `timeout` seconds.
         """
-        return self.client._perform(_job_operations.result(self.id, timeout, returns, self._function))
+        return self.client._perform(_job_operations.result(self.id, timeout, returns, self._function, run_id))
 
-    def wait(self, timeout: float | None = None) -> JobResult:
-        """Waits for the job to finish in any state. Raises `NotFinished` if it is still active after `timeout` seconds."""
-        return self.client._perform(_job_operations.wait(self.id, timeout))
+    def wait(self, timeout: float | None = None, *, run_id: str | None = None) -> JobResult:
+        """Waits for the job, or its run `run_id`, to finish in any state. Raises `NotFinished` after `timeout` seconds."""
+        return self.client._perform(_job_operations.wait(self.id, timeout, run_id))
 
     def info(self) -> JobInfo:
         """Returns the job's current state."""
@@ -303,7 +303,10 @@ class JobHandle(Generic[Result, Typed]):
         return self.client._perform(_job_operations.explain(self.id, step, run_id))
 
     def approve(self, step: StepRef, reason: str = "", *, run_id: str | None = None) -> None:
-        """Approves the waiting children of a step. Raises `Conflict` if the step is not waiting for an approval."""
+        """Approves the waiting children of a step. Raises `Conflict` if the step is not waiting for an approval.
+
+        It needs `run_id` if the job's work has changed since the run started, or if runs with different input are waiting.
+        """
         self.client._perform(_job_operations.decide_approval(self.id, step, run_id, "resume", reason))
 
     def reject(self, step: StepRef, reason: str = "", *, run_id: str | None = None) -> None:
@@ -337,9 +340,12 @@ class JobHandle(Generic[Result, Typed]):
         """
         return self.client._perform(_job_operations.change(self.id, "cancel", reason))
 
-    def terminate(self, reason: str = "", *, run_id: str | None = None) -> str:
-        """Stops the job's current run, or the run `run_id`. Later scheduled runs still take place."""
-        return self.client._perform(_job_operations.terminate(self.id, reason, run_id))
+    def terminate(self, reason: str = "", *, run_id: str | None = None, cleanup: bool = False) -> str:
+        """Stops the job's current run, or the run `run_id`. Later scheduled runs still take place.
+
+        With `cleanup`, a workflow still runs the steps that run always or on failure.
+        """
+        return self.client._perform(_job_operations.terminate(self.client._level, self.id, reason, run_id, cleanup=cleanup))
 
     def suspend(self, reason: str = "") -> str:
         """Suspends the job. Running executions finish, but nothing else starts until the job is resumed."""
@@ -366,6 +372,24 @@ class JobHandle(Generic[Result, Typed]):
             _job_operations.trigger(
                 self.client._level, self.id, reason, payload=payload, content_type=content_type, params=params
             )
+        )
+
+    def start_run(
+        self,
+        reason: str = "",
+        *,
+        payload: Any = NOT_GIVEN,
+        content_type: str | None = None,
+        params: dict[str, str] | None = None,
+        request_id: str | None = None,
+    ) -> str:
+        """Triggers the job like `trigger`, and returns the `run_id` for `result`, `wait`, `approve` and `terminate`.
+
+        Calls with the same `request_id` start only one run. Raises `NotFound` if the job does not exist.
+        """
+        overrides = {"payload": payload, "content_type": content_type, "params": params}
+        return self.client._perform(
+            _job_operations.start_run(self.client._level, self.id, reason, request_id=request_id, **overrides)
         )
 
     def retry(self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = ()) -> str:

@@ -64,6 +64,8 @@ class JobOptions(TypedDict, total=False):
     """The time of the first run for `every`. Defaults to the time of the submit."""
     count: int
     """The total number of runs for `every`. By default, the job repeats indefinitely."""
+    on_demand: bool
+    """Stores the job without a schedule. Each `JobHandle.start_run` starts a run, and runs may overlap."""
 
     max_retries: int
     """The maximum number of retries after a run's first attempt. Defaults to 0."""
@@ -174,7 +176,7 @@ def merge_options(defaults: JobOptions, options: Mapping[str, Any]) -> JobOption
     """@private Returns `options` with `defaults` for the missing ones. Defaults that contradict the options are left out."""
     merged: Any = dict(defaults)
     for alternatives in _ALTERNATIVES if options else ():
-        if chosen := [name for name in alternatives if name in options]:
+        if chosen := [name for name in alternatives if name in options and (name != "on_demand" or options[name])]:
             for name in alternatives.keys() - chosen:
                 for dependent in (name, *alternatives[name]):
                     merged.pop(dependent, None)
@@ -191,7 +193,7 @@ def merge_options(defaults: JobOptions, options: Mapping[str, Any]) -> JobOption
 
 #: Groups of options that exclude each other, each with the options that depend on it.
 _ALTERNATIVES: tuple[dict[str, tuple[str, ...]], ...] = (
-    {"at": (), "delay": (), "cron": ("time_zone", "dst", "calendar", "shift"), "every": ("count", "first_time")},
+    {"at": (), "delay": (), "cron": ("time_zone", "dst", "calendar", "shift"), "every": ("count", "first_time"), "on_demand": ()},
     {"shards": (), "broadcast": ()},
 )
 
@@ -218,6 +220,8 @@ def encode_options(options: JobOptions) -> dict[str, Any]:
     if isinstance(job.get("tags"), Iterable) and not isinstance(job["tags"], (str, list, tuple, dict)):
         job["tags"] = sorted(job["tags"])  # A set has no order, and a resubmitted job must be identical in every process.
     job.update(_schedule(values))
+    if values.get("on_demand"):
+        job["on_demand"] = True
     job.update(_workflow(values))
     job.update(_gate(values))
     job.update(_timing(values))

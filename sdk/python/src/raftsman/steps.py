@@ -19,6 +19,28 @@ _INHERITED: Any = object()
 _NOT_INHERITED = ("delay", "content_type")
 
 
+class Condition:
+    """Compares a param, or the result of the step `result_of`, with the text in `equals` or `not_equals`.
+
+    `field` is a path into a JSON result, such as `checks.0.state`. `result_of` implies `after`.
+    """
+
+    def __init__(
+        self,
+        *,
+        param: str | None = None,
+        result_of: StepRef | None = None,
+        field: str | None = None,
+        equals: str | None = None,
+        not_equals: str | None = None,
+    ) -> None:
+        if (param is None) == (result_of is None) or (equals is None) == (not_equals is None):
+            raise TypeError("a condition needs either param or result_of, and either equals or not_equals")
+        source = None if result_of is None else step_name(result_of)
+        fields = {"param": param, "result_of": source, "field": field, "equals": equals, "not_equals": not_equals}
+        self._fields = {name: value for name, value in fields.items() if value is not None}
+
+
 class StepOptions(TypedDict, total=False):
     """The settings of a step, other than its kind and payload. Those without a comment are described in `JobOptions`."""
 
@@ -28,6 +50,12 @@ class StepOptions(TypedDict, total=False):
     """The steps that must have ended first. Their results are in `JobContext.inputs`."""
     when: Literal["SUCCESS", "FAILURE", "ALWAYS"]
     """Runs the step if all its predecessors succeeded (the default), if one did not, or in either case."""
+    only_if: Condition
+    """Skips the step unless the condition holds. Later steps still run, except those that need its result or its items."""
+    optional: bool
+    """Whether later steps and the workflow treat a failure of this step as a success."""
+    secrets: Sequence[str]
+    """The names of the workflow's secret params that the step receives. Defaults to all of them."""
     payload_from: StepRef
     """A step with one child, whose result becomes the payload. It implies `after`."""
     items_from: StepRef
@@ -94,6 +122,8 @@ class Step:
     @property
     def _predecessors(self) -> list[str]:
         sources = [self._fields[source] for source in ("payload_from", "items_from") if source in self._fields]
+        if source := self._fields.get("only_if", {}).get("result_of"):
+            sources.append(source)
         return [*self._fields.get("after", []), *sources]
 
     def __repr__(self) -> str:
@@ -189,8 +219,15 @@ def _encode_links(values: dict[str, Any]) -> dict[str, Any]:
     fields.update({name: step_name(values.pop(name)) for name in ("payload_from", "items_from") if name in values})
     if after := step_names(values.pop("after", [])):
         fields["after"] = list(dict.fromkeys(after))
-    if values.pop("each_item", False):
-        fields["each_item"] = True
+    fields.update({name: True for name in ("each_item", "optional") if values.pop(name, False)})
+    if "only_if" in values:
+        if not isinstance(condition := values.pop("only_if"), Condition):
+            raise TypeError(f"{condition!r} is not a condition; pass a Condition")
+        fields["only_if"] = condition._fields
+    if "secrets" in values:
+        if isinstance(names := values.pop("secrets"), str):
+            raise TypeError("secrets takes a list of names, not a string")
+        fields["secrets"] = {"names": list(names)}
     if "delay" in values:
         fields["delay"] = format_duration(values.pop("delay"))
     return fields

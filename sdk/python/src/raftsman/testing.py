@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
 from ._api import _submit
+from ._api._levels import COMPOSITION_LEVEL
 from ._api._request import Request
 from ._api._transport import Transport
 from ._encoding import _serialization
@@ -167,6 +168,7 @@ class _MemoryChannel(StepChannel):
 
     def _request(self, request: Request) -> Any:
         self._emitted.append(request.body or {})
+        return {"feature_level": COMPOSITION_LEVEL}
 
 
 @contextlib.contextmanager

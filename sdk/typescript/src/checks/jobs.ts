@@ -44,6 +44,7 @@ export const JOB_CHECKS: is.Checks<JobOptions> = is.allNullable({
   startTime: is.date,
   endTime: is.date,
   spread: is.duration,
+  onDemand: is.boolean,
   allowOverlap: is.boolean,
   misfire: is.integerOr("RUN_ONCE_LATE", "SKIP"),
   misfireAfter: is.duration,

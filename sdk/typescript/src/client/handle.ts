@@ -1,12 +1,13 @@
 /** The operations on one job. */
 
+import { isDeepStrictEqual } from "node:util";
 import { checkStepRef, JOB_CHECKS } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
 import type { AnyJobDefinition } from "../definition.js";
 import { encodeOptions } from "../encode.js";
 import { CallError, JobFailedError } from "../errors.js";
 import { type Fields, path, query, toRecord } from "../http/json.js";
-import { type Feature, featureOf, OVERRIDES, WORKFLOWS } from "../http/levels.js";
+import { COMPOSITION, type Feature, featureOf, OVERRIDES, WORKFLOWS } from "../http/levels.js";
 import { ATTEMPT_TIMEOUT_MS } from "../http/transport.js";
 import type { JobOptions } from "../options.js";
 import { type StepRef, stepName } from "../steps.js";
@@ -18,6 +19,8 @@ import type { Child, Explanation, FinalState, FinishedJob, JobInfo, LogEntry, Lo
 export interface WaitOptions extends CallOptions {
   /** How long to wait before rejecting with `DEADLINE_EXCEEDED`. The job is not cancelled. By default, there is no limit. */
   timeout?: Duration;
+  /** Waits for this run instead of the whole job. */
+  runId?: string;
 }
 
 /** The options of an operation on a job. */
@@ -75,18 +78,19 @@ export class JobHandle<Input = unknown, Result = unknown> {
 
   /** Waits for the job to finish in any state. */
   async wait(options: WaitOptions = {}): Promise<FinishedJob> {
-    is.checkOptions(options, { timeout: is.timeLimit, ...CALL_CHECKS });
+    is.checkOptions(options, { timeout: is.timeLimit, ...CALL_CHECKS, ...RUN_CHECKS });
     const limitMs = milliseconds(options.timeout ?? Infinity);
     const deadline = performance.now() + limitMs;
     const { signal, timeoutMs } = this.#api.limits(options);
     do {
       const remaining = Math.max(Math.ceil(deadline - performance.now()), 1);
       const pollMs = Math.min(remaining, WAIT_POLL_MS);
-      const target = path("jobs", this.id, "result") + query({ timeout: `${pollMs}ms` });
+      const target = this.#runPath(options.runId, "result") + query({ timeout: `${pollMs}ms` });
       const limits = { timeoutMs: Math.min(pollMs + timeoutMs, remaining + WAIT_MARGIN_MS), attemptTimeoutMs: pollMs + ATTEMPT_TIMEOUT_MS };
       try {
         const { value } = await this.#api.transport.call({ method: "GET", path: target, signal, ...limits });
-        const { done, state, run } = toRecord<{ done: boolean; state: FinalState; run?: RunInfo }>(value);
+        const { done, state: jobState, run } = toRecord<{ done: boolean; state: FinalState; run?: RunInfo }>(value);
+        const state = options.runId && run ? (run.state as FinalState) : jobState;
         if (done) return { state, result: run?.result ?? Buffer.alloc(0), error: run?.error ?? "", attempts: run?.attempts?.length ?? 0 };
       } catch (error) {
         if (!(error instanceof CallError && error.retryable) || performance.now() < deadline) throw error;
@@ -114,10 +118,21 @@ export class JobHandle<Input = unknown, Result = unknown> {
 
   /** Stops one run. Later scheduled runs still take place. */
   async terminate(options: OperationOptions & RunOption = {}): Promise<"REQUESTED" | "NOT_EXECUTING" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    return this.#terminate(options);
+  }
+
+  /** Stops one run of a workflow, but lets the steps run that run always or on failure. */
+  async terminateWithCleanup(
+    options: OperationOptions & RunOption = {},
+  ): Promise<"REQUESTED" | "NOT_EXECUTING" | "ALREADY_FINISHED" | "NOT_FOUND"> {
+    return this.#terminate(options, { cleanup: true }, COMPOSITION);
+  }
+
+  async #terminate<Outcome>(options: OperationOptions & RunOption, fields?: Fields, feature?: Feature): Promise<Outcome | "NOT_EXECUTING"> {
     is.checkOptions(options, { ...OPERATION_CHECKS, ...RUN_CHECKS });
     const { signal, requestTimeout } = options;
     const runId = options.runId ?? (await this.get({ signal, requestTimeout })).run?.runId;
-    return runId ? this.#perform(this.#runPath(runId, "terminate"), options) : "NOT_EXECUTING";
+    return runId ? this.#perform(this.#runPath(runId, "terminate"), options, fields, feature) : "NOT_EXECUTING";
   }
 
   /** Suspends the job. Running executions finish, but nothing else starts until it is resumed. */
@@ -140,11 +155,24 @@ export class JobHandle<Input = unknown, Result = unknown> {
   async trigger(
     options: OperationOptions & { payload?: Input; params?: Record<string, string> } = {},
   ): Promise<"TRIGGERED" | "ALREADY_READY" | "ALREADY_RUNNING" | "NOT_FOUND"> {
+    return (await this.#trigger(options)).outcome;
+  }
+
+  /** Triggers the job like `trigger`, and returns the `runId` for `result`, `wait`, `approve` and `terminate`. */
+  async startRun(options: OperationOptions & { payload?: Input; params?: Record<string, string> } = {}): Promise<string> {
+    const { runId } = await this.#trigger(options);
+    if (!runId) throw new CallError("JOB_NOT_FOUND", `job ${this.id} does not exist`, false, false);
+    return runId;
+  }
+
+  async #trigger(
+    options: OperationOptions & { payload?: Input; params?: Record<string, string> },
+  ): Promise<{ outcome: "TRIGGERED" | "ALREADY_READY" | "ALREADY_RUNNING" | "NOT_FOUND"; runId?: string }> {
     is.checkOptions(options, { payload: is.anything, params: is.stringMap, ...OPERATION_CHECKS });
-    const { payload, params } = options;
+    const { payload, params, reason } = options;
     const target = path("jobs", this.id, "trigger");
-    if (payload === undefined && !params) return this.#perform(target, options);
-    return this.#perform(target, options, { overrides: { ...(await this.#encodePayload(payload)), params } }, OVERRIDES);
+    if (payload === undefined && !params) return this.#api.change(target, { reason }, options);
+    return this.#api.change(target, { overrides: { ...(await this.#encodePayload(payload)), params }, reason }, options, OVERRIDES);
   }
 
   /**
@@ -195,18 +223,21 @@ export class JobHandle<Input = unknown, Result = unknown> {
     if (runId) yield* this.#api.items<Child>(this.#runPath(runId, "children"), "children", parameters);
   }
 
-  /** Approves the waiting children of a step. Throws `WORKFLOW_REJECTED` if the step is not waiting for an approval. */
+  /**
+   * Approves the waiting children of a step. Throws `WORKFLOW_REJECTED` if the step is not waiting for an approval.
+   * It needs `runId` if the job's work has changed since the run started, or if runs with different input are waiting.
+   */
   async approve(step: StepRef, options: Omit<OperationOptions, "requestId"> & RunOption = {}): Promise<void> {
     is.checkOptions(options, DECISION_CHECKS);
     const { runId: _, ...operation } = options;
-    for (const child of await this.#awaitingApproval(stepName(step), options)) await child.resume(operation);
+    for (const child of await this.#awaitingApproval(stepName(step), "approve", options)) await child.resume(operation);
   }
 
   /** Rejects the waiting children of a step. Throws `WORKFLOW_REJECTED` if the step is not waiting for an approval. */
   async reject(step: StepRef, options: Omit<OperationOptions, "requestId"> & RunOption = {}): Promise<void> {
     is.checkOptions(options, DECISION_CHECKS);
     const { runId: _, ...operation } = options;
-    for (const child of await this.#awaitingApproval(stepName(step), options)) await child.cancel(operation);
+    for (const child of await this.#awaitingApproval(stepName(step), "reject", options)) await child.cancel(operation);
   }
 
   /**
@@ -226,7 +257,11 @@ export class JobHandle<Input = unknown, Result = unknown> {
     return { job: jobId ? new JobHandle(this.#api, jobId, this.#definition) : undefined, count: plannedTimes?.count ?? 0 };
   }
 
-  async #awaitingApproval(name: string, { signal, requestTimeout, runId }: CallOptions & RunOption): Promise<JobHandle[]> {
+  async #awaitingApproval(
+    name: string,
+    decision: "approve" | "reject",
+    { signal, requestTimeout, runId }: CallOptions & RunOption,
+  ): Promise<JobHandle[]> {
     const { steps, run } = await this.#readSteps({ signal, requestTimeout, runId });
     const status = steps?.find(({ step }) => step.name === name);
     const waiting: JobHandle[] = [];
@@ -235,9 +270,27 @@ export class JobHandle<Input = unknown, Result = unknown> {
       : []) {
       if (child.state === "SUSPENDED") waiting.push(new JobHandle(this.#api, child.jobId, this.#definition));
     }
+    if (waiting.length && !runId) {
+      const call = { signal, requestTimeout };
+      const causes = decision === "approve" ? (await this.explain({ ...call, runId: run?.runId })).causes : [];
+      const problem = causes?.find(({ code }) => code === "older_revision")?.description ?? (await this.#competingRuns(name, call));
+      if (problem) throw new CallError("WORKFLOW_REJECTED", `${problem}; pass the runId that you mean`, false, false);
+    }
     if (waiting.length) return waiting;
     const state = status ? `its state is ${status.state}` : "the job has no such step";
     throw new CallError("WORKFLOW_REJECTED", `step ${name} of job ${this.id} is not waiting for an approval; ${state}`, false, false);
+  }
+
+  /** Describes two runs that wait at the step with different input, if there are any. */
+  async #competingRuns(name: string, call: CallOptions): Promise<string | undefined> {
+    const target = path("jobs", this.id, "runs") + query({ newest_first: true, page_size: 1000 });
+    const { runs = [] } = await this.#api.read<{ runs?: RunInfo[] }>(target, call);
+    const [newest, ...earlier] = runs.filter((run) => !run.endTime);
+    for (const { runId } of earlier.filter((run) => !isDeepStrictEqual(run.overrides, newest?.overrides))) {
+      const isWaiting = (await this.steps({ ...call, runId })).some((status) => status.step.name === name && status.awaitingApproval);
+      if (isWaiting) return `runs ${runId} and ${newest?.runId} are waiting with different input`;
+    }
+    return undefined;
   }
 
   #readSteps(options: CallOptions & RunOption): Promise<{ steps?: StepStatus[]; run?: RunInfo }> {

@@ -39,6 +39,8 @@ export interface RunInfo {
   endTime?: Date;
   error?: string;
   result?: Buffer;
+  /** The payload and params that a trigger gave to this run. */
+  overrides?: Record<string, unknown>;
   progress?: { done: number; total: number };
   /** `execution` is the attempt's fencing token in decimal. */
   attempts?: { execution: string; tasktracker: string; action?: string; error?: string; startTime?: Date; endTime?: Date }[];

@@ -11,14 +11,20 @@ export interface Feature {
 export const OVERRIDES: Feature = { level: 8, name: "run overrides" };
 export const WORKFLOWS: Feature = { level: 9, name: "workflows and routing" };
 export const GATES: Feature = { level: 10, name: "gates, debounce, calendars, start and end times, and spread" };
+export const COMPOSITION: Feature = { level: 13, name: "on-demand jobs, step options and stopping with cleanup" };
 
 const WORKFLOW_FIELDS = ["steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn"];
 const GATE_FIELDS = ["gate", "debounce", "start_time", "end_time", "spread"];
 
 /** Returns the newest feature that encoded jobs or steps use. */
 export function featureOf(jobs: readonly Fields[]): Feature | undefined {
+  if (jobs.some(usesComposition)) return COMPOSITION;
   if (jobs.some(usesGates)) return GATES;
   return jobs.some((job) => WORKFLOW_FIELDS.some((field) => field in job)) ? WORKFLOWS : undefined;
+}
+
+function usesComposition(job: Fields): boolean {
+  return Boolean(job.on_demand || job.only_if || job.optional || job.secrets || (job.steps as Fields[] | undefined)?.some(usesComposition));
 }
 
 function usesGates(job: Fields): boolean {
@@ -49,8 +55,13 @@ export class FeatureLevel {
       if (isDenied(error)) return;
       throw error;
     }
-    if (this.#level >= feature.level) return;
-    const problem = `${feature.name} need feature level ${feature.level}, but the cluster has ${this.#level}`;
-    throw new CallError("NODE_BEHIND", `${problem}; upgrade all JobTrackers, then run \`raftsman cluster finish-upgrade\``, false, false);
+    checkLevel(feature, this.#level);
   }
+}
+
+/** Throws if the level is too low for the feature. */
+export function checkLevel(feature: Feature, level: number): void {
+  if (level >= feature.level) return;
+  const problem = `${feature.name} need feature level ${feature.level}, but the cluster has ${level}`;
+  throw new CallError("NODE_BEHIND", `${problem}; upgrade all JobTrackers, then run \`raftsman cluster finish-upgrade\``, false, false);
 }

@@ -2,7 +2,7 @@
 import { setMaxListeners } from "node:events";
 import { CallError, Failed, isDenied, type StopCode, Stopped } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
-import { FeatureLevel, featureOf, GATES } from "../http/levels.js";
+import { COMPOSITION, checkLevel, FeatureLevel, featureOf, GATES } from "../http/levels.js";
 import {
   isCredentialError,
   LONG_POLL_TIMEOUT_MS,
@@ -214,9 +214,13 @@ export class Session {
   #stepCall(execution: string, signal: AbortSignal): StepCall {
     const { node_group, identity } = this.settings.member;
     return async (route, fields) => {
-      if (featureOf([fields]) === GATES) await this.#level.require(GATES, { signal });
+      const feature = featureOf([fields]);
+      if (feature === GATES) await this.#level.require(GATES, { signal });
       const request = { method: "POST", path: path(route), body: { node_group, identity, execution, ...fields }, signal } as const;
-      return (await this.settings.transport.call<Fields>(request)).value;
+      const { value } = await this.settings.transport.call<Fields>(request);
+      // An older leader ignores the options of a step. Failing the execution discards the steps.
+      if (feature === COMPOSITION) checkLevel(feature, Number(value.feature_level ?? 0));
+      return value;
     };
   }
 

@@ -10,7 +10,7 @@ from typing import Any, Callable, TypeVar
 from .._encoding import _serialization
 from .._encoding._time_format import format_timestamp
 from .._runtime._job_function import result_type
-from ..errors import Conflict, JobFailed, NotApplied, NotFinished, Rejected, UnreadableValue
+from ..errors import Conflict, JobFailed, NotApplied, NotFinished, NotFound, Rejected, UnreadableValue
 from ..job_info import JobInfo, JobResult, LogLine
 from ..options import JobOptions, encode_options, write_payload
 from ..progress import Backfill, Child, Explanation, StepStatus
@@ -37,11 +37,13 @@ def jobs(filters: dict[str, Any]) -> Pages[JobInfo]:
     return Pages(["jobs"], "jobs", JobInfo.of, {"page_size": 200, **parameters})
 
 
-def result(job_id: str, timeout: float | None, returns: Any, function: Callable[..., Any] | None) -> Operation[Any]:
+def result(
+    job_id: str, timeout: float | None, returns: Any, function: Callable[..., Any] | None, run_id: str | None = None
+) -> Operation[Any]:
     """Without `returns`, the result is converted to the declared type of `function`, if there is one."""
     if returns is NOT_GIVEN:
         returns = result_type(function) if function else Any
-    ended = yield from wait(job_id, timeout)
+    ended = yield from wait(job_id, timeout, run_id)
     if ended.state != "SUCCEEDED":
         raise JobFailed(job_id, ended.state, ended.error, ended.attempts)
     try:
@@ -50,15 +52,17 @@ def result(job_id: str, timeout: float | None, returns: Any, function: Callable[
         raise UnreadableValue(f"cannot decode the result of job {job_id}: {error}") from None
 
 
-def wait(job_id: str, timeout: float | None) -> Operation[JobResult]:
+def wait(job_id: str, timeout: float | None, run_id: str | None = None) -> Operation[JobResult]:
     deadline = float("inf") if timeout is None else time.monotonic() + timeout
     state = "unknown"
     while True:
         remaining = max(deadline - time.monotonic(), 0.001)
         poll_timeout = min(remaining, _WAIT_POLL_TIMEOUT)
-        request = get("jobs", job_id, "result", timeout=f"{max(round(poll_timeout * 1000), 1)}ms")
+        request = get(*_run_path(job_id, run_id), "result", timeout=f"{max(round(poll_timeout * 1000), 1)}ms")
         try:
             response = yield request._replace(time_left=remaining + 1, attempt_timeout=poll_timeout + ATTEMPT_TIMEOUT)
+            if run_id:  # The response's own state is that of the job.
+                response["state"] = response.get("run", response)["state"]
             if response["done"]:
                 return JobResult.of(response)
             state = response["state"]
@@ -110,8 +114,26 @@ def decide_approval(job_id: str, step: StepRef, run_id: str | None, action: str,
     if not waiting:
         text = f"step {name} of job {job_id} is not waiting for an approval; its state is {statuses[name].state}"
         raise Conflict(text, reason="WORKFLOW_REJECTED")
+    if not run_id and (problem := (yield from _ambiguity(job_id, response.get("run", {}).get("run_id"), name, action))):
+        raise Conflict(f"{problem}; pass the run_id that you mean", reason="WORKFLOW_REJECTED")
     for child_id in waiting:
         yield from change(child_id, action, reason)
+
+
+def _ambiguity(job_id: str, run_id: str, step: str, action: str) -> Operation[str | None]:
+    """Returns why the job's id leaves it unclear which work is being decided, if it does."""
+    if action == "resume":
+        for cause in (yield from explain(job_id, None, run_id)).causes:
+            if cause.code == "older_revision":
+                return cause.description
+    runs = (yield get("jobs", job_id, "runs", newest_first="true", page_size=1000)).get("runs", [])
+    active = [run for run in runs if not run.get("end_time")]
+    for run in active[1:]:
+        if run.get("overrides") != active[0].get("overrides"):
+            status = (yield from steps(job_id, run["run_id"])).get(step)
+            if status and status.awaiting_approval:
+                return f"runs {run['run_id']} and {active[0]['run_id']} are waiting with different input"
+    return None
 
 
 def backfill(
@@ -131,25 +153,44 @@ def backfill(
     return Backfill(job, count, response.get("exists", False), response.get("already_succeeded", 0))
 
 
-def terminate(job_id: str, reason: str, run_id: str | None) -> Operation[str]:
+def terminate(level: FeatureLevel, job_id: str, reason: str, run_id: str | None, *, cleanup: bool) -> Operation[str]:
+    body = _reason_field(reason)
+    if cleanup:
+        yield from level.require_composition()
+        body["cleanup"] = True
     run_id = run_id or (yield from info(job_id)).all.get("run", {}).get("run_id")
     if not run_id:
         return "NOT_EXECUTING"
-    return str((yield post(*_run_path(job_id, run_id), "terminate", body=_reason_field(reason)))["outcome"])
+    return str((yield post(*_run_path(job_id, run_id), "terminate", body=body))["outcome"])
 
 
 def trigger(
     level: FeatureLevel, job_id: str, reason: str, *, payload: Any, content_type: str | None, params: dict[str, str] | None
 ) -> Operation[str]:
+    fields = yield from _override_fields(level, payload, content_type, params)
+    return (yield from change(job_id, "trigger", reason, **fields))
+
+
+def start_run(level: FeatureLevel, job_id: str, reason: str, *, request_id: str | None, **overrides: Any) -> Operation[str]:
+    fields = yield from _override_fields(level, **overrides)
+    response = yield post("jobs", job_id, "trigger", body={**fields, **_reason_field(reason)}, request_id=request_id)
+    if not response.get("run_id"):
+        raise NotFound(f"job {job_id} does not exist", reason="JOB_NOT_FOUND")
+    return str(response["run_id"])
+
+
+def _override_fields(
+    level: FeatureLevel, payload: Any, content_type: str | None, params: dict[str, str] | None
+) -> Operation[dict[str, Any]]:
     overrides: dict[str, Any] = {"content_type": content_type} if content_type else {}
     if payload is not NOT_GIVEN:
         overrides.update(write_payload(payload, content_type))
     if params:
         overrides["params"] = params
     if not overrides:
-        return (yield from change(job_id, "trigger", reason))
+        return {}
     yield from level.require_overrides()
-    return (yield from change(job_id, "trigger", reason, overrides=overrides))
+    return {"overrides": overrides}
 
 
 def retry(level: FeatureLevel, job_id: str, reason: str, rerun: Sequence[StepRef], skip: Sequence[StepRef]) -> Operation[str]:

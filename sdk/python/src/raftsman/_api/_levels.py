@@ -18,6 +18,9 @@ _WORKFLOW_FIELDS = ("steps", "shards", "auto_shards", "broadcast", "parallel", "
 GATES_LEVEL = 10
 #: The top-level fields of a job that require that level.
 GATE_FIELDS = ("gate", "debounce", "start_time", "end_time", "spread")
+#: The feature level that introduced on-demand jobs, step options and stopping with cleanup.
+COMPOSITION_LEVEL = 13
+_COMPOSITION_FIELDS = ("on_demand", "only_if", "optional", "secrets")
 
 
 class FeatureLevel:
@@ -28,10 +31,16 @@ class FeatureLevel:
 
     def require_for(self, job: dict[str, Any]) -> Operation[None]:
         """Requires the level for the fields of an encoded job."""
-        if uses_gate_fields(job):
+        if uses_composition_fields(job):
+            yield from self.require_composition()
+        elif uses_gate_fields(job):
             yield from self.require_gates()
         elif any(name in job for name in _WORKFLOW_FIELDS):
             yield from self.require_workflows()
+
+    def require_composition(self) -> Operation[None]:
+        """An older leader would run an on-demand job at once, and a step regardless of its condition."""
+        return self._require(COMPOSITION_LEVEL, "on-demand jobs, step options and stopping with cleanup")
 
     def require_gates(self) -> Operation[None]:
         """An older leader would run the job without its gate."""
@@ -58,6 +67,11 @@ class FeatureLevel:
             self._known = max(self._known, current)
         if self._known < level:
             raise level_error(feature)
+
+
+def uses_composition_fields(job: dict[str, Any]) -> bool:
+    """Returns whether an encoded job or step, or a step nested in it, requires `COMPOSITION_LEVEL`."""
+    return not job.keys().isdisjoint(_COMPOSITION_FIELDS) or any(map(uses_composition_fields, job.get("steps", ())))
 
 
 def uses_gate_fields(job: dict[str, Any]) -> bool:

@@ -7,7 +7,7 @@ import collections
 import threading
 from typing import Any
 
-from .._api._levels import GATES_LEVEL, level_error, read_level, uses_gate_fields
+from .._api._levels import COMPOSITION_LEVEL, GATES_LEVEL, level_error, read_level, uses_composition_fields, uses_gate_fields
 from .._api._operation import perform
 from .._api._request import Request
 from .._api._transport import RequestAborted, Transport, path
@@ -74,7 +74,7 @@ class StepChannel:
                 while self._unsent:
                     if uses_gate_fields(self._unsent[0]):
                         self._require_gate_support()
-                    self._call("emit", self._unsent[0])
+                    self._emit(self._unsent[0])
                     self._unsent.popleft()
             except (RaftsmanError, RequestAborted) as error:
                 self.failure = error
@@ -89,6 +89,12 @@ class StepChannel:
         if self._batch:
             self._unsent.append({"first": self._first, "items": self._batch})
             self._batch, self._batch_bytes, self._first = [], 0, self._first + len(self._batch)
+
+    def _emit(self, fields: dict[str, Any]) -> None:
+        response = self._call("emit", fields)
+        # An older leader ignores these options. Failing the execution discards the steps.
+        if uses_composition_fields(fields) and response.get("feature_level", 0) < COMPOSITION_LEVEL:
+            raise level_error("steps with only_if, optional or secrets")
 
     def _require_gate_support(self) -> None:
         try:

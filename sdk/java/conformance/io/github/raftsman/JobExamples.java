@@ -38,6 +38,7 @@ final class JobExamples {
                         .notifyRunningLongerThan(HOUR)
                         .notifyNoSuccessFor(Duration.ofDays(1)),
                 JOB.shards(2).parallel(1).tolerate(1),
+                JOB.onDemand(),
                 JOB.autoShards(),
                 JOB.broadcast(),
                 JOB.taskId("debounced").debounce(HOUR, HOUR.multipliedBy(2)),
@@ -88,6 +89,8 @@ final class JobExamples {
                         Step.of("next", "k").payloadFrom("first").delay(MINUTE).needsApproval(),
                         Step.of("items", "k").itemsFrom("first").parallel(2).tolerate(1).gate(hosts).gateKeyFromItem().sticky(),
                         Step.of("shards", "k").shards(2).nodeGroup("elsewhere"),
+                        Step.of("announce", "k").onlyIf(Condition.param("env", "test").negate()).optional().secrets("key"),
+                        Step.of("migrate", "k").onlyIf(Condition.field("first", "changed", "true")),
                         Step.of("auto", "k").autoShards(),
                         Step.of("all", "k").broadcast(),
                         Step.nested("nested", Step.of("inner", "k")).onFailure(OnFailure.STOP),

@@ -9,11 +9,22 @@ import java.util.function.BinaryOperator;
 final class FeatureLevels {
     /** The feature level that introduced gates, debouncing, calendars, start and end times, and spread. */
     static final int GATES = 10;
+    /** The feature level that introduced on-demand jobs, step options and stopping with cleanup. */
+    static final int COMPOSITION = 13;
 
     private static final List<String> GATE_FIELDS =
             Arrays.asList("gate", "debounce", "start_time", "end_time", "spread");
 
     private FeatureLevels() {}
+
+    /** Returns whether a job or step, or a step nested in it, requires {@link #COMPOSITION}. */
+    static boolean usesCompositionFields(Map<String, Object> job) {
+        return job.get("on_demand") != null
+                || job.get("only_if") != null
+                || job.get("optional") != null
+                || job.get("secrets") != null
+                || Json.objects(job, "steps").stream().anyMatch(FeatureLevels::usesCompositionFields);
+    }
 
     /** Returns whether a job or step, or a step nested in it, requires {@link #GATES}. */
     static boolean usesGateFields(Map<String, Object> job) {

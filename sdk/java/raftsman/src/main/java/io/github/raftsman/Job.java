@@ -221,7 +221,16 @@ public final class Job {
     }
 
     private Job unscheduled() {
-        return without("real_time", "trigger_time", "trigger_delay", "cron", "repeat");
+        return without("real_time", "trigger_time", "trigger_delay", "cron", "repeat", "on_demand");
+    }
+
+    /**
+     * Stores the job without a schedule. Each {@link JobHandle#startRun} starts a run, and runs may overlap.
+     *
+     * @return a modified copy
+     */
+    public Job onDemand() {
+        return unscheduled().with("on_demand", true);
     }
 
     /**
@@ -1003,6 +1012,15 @@ public final class Job {
      */
     public Duration spread() {
         return Json.duration(spec, "spread");
+    }
+
+    /**
+     * Returns whether the job runs on demand. The cluster reports such a job with a repeat schedule that is never due.
+     *
+     * @return true if only triggers start its runs
+     */
+    public boolean isOnDemand() {
+        return Boolean.TRUE.equals(spec.get("on_demand"));
     }
 
     /**

@@ -344,7 +344,7 @@ public final class JobClient implements AutoCloseable {
      * @return the run's handle
      */
     public RunHandle run(String runId) {
-        return new RunHandle(this, runPath(runId));
+        return new RunHandle(this, runPath(runId), runId);
     }
 
     static String runPath(String runId) {
@@ -437,7 +437,9 @@ public final class JobClient implements AutoCloseable {
     }
 
     void requireSupport(Job job) {
-        if (FeatureLevels.usesGateFields(job.json())) {
+        if (FeatureLevels.usesCompositionFields(job.json())) {
+            requireCompositionSupport();
+        } else if (FeatureLevels.usesGateFields(job.json())) {
             requireGateSupport();
         } else if (job.usesWorkflowFields()) {
             requireWorkflowSupport();
@@ -456,6 +458,10 @@ public final class JobClient implements AutoCloseable {
 
     void requireWorkflowSupport() {
         requireLevel(WORKFLOWS_LEVEL, "workflows and routing");
+    }
+
+    void requireCompositionSupport() {
+        requireLevel(FeatureLevels.COMPOSITION, "on-demand jobs, step options and stopping with cleanup");
     }
 
     void requireGateSupport() {

@@ -72,19 +72,31 @@ public class JobHandle {
      * @throws JobTimeoutException if the job does not finish in time; the job itself is not affected
      */
     public JobResult result(Duration timeout) {
-        String job = jobId();
+        return awaitResult(client, jobId(), timeout);
+    }
+
+    /** Waits for the job or run with this id. */
+    static JobResult awaitResult(JobClient client, String id, Duration timeout) {
+        int slash = id.indexOf('/');
+        String job = slash < 0 ? id : id.substring(0, slash);
+        String target = slash < 0 ? ofId(client, id).path : JobClient.runPath(id);
         long deadline = MonotonicClock.deadlineAfter(timeout);
         while (true) {
             Duration remaining = MonotonicClock.remaining(deadline);
             Duration wait = remaining.compareTo(WAIT_MAX) < 0 ? remaining : WAIT_MAX;
-            String resultPath = "/v1/jobs/" + Ids.encodePathSegment(job) + "/result?timeout=" + Json.duration(wait);
+            String resultPath = target + "/result?timeout=" + Json.duration(wait);
             Map<String, Object> response = client.api().get(resultPath, wait, remaining.plus(RESPONSE_MARGIN));
+            if (slash >= 0) {
+                // The response's own state is that of the job.
+                response = new LinkedHashMap<>(response);
+                response.put("state", Json.object(response, "run").get("state"));
+            }
             if (Boolean.TRUE.equals(response.get("done"))) {
                 return new JobResult(job, response);
             }
             if (MonotonicClock.hasPassed(deadline)) {
                 String state = Json.text(response, "state", "UNKNOWN");
-                throw new JobTimeoutException("job " + job + " is still " + state + " after " + Json.duration(timeout)
+                throw new JobTimeoutException("job " + id + " is still " + state + " after " + Json.duration(timeout)
                         + "; wait again or cancel it");
             }
         }
@@ -192,6 +204,27 @@ public class JobHandle {
     }
 
     /**
+     * Triggers the job and returns the run, so that you can wait for it.
+     *
+     * @param overrides the input of this run, or null
+     * @param reason a note for the job log, or null
+     * @return the run's handle
+     * @throws NotFoundException if the job does not exist
+     */
+    public RunHandle startRun(RunOverrides overrides, String reason) {
+        Map<String, Object> body = reasonBody(reason);
+        if (overrides != null) {
+            body.put("overrides", overrides.json());
+            client.requireOverridesSupport();
+        }
+        String runId = Json.text(client.api().post(path + "/trigger", body), "run_id", "");
+        if (runId.isEmpty()) {
+            throw new NotFoundException("JOB_NOT_FOUND", "there is no job at " + path, false, false, null);
+        }
+        return client.run(runId);
+    }
+
+    /**
      * Retries the job's most recent dead run as a new run. A workflow resumes at its failed steps.
      *
      * @param reason a note for the job log, or null
@@ -224,7 +257,7 @@ public class JobHandle {
      * @return the run's handle
      */
     public RunHandle latestRun() {
-        return new RunHandle(client, path);
+        return new RunHandle(client, path, null);
     }
 
     /**

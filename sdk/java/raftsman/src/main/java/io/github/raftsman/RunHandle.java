@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -10,10 +11,51 @@ public final class RunHandle {
     private final JobClient client;
     /** The path of the run in the HTTP API, or the path of a job for its newest run. */
     private final String path;
+    /** Null if the handle refers to the newest run. */
+    private final String runId;
 
-    RunHandle(JobClient client, String path) {
+    RunHandle(JobClient client, String path, String runId) {
         this.client = client;
         this.path = path;
+        this.runId = runId;
+    }
+
+    /**
+     * Returns the run id. A handle for a job's newest run looks it up on each call.
+     *
+     * @return an id such as {@code 42.0/3}
+     * @throws NotFoundException if the job has no run
+     */
+    public String runId() {
+        String id = runId == null ? explain().runId() : runId;
+        if (id.isEmpty()) {
+            throw new NotFoundException("RUN_NOT_FOUND", "the job at " + path + " has no run", false, false, null);
+        }
+        return id;
+    }
+
+    /**
+     * Waits until the run has finished.
+     *
+     * @param timeout the longest time to wait
+     * @return the result, whether or not the run succeeded; see {@link JobResult#orThrow}
+     * @throws JobTimeoutException if the run does not finish in time; the run itself is not affected
+     */
+    public JobResult result(Duration timeout) {
+        return JobHandle.awaitResult(client, runId(), timeout);
+    }
+
+    /**
+     * Stops the workflow, but lets the steps run that run always or on failure.
+     *
+     * @param reason a note for the job log, or null
+     * @return REQUESTED, NOT_EXECUTING, ALREADY_FINISHED or NOT_FOUND
+     */
+    public Outcome terminateWithCleanup(String reason) {
+        client.requireCompositionSupport();
+        Map<String, Object> body = JobHandle.reasonBody(reason);
+        body.put("cleanup", true);
+        return client.api().operation("POST", JobClient.runPath(runId()) + "/terminate", body);
     }
 
     /**
@@ -56,14 +98,20 @@ public final class RunHandle {
     }
 
     /**
-     * Approves the waiting children of a step.
+     * Approves the waiting children of a step. Use {@link JobClient#run} instead of {@link JobHandle#latestRun}
+     * if the job's work has changed since the run started, or if runs with different input are waiting.
      *
      * @param step the step's name
      * @param reason a note for the job log, or null
      * @throws ConflictException if the step is not waiting for an approval
      */
     public void approve(String step, String reason) {
-        for (JobHandle child : awaitingApproval(step)) {
+        Map<String, Object> response = readSteps();
+        List<JobHandle> waiting = awaitingApproval(response, step);
+        if (runId == null) {
+            checkRevision(Json.text(Json.object(response, "run"), "run_id", ""));
+        }
+        for (JobHandle child : waiting) {
             child.resume(reason);
         }
     }
@@ -76,7 +124,7 @@ public final class RunHandle {
      * @throws ConflictException if the step is not waiting for an approval
      */
     public void reject(String step, String reason) {
-        for (JobHandle child : awaitingApproval(step)) {
+        for (JobHandle child : awaitingApproval(readSteps(), step)) {
             child.cancel(reason);
         }
     }
@@ -101,8 +149,7 @@ public final class RunHandle {
         return new Pages<>(token -> client.api().get(list + Ids.encodePathSegment(token)), "children", Child::new);
     }
 
-    private List<JobHandle> awaitingApproval(String step) {
-        Map<String, Object> response = readSteps();
+    private List<JobHandle> awaitingApproval(Map<String, Object> response, String step) {
         List<JobHandle> waiting = new ArrayList<>();
         if (steps(response).stream().anyMatch(status -> status.name().equals(step) && status.isApproval())) {
             for (Child child : children(response, step, ChildFilter.ACTIVE)) {
@@ -115,7 +162,40 @@ public final class RunHandle {
             String text = "no step named " + step + " is waiting for an approval; steps() shows the names and states";
             throw new ConflictException("WORKFLOW_REJECTED", text, false, false, null);
         }
+        if (runId == null) {
+            checkCompetingRuns(step);
+        }
         return waiting;
+    }
+
+    private void checkRevision(String id) {
+        for (Cause cause : client.run(id).explain().causes()) {
+            if (cause.code().equals("older_revision")) {
+                throw ambiguous(cause.description());
+            }
+        }
+    }
+
+    private void checkCompetingRuns(String step) {
+        Map<String, Object> page = client.api().get(path + "/runs?newest_first=true&page_size=1000");
+        List<Map<String, Object>> active = new ArrayList<>(Json.objects(page, "runs"));
+        active.removeIf(run -> run.get("end_time") != null);
+        for (Map<String, Object> run : active) {
+            Map<String, Object> newest = active.get(0);
+            String id = Json.text(run, "run_id", "");
+            boolean differs =
+                    !Json.write(Json.object(run, "overrides")).equals(Json.write(Json.object(newest, "overrides")));
+            if (differs
+                    && client.run(id).steps().stream()
+                            .anyMatch(status -> status.name().equals(step) && status.isAwaitingApproval())) {
+                throw ambiguous("runs " + id + " and " + newest.get("run_id") + " are waiting with different input");
+            }
+        }
+    }
+
+    private static ConflictException ambiguous(String problem) {
+        return new ConflictException(
+                "WORKFLOW_REJECTED", problem + "; select the run with JobClient.run", false, false, null);
     }
 
     @Override

@@ -110,6 +110,35 @@ public final class Step {
     }
 
     /**
+     * Skips the step unless a condition holds. Later steps still run, except those that need its result or its items.
+     *
+     * @param condition the condition
+     * @return a modified copy
+     */
+    public Step onlyIf(Condition condition) {
+        return with("only_if", condition.json());
+    }
+
+    /**
+     * Makes later steps and the workflow treat a failure of this step as a success.
+     *
+     * @return a modified copy
+     */
+    public Step optional() {
+        return with("optional", true);
+    }
+
+    /**
+     * Restricts the workflow's secret parameters that the step receives. Default: all of them.
+     *
+     * @param names their names; without any, the step receives none
+     * @return a modified copy
+     */
+    public Step secrets(String... names) {
+        return with("secrets", Collections.singletonMap("names", Arrays.asList(names.clone())));
+    }
+
+    /**
      * Makes the result of another step the payload. That step becomes a predecessor.
      *
      * @param step the name of a step with one child

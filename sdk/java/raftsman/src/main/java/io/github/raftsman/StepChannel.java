@@ -126,7 +126,12 @@ final class StepChannel {
         Map<String, Object> body = new LinkedHashMap<>(executionFields);
         body.put("first", committedItems);
         body.putAll(fields);
-        transport.send("/v1/emit", Json.write(body));
+        String response = transport.send("/v1/emit", Json.write(body));
+        // An older leader ignores these options. Failing the execution discards the steps.
+        if (FeatureLevels.usesCompositionFields(fields)
+                && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.COMPOSITION) {
+            throw FeatureLevels.tooLowFor("steps with onlyIf, optional or secrets");
+        }
     }
 
     private void requireSupport(Map<String, Object> stepFields) {

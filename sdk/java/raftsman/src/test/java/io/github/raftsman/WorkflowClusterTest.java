@@ -95,6 +95,36 @@ class WorkflowClusterTest {
     }
 
     @Test
+    void onDemandRunsAreApprovedAndStoppedByTheirIds() throws InterruptedException {
+        Duration timeout = Duration.ofSeconds(50);
+        Job workflow = Job.workflow(
+                Step.approval("ok").onlyIf(Condition.param("env", "").negate()),
+                Step.of("echo").after("ok").when(When.ALWAYS).secrets());
+        JobHandle job = client.submit(workflow.nodeGroup(group).onDemand());
+        job.startRun(null, null).result(timeout).orThrow();
+        RunHandle first = job.startRun(
+                RunOverrides.create()
+                        .payload("{\"n\": 1}")
+                        .contentType("application/json")
+                        .param("env", "eu"),
+                null);
+        RunHandle second = job.startRun(RunOverrides.create().param("env", "us"), null);
+        while (!first.steps().get(0).isAwaitingApproval()
+                || !second.steps().get(0).isAwaitingApproval()) {
+            Thread.sleep(20);
+        }
+        assertEquals(second.runId(), job.latestRun().runId());
+        assertThrows(ConflictException.class, () -> job.latestRun().approve("ok", null));
+        first.terminateWithCleanup(null);
+        assertEquals(JobState.FAILED, first.result(timeout).state());
+        assertEquals(StepState.SUCCEEDED, first.steps().get(1).state());
+        job.update(Job.changes().payload("changed"), null);
+        assertThrows(ConflictException.class, () -> job.latestRun().approve("ok", null));
+        second.approve("ok", null);
+        second.result(timeout).orThrow();
+    }
+
+    @Test
     void backfillRunsEachScheduledTime() {
         JobHandle nightly = client.submit(Job.of("echo").nodeGroup(group).cron("0 0 2 * * ?"));
         Backfill days = Backfill.between(Instant.parse("2024-01-01T00:00:00Z"), Instant.parse("2024-01-04T00:00:00Z"));
