@@ -40,3 +40,9 @@ export function Explanation({ id, state, isActive }) {
   const explanation = useExplanation(id, { state, isActive })
   return explanation && html`<${Card} title=${t('explain')}><p lang="en" class="explain-summary">${localTimes(explanation.summary)}</p><${Causes} causes=${explanation.causes} /><//>`
 }
+
+/** Warns an approver if the job's work has changed since its workflow started. @param {{id: string}} props a workflow or its child */
+export function OlderRevision({ id }) {
+  const cause = useExplanation(id, { state: '', isActive: true })?.causes.find((/** @type {any} */ { code }) => code === 'older_revision')
+  return cause && html`<p class="banner warn"><b>${t('step.older.revision')}</b> <span lang="en">${cause.description}</span></p>`
+}

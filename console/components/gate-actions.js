@@ -33,10 +33,10 @@ export async function createGate() {
 }
 
 /** @param {any} gate */
-export async function editGate({ node_group, name, limits = {}, revision = 0, declared }) {
+export async function editGate({ node_group, name, limits = {}, revision = 0, declared, job_set }) {
   const saved = await confirm({
     title: t('gate.edit.title', { name }),
-    text: [t('gate.limits.text'), declared ? t('gate.edit.declared') : ''].join(' '),
+    text: [t('gate.limits.text'), job_set ? t('gate.edit.set', { name: job_set }) : declared ? t('gate.edit.declared') : ''].join(' '),
     fields: ({ mode }) => gateFields(limits, mode),
     action: t('save'),
     save: (values) => saveLimits(gatePath(node_group, name), values, revision),

@@ -37,8 +37,12 @@ export const rejectionText = (name, { outcome, message }) => {
   return t(key) === key ? message : t(key)
 }
 
-/** Whether a trigger would start a run beside one that is executing. A one-shot job never has two active runs. @param {any} job */
-export const wouldOverlap = (job) => Boolean(job.spec.cron || job.spec.repeat) && (job.state === 'EXECUTING' || job.run?.state === 'EXECUTING')
+/**
+ * Whether a trigger would start a run beside one that is executing. A one-shot job never has two active runs, and those of an
+ * on-demand job are meant to overlap.
+ * @param {any} job
+ */
+export const wouldOverlap = (job) => !job.spec.on_demand && Boolean(job.spec.cron || job.spec.repeat) && (job.state === 'EXECUTING' || job.run?.state === 'EXECUTING')
 
 /**
  * A button that applies an action to one job or run. It confirms destructive actions and reports the outcome.

@@ -11,7 +11,7 @@ import { parseParamLines } from './job-payload.js'
 /** @typedef {{spec: any, payload: string | undefined}} Stored an existing job's spec, and its payload if that is text */
 /**
  * @typedef {{task_id: string, node_group: string, kind: string, payload: string, params: string, content_type: string,
- *   when: 'now' | 'at' | 'delay' | 'cron' | 'repeat', at: string, delay: string,
+ *   when: 'now' | 'at' | 'delay' | 'cron' | 'repeat' | 'on_demand', at: string, delay: string,
  *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string,
  *   priority: string, retries: string, backoff: 'fixed' | 'exponential', pause: string, run_timeout: string, start_deadline: string,
  *   relies: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string,
@@ -59,9 +59,13 @@ const LINE_BREAK = /[\r\n]/
 /** Formats parameters as `name=value` lines. A multi-line value is written as a JSON string. @param {any} spec */
 const formatParams = (spec) => Object.entries(spec.params ?? {}).map(([name, value]) => `${name}=${LINE_BREAK.test(value) ? JSON.stringify(value) : value}`).join('\n')
 
+/** Removes the repeat schedule that the API reports for an on-demand job. @param {any} spec */
+const withoutPlaceholder = (spec) => (spec.on_demand ? { ...spec, repeat: undefined } : spec)
+
 /** Returns the draft for editing or cloning a job. @param {Stored} stored @returns {Draft} */
 export function draftOf(stored) {
-  const { spec, payload } = stored
+  const { payload } = stored
+  const spec = withoutPlaceholder(stored.spec)
   const { retry = {}, notify = {} } = spec
   return {
     ...emptyDraft(),
@@ -71,7 +75,7 @@ export function draftOf(stored) {
     payload: payload ?? '',
     params: formatParams(spec),
     content_type: spec.content_type ?? '',
-    when: spec.cron ? 'cron' : spec.repeat ? 'repeat' : spec.trigger_time ? 'at' : spec.trigger_delay ? 'delay' : 'now',
+    when: spec.on_demand ? 'on_demand' : spec.cron ? 'cron' : spec.repeat ? 'repeat' : spec.trigger_time ? 'at' : spec.trigger_delay ? 'delay' : 'now',
     ...(spec.trigger_time && { at: toLocalInput(spec.trigger_time) }),
     ...(spec.trigger_delay && { delay: spec.trigger_delay }),
     ...(spec.cron && { expression: spec.cron.expression, time_zone: spec.cron.time_zone || 'UTC', dst: spec.cron.dst ?? '' }),
@@ -156,6 +160,7 @@ function formFields(draft) {
   if (draft.content_type) job.content_type = draft.content_type
   if (draft.params.trim()) job.params = parseParams(draft)
   if (draft.when === 'at' && draft.at) job.trigger_time = new Date(draft.at).toISOString()
+  if (draft.when === 'on_demand') job.on_demand = true
   if (draft.when === 'delay') job.trigger_delay = draft.delay.trim()
   if (draft.when === 'cron') job.cron = { expression: draft.expression.trim(), time_zone: draft.time_zone.trim(), ...(draft.dst && { dst: draft.dst }) }
   if (draft.when === 'repeat') job.repeat = { interval: draft.interval.trim(), ...(draft.count && { count: Number(draft.count) }), ...(draft.first && { first_time: new Date(draft.first).toISOString() }) }
@@ -180,7 +185,7 @@ function formFields(draft) {
   if (draft.sharding && Number(draft.tolerate)) job.tolerate = Number(draft.tolerate)
   if (draft.labels.trim()) job.labels = parseParamLines(draft.labels, (value) => value.trim())
   if (draft.sticky_key) job.sticky_key = draft.sticky_key
-  const notify = notifyPolicy(draft, periodic)
+  const notify = notifyPolicy(draft, periodic || draft.when === 'on_demand')
   if (Object.keys(notify).length) job.notify = notify
   return job
 }
@@ -191,7 +196,7 @@ const BOM_BASE64 = '77u/'
 /** Returns the fields of a stored job that can be submitted again. @param {Stored} stored */
 function storedFields({ spec, payload }) {
   // `real_time` is the default and would conflict with another schedule. The trace belongs to the original submission.
-  const { real_time: _now, trace: _trace, on_conflict: _conflict, payload: _shown, payload_base64: bytes, ...job } = spec
+  const { real_time: _now, trace: _trace, on_conflict: _conflict, payload: _shown, payload_base64: bytes, ...job } = withoutPlaceholder(spec)
   const isText = payload !== undefined && !bytes?.startsWith(BOM_BASE64)
   return { ...job, ...(isText ? { payload } : bytes && { payload_base64: bytes }) }
 }

@@ -52,8 +52,8 @@ const RunLink = ({ id }) => html`<a href=${runUrl(id)}>${id}</a>`
 export const Resolution = ({ run }) =>
   run?.retried_by ? html`<span class="muted">${t('retried.by')} <${RunLink} id=${run.retried_by} /></span>` : run?.dismissed ? html`<span class="muted">${t('dismissed')}</span>` : null
 
-/** @param {{runs: any[], group: string, isChild: boolean}} props the run of a child is retried through its workflow */
-export function RunTimeline({ runs, group, isChild }) {
+/** @param {{runs: any[], group: string, isChild: boolean, onDemand?: boolean}} props the run of a child is retried through its workflow */
+export function RunTimeline({ runs, group, isChild, onDemand }) {
   const currentTime = now.value
   const timelines = new Map(runs.map((run) => [run.run_id, timelineOf(run, currentTime)]))
   const longest = Math.max(200, ...[...timelines.values()].map(({ start, end }) => end - start))
@@ -78,7 +78,7 @@ export function RunTimeline({ runs, group, isChild }) {
           </span>
           <span class="duration">${run.attempts?.length ? duration(bars.reduce((/** @type {number} */ sum, /** @type {any} */ bar) => sum + bar.to - bar.from, 0)) : ''}</span>
         </button>
-        ${expanded && html`<${RunDetails} run=${run} group=${group} isChild=${isChild} />`}
+        ${expanded && html`<${RunDetails} run=${run} group=${group} isChild=${isChild} onDemand=${onDemand} />`}
       </div>`
     })}
   </div>`
@@ -90,8 +90,8 @@ function showSteps() {
   first?.focus({ preventScroll: true })
 }
 
-/** @param {{run: any, group: string, isChild: boolean}} props */
-function RunDetails({ run, group, isChild }) {
+/** @param {{run: any, group: string, isChild: boolean, onDemand?: boolean}} props */
+function RunDetails({ run, group, isChild, onDemand }) {
   const { data } = usePolling(
     async (signal) => {
       const text = await readText(`${jobPath(run.run_id)}/result`, { timeout: '1ms' }, signal)
@@ -117,7 +117,7 @@ function RunDetails({ run, group, isChild }) {
   const final = hasEnded(run)
   return html`<div class="run-details" ref=${details}>
     <div class="actions">
-      ${run.state === 'EXECUTING' && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
+      ${(run.state === 'EXECUTING' || (onDemand && !final)) && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
       ${run.has_steps && html`<button type="button" onClick=${showSteps}>${t('steps.show')}</button>`}
       ${final && !isChild && html`<${ActionButton} name="retry" id=${run.run_id} />`}
       ${!isChild && isUnresolved(run) && html`<${ActionButton} name="dismiss" id=${run.run_id} />`}

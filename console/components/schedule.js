@@ -10,6 +10,7 @@ export const calendarUrl = (name) => `/calendars/${encodeSegment(name)}`
 
 /** @param {{spec?: any}} props */
 export function Schedule({ spec = {} }) {
+  if (spec.on_demand) return t('when.on_demand')
   // UTC is named too, because the expression would otherwise look like local time.
   if (spec.cron) return html`<code>${spec.cron.expression}</code> <span class="muted">${spec.cron.time_zone || 'UTC'}${spec.cron.calendar && ` · ${spec.cron.calendar}`}</span>`
   if (spec.repeat) return html`${t('every', { duration: duration(parseDuration(spec.repeat.interval)) })}${spec.repeat.count > 0 && ` × ${spec.repeat.count}`}`
@@ -44,6 +45,7 @@ export const localTimes = (text) => text.replace(UTC_TIME, (at) => dateTime(at))
 
 /** Returns why a job is waiting, in the user's language and time zone. @param {any} job */
 export function waitReason({ why_waiting = '', waiting = {}, spec }) {
+  if (spec.on_demand && waiting.reason === 'NOT_DUE' && !waiting.until_time) return t('on.demand.hint')
   const [since, until] = [waiting.since_time, waiting.until_time].map((at) => at && dateTime(at))
   const pause = [since, waiting.by, waiting.comment].filter(Boolean).join('，')
   const values = { group: spec.node_group, kind: spec.kind, since, until, pause, slots: waiting.slots ?? 0, busy: waiting.busy_slots ?? 0, ready: waiting.ready_runs || '–' }

@@ -1,23 +1,25 @@
-// The actions on a workflow's steps: retry, rerun and skip, which start a new run, and approve and reject, which act on a child.
+// The actions on a workflow's steps: retry, rerun and skip, which start a new run, approve and reject, which act on a child, and
+// stopping with cleanup.
 import { useRef } from 'preact/hooks'
 import { jobPath, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { setQuery } from '../app/route.js'
 import { t } from '../app/i18n.js'
+import { OlderRevision } from './explanation.js'
 import { describeOutcome, sendAction } from './job-actions.js'
 import { confirm, perform, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
 
 /**
  * A button that asks for confirmation and a reason. It ignores clicks while its request is in flight.
- * @param {{name: 'retry' | 'rerun' | 'skip' | 'approve' | 'reject', subject: string, class?: string, send: (reason: string, action: string) => Promise<unknown>}} props
+ * @param {{name: 'retry' | 'rerun' | 'skip' | 'approve' | 'reject' | 'stop', subject: string, body?: any, class?: string, send: (reason: string, action: string) => Promise<unknown>}} props
  */
-function ConfirmedButton({ name, subject, class: style, send }) {
+function ConfirmedButton({ name, subject, body, class: style, send }) {
   const inFlight = useRef(false)
   const action = t(`step.action.${name}`)
   const click = async () => {
     if (inFlight.current) return
-    const confirmed = await confirm({ title: t(`step.title.${name}`, { name: subject }), text: t(`step.confirm.${name}`), fields: [reasonField()], action, destructive: name === 'reject' })
+    const confirmed = await confirm({ title: t(`step.title.${name}`, { name: subject }), text: t(`step.confirm.${name}`), body, fields: [reasonField()], action, destructive: name === 'reject' || name === 'stop' })
     if (!confirmed) return
     inFlight.current = true
     await send(confirmed.reason, `${action} ${subject}`)
@@ -41,6 +43,17 @@ export function RetryButton({ name, runId, step }) {
   return html`<${ConfirmedButton} name=${name} subject=${step ?? runId} class=${name === 'retry' ? 'primary' : ''} send=${send} />`
 }
 
+/** Stops a workflow's run, but lets its cleanup steps run. @param {{runId: string}} props */
+export function StopButton({ runId }) {
+  /** @param {string} reason @param {string} label */
+  const send = (reason, label) =>
+    perform(label, () => write(`${jobPath(runId)}/terminate`, { reason, cleanup: true }), (response) => {
+      const { tone, text } = describeOutcome('terminate', response)
+      return { tone, text: html`<b>${runId}</b> ${text}` }
+    })
+  return html`<${ConfirmedButton} name="stop" subject=${runId} class="danger-text" send=${send} />`
+}
+
 /** Resuming a child approves it, and cancelling it rejects it. @param {{child: any, label: string}} props */
 export function ApprovalButtons({ child, label }) {
   /** @param {'resume' | 'cancel'} operation @returns {(reason: string, action: string) => Promise<unknown>} */
@@ -49,6 +62,6 @@ export function ApprovalButtons({ child, label }) {
       const { tone, text } = describeOutcome(operation, response)
       return { tone, text: html`<b>${label}</b> ${tone === 'good' ? t(operation === 'resume' ? 'step.approved' : 'step.rejected') : text}` }
     })
-  return html`<${ConfirmedButton} name="approve" subject=${label} class="primary" send=${send('resume')} />
+  return html`<${ConfirmedButton} name="approve" subject=${label} body=${html`<${OlderRevision} id=${child.job_id} />`} class="primary" send=${send('resume')} />
     <${ConfirmedButton} name="reject" subject=${label} class="danger-text" send=${send('cancel')} />`
 }

@@ -42,6 +42,12 @@ export function describeFanOut({ items_from, each_item, shards, auto_shards, bro
   return each_item ? t('fan.out.each') : auto_shards ? t('sharding.auto_shards') : broadcast ? t('sharding.broadcast') : ''
 }
 
+/** @param {any} condition the `only_if` of a step */
+export function describeCondition({ param, result_of, field, equals, not_equals }) {
+  const operand = param ? t('condition.param', { name: param }) : t(field ? 'condition.field' : 'condition.result', { name: result_of, field })
+  return `${operand} ${not_equals === undefined ? '=' : '≠'} ${JSON.stringify(not_equals ?? equals ?? '')}`
+}
+
 /** @param {{runId: string, via?: string, status: any, canRetry: boolean}} props `via` is the run's path if its job has expired */
 export function StepDetails({ runId, via, status, canRetry }) {
   const { step, child } = status
@@ -64,6 +70,9 @@ export function StepDetails({ runId, via, status, canRetry }) {
       [t('kind'), step.kind],
       [t('group'), step.node_group],
       [t('step.condition'), status.predecessors?.length > 0 && enumLabel('step.when', step.when ?? 'SUCCESS')],
+      [t('step.only.if'), step.only_if && describeCondition(step.only_if)],
+      [t('step.optional'), step.optional && t('step.optional.text')],
+      [t('step.secrets'), step.secrets && (step.secrets.names?.join(', ') || t('none'))],
       [t('step.children'), describeFanOut(step)],
       [t('parallel'), isFanOut(step) && step.parallel],
       [t('tolerate'), step.tolerate === -1 ? t('all') : step.tolerate || ''],
@@ -75,7 +84,7 @@ export function StepDetails({ runId, via, status, canRetry }) {
       [t('finished.at'), status.end_time && dateTime(status.end_time)],
       [t('step.items'), status.items ? number(status.items) : ''],
     ]} />
-    ${status.error && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(status.error))} />`}
+    ${status.error && status.state !== 'SKIPPED' && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(status.error))} />`}
     ${child ? html`<${OnlyChild} key=${child.job_id} child=${child} />` : hasChildren(status) && html`<${Children} runId=${runId} workflow=${via ?? runId} status=${status} />`}
   </section>`
 }

@@ -7,10 +7,11 @@ import { criticalPath, isFanOut, isNested, spansOf, stepState } from '../app/ste
 import { duration } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Card, LoadError, StateBadge, Table } from './common.js'
+import { OlderRevision } from './explanation.js'
 import { localTimes } from './schedule.js'
 import { hasEnded } from './run-timeline.js'
-import { ApprovalButtons, RetryButton } from './step-actions.js'
-import { StepDetails } from './step-details.js'
+import { ApprovalButtons, RetryButton, StopButton } from './step-actions.js'
+import { describeCondition, StepDetails } from './step-details.js'
 import { StepGraph } from './step-graph.js'
 import { StepProgress, stepUrl } from './step-progress.js'
 
@@ -58,11 +59,13 @@ function StepsCard({ id, via, data, error }) {
   const canRetry = Boolean(run?.has_steps) && hasEnded(run) && !continued_by && !parent
   const selected = steps.find((/** @type {any} */ status) => status.step.name === queryParam('step'))
   const note = run && html`<div class="actions">${t('run')} ${run.run_id} <${StateBadge} state=${run.state} />
+    ${run.has_steps && !hasEnded(run) && html`<${StopButton} runId=${run.run_id} />`}
     ${canRetry && run.state !== 'SUCCEEDED' && html`<${RetryButton} name="retry" runId=${run.run_id} />`}</div>`
   return html`<${Card} title=${t('steps')} class="workflow" note=${note}>
     <${LoadError} error=${error} stale=${true} />
     ${continued_by && html`<p class="banner"><a href=${runUrl(continued_by)}>${t('workflow.continued', { id: continued_by })}</a></p>`}
     <${StepGraph} steps=${steps} critical=${critical} />
+    ${steps.some((/** @type {any} */ status) => status.awaiting_approval) && html`<${OlderRevision} id=${run.run_id} />`}
     <${StepTable} steps=${steps} start=${start} spans=${spans} critical=${critical} />
     ${selected && html`<${StepDetails} key=${selected.step.name} runId=${run?.run_id ?? id} via=${via} status=${selected} canRetry=${canRetry} />`}
   <//>`
@@ -87,14 +90,15 @@ function StepTable({ steps, start, spans, critical }) {
   /** @param {any} status */
   const elapsed = ({ step, start_time, end_time }) => start_time && duration((spans.get(step.name)?.to ?? Date.parse(end_time ?? start_time)) - Date.parse(start_time))
   /** @param {any} status */
-  const after = ({ step, predecessors = [] }) => html`${predecessors.join(', ')} ${['FAILURE', 'ALWAYS'].includes(step.when) && html`<span class="tag">${t(step.when === 'FAILURE' ? 'step.when.FAILURE' : 'step.when.ALWAYS')}</span>`}`
+  const after = ({ step, predecessors = [] }) => html`${predecessors.join(', ')} ${['FAILURE', 'ALWAYS'].includes(step.when) && html`<span class="tag">${t(step.when === 'FAILURE' ? 'step.when.FAILURE' : 'step.when.ALWAYS')}</span>`}
+    ${step.only_if && html`<p class="muted">${t('step.only.if')} ${describeCondition(step.only_if)}</p>`}`
   /** @param {any} status */
   const state = (status) => html`<${StateBadge} state=${stepState(status)} />${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}
     ${status.awaiting_approval && status.child
       ? html`<div class="actions"><${ApprovalButtons} child=${status.child} label=${status.step.name} /></div>`
       : status.state !== 'PENDING' && status.why && html`<p class="muted">${localTimes(status.why)}</p>`}`
   const columns = [
-    { label: t('step'), class: 'main-cell', cell: (/** @type {any} */ { step, child }) => html`<a class="row" href=${stepUrl(step.name)}>${step.name}</a> ${isNested(step, child) && html`<span class="tag">${t('workflow')}</span>`} ${critical.has(step.name) && html`<span class="tag on-path">${t('critical.path')}</span>`}` },
+    { label: t('step'), class: 'main-cell', cell: (/** @type {any} */ { step, child }) => html`<a class="row" href=${stepUrl(step.name)}>${step.name}</a> ${isNested(step, child) && html`<span class="tag">${t('workflow')}</span>`} ${step.optional && html`<span class="tag">${t('step.optional')}</span>`} ${critical.has(step.name) && html`<span class="tag on-path">${t('critical.path')}</span>`}` },
     { label: t('step.after'), cell: after },
     { label: t('state'), class: 'step-state', cell: state },
     { label: spans.size ? t('step.timeline.of', { duration: duration(length) }) : t('step.timeline'), class: 'step-timeline', cell: timeline },

@@ -11,7 +11,7 @@ export default {
   'wait.GROUP_PAUSED': '节点组 {group} 已暂停（{pause}）',
   'wait.NO_TASKTRACKER': '节点组 {group} 没有在线的 TaskTracker',
   'wait.KIND_NOT_TAKEN': '节点组 {group} 中没有支持类别 {kind} 的 TaskTracker',
-  'wait.DRAINED': '节点组 {group} 中可执行此任务的 TaskTracker 均已停止派发',
+  'wait.DRAINED': '节点组 {group} 中可执行此任务的 TaskTracker 均已停止派发或正在关闭',
   'wait.SLOTS_BUSY': '节点组 {group} 的 {slots} 个槽位已占用 {busy} 个，有 {ready} 个实例待执行',
   'wait.gate_missing': '闸门 {gate} 不存在',
   'wait.gate_halted': '闸门 {gate} 的键 {key} 因实例失败已中止',
@@ -145,12 +145,17 @@ export default {
   'error.INTERNAL': 'Raftsman 内部错误',
 
   // The causes of an explanation, by their codes.
+  'cause.on_demand': '按需运行',
   'cause.not_due': '未到触发时间',
   'cause.retry_wait': '等待重试',
   'cause.earlier_run_active': '之前的实例尚未结束',
   'cause.suspended': '任务已暂停',
   'cause.held_by_restore': '集群从快照恢复后，任务已暂停以待审核',
   'cause.ancestor_suspended': '上级工作流已暂停',
+  'cause.cleaning_up': '正在执行清理步骤',
+  'cause.change_not_applied': '重试未重新执行已修改的成功步骤',
+  'cause.older_revision': '实例使用的是任务的旧版本',
+  'cause.runs_expired': '已结束的实例已过保留期',
   'cause.awaiting_approval': '等待审批',
   'cause.group_paused': '节点组已暂停',
   'cause.drained': 'TaskTracker 已停止派发',
@@ -177,6 +182,9 @@ export default {
   'cause.step_blocked': '步骤被阻塞',
   'cause.step_not_needed': '步骤无需执行',
   'cause.step_skipped': '步骤已被跳过',
+  'cause.step_condition_unmet': '条件不满足，步骤已跳过',
+  'cause.step_failure_ignored': '可选步骤失败，已忽略',
+  'cause.step_without_kind': '步骤未指定类别',
   'cause.step_cancelled': '步骤已取消',
   'cause.skipped_overlap': '因上一个实例未结束而跳过',
   'cause.skipped_too_many_active': '因未结束的实例过多而跳过',
@@ -280,6 +288,9 @@ const CRON_ERRORS = [
 
 /** The errors about the other fields of a job, in the same form. @type {[string, string][]} */
 const FIELD_ERRORS = [
+  ['names no param; write param:NAME', '未指定参数；请填写 param:NAME'],
+  ['names a secret param, but keys are visible to all readers; name another param', '键对所有读取者可见，不能使用保密参数；请指定其他参数'],
+  ["param {name} is the job's gate key, but has no value; give it in the trigger", '参数 {name} 是任务的闸门键，不能为空；请在触发时填写'],
   ['is empty; give 1 to {max} printable characters', '不能为空；请输入 1 到 {max} 个可打印字符'],
   ['has {count} characters; at most {max} are allowed', '长度为 {count} 个字符，不能超过 {max} 个'],
   ['contains {text}; only printable characters are allowed', '包含 {text}；只能使用可打印字符'],

@@ -44,6 +44,7 @@ export default function Calendar() {
       <${Button} needs="OPERATE" clusterWide=${true} class="danger-text" onClick=${() => deleteCalendar(calendar)}>${t('calendar.delete')}<//>
     <//>
     <${LoadError} error=${error} stale=${true} />
+    ${calendar.job_set && html`<p class="banner">${t('calendar.set.warning', { name: calendar.job_set })}</p>`}
     ${calendar.covered_until && calendar.covered_until < view.days.at(-1).day.date && html`<p class="banner warn">${t('calendar.uncovered', { date: calendar.covered_until })}</p>`}
     ${view.truncated && html`<p class="banner warn">${t('calendar.truncated')}</p>`}
     <${Card} title=${title} note=${navigation}>
@@ -58,6 +59,7 @@ export default function Calendar() {
       [t('calendar.weekend'), weekendText(calendar)],
       [t('calendar.covered'), html`<${Coverage} calendar=${calendar} />`],
       .../** @type {const} */ (['holidays', 'workdays', 'jobs']).map((field) => [t(`calendar.${field}`), number(calendar[field] ?? 0)]),
+      [t('job.set'), calendar.job_set],
       [t('revision'), calendar.revision],
       [t('calendar.updated'), calendar.update_time && dateTime(calendar.update_time)],
     ]} /><//>`

@@ -36,7 +36,8 @@ export default function Gate() {
       ${limits && html`<${Card} title=${t('gate.limits')}><${Properties} items=${[
         [t('gate.mode'), t(`gate.mode.${modeOf(limits)}`)],
         ...limitItems(limits),
-        [t('gate.source'), t(gate.declared ? 'gate.source.job' : 'gate.source.operator')],
+        [t('gate.source'), t(gate.declared ? 'gate.source.job' : gate.job_set && !gate.overridden ? 'gate.source.set' : 'gate.source.operator')],
+        [t('job.set'), gate.job_set],
         [t('revision'), gate.revision],
       ]} /><//>`}
       <${Card} title=${t('gate.use')}><${Properties} items=${[

@@ -68,27 +68,29 @@ export default function Job() {
   const { job, runs, text } = data
   const { spec } = job
   const active = ACTIVE_STATES.has(job.state)
-  const periodic = spec.cron || spec.repeat
+  const periodic = !spec.on_demand && (spec.cron || spec.repeat)
   const failing = active && job.summary?.failures_in_a_row > 0
   const logFilter = { 'filter.job_id': job.job_id }
   const taskId = job.parent ? `${spec.task_id} · ${job.parent.step}` : spec.task_id
   const executing = job.run?.state === 'EXECUTING'
   const isChild = Boolean(job.parent)
   const isBackfill = Boolean(spec.steps?.[0]?.planned_times)
+  const canCorrect = isWorkflow(spec) && !isChild && !spec.cron && !spec.repeat && ['DEAD', 'FAILED'].includes(job.state)
+  const canTrigger = active || !spec.on_demand
   const openRun = runs.runs.find((/** @type {any} */ run) => run.run_id === open)
   const shownId = openRun?.run_id ?? job.job_id
   // A child shows the task ID of its root, so only its job ID finds it.
   const command = `curl -f '${location.origin}${PREFIX}${isChild ? apiPath : `/v1/groups/${encodeSegment(spec.node_group)}/tasks/${encodeSegment(spec.task_id)}`}'`
   return html`
     <nav class="crumbs" aria-label=${t('breadcrumb')}><a href="/jobs">${t('menu.jobs')}</a> / <a href=${`/jobs?group=${encodeURIComponent(spec.node_group)}`}>${spec.node_group}</a></nav>
-    <${Heading} title=${taskId} about=${html`${failing && html`<${StateBadge} state="FAILING" /> `}${!(failing && job.state === 'WAITING') && html`<${StateBadge} state=${job.state} />`} <span class="id">${job.job_id}</span> · ${enumLabel('type', job.job_type)} · ${spec.kind}`}>
-      ${(!isChild || job.state === 'WAITING') && html`<${ActionButton} name="trigger" id=${job.job_id} label=${taskId} primary=${true} overlaps=${wouldOverlap(job)} />`}
-      ${!isChild && html`<${OverrideButton} job=${job} />`}
+    <${Heading} title=${taskId} about=${html`${failing && html`<${StateBadge} state="FAILING" /> `}${!(failing && job.state === 'WAITING') && html`<${StateBadge} state=${job.state} />`} <span class="id">${job.job_id}</span> · ${enumLabel('type', spec.on_demand ? 'ON_DEMAND' : job.job_type)} · ${spec.kind}`}>
+      ${canTrigger && (!isChild || job.state === 'WAITING') && html`<${ActionButton} name="trigger" id=${job.job_id} label=${taskId} primary=${true} overlaps=${wouldOverlap(job)} />`}
+      ${canTrigger && !isChild && html`<${OverrideButton} job=${job} />`}
       ${periodic && html`<${BackfillButton} job=${job} />`}
       ${active && html`<${ActionButton} name=${suspendOrResume(job)} id=${job.job_id} label=${taskId} />`}
       ${executing && html`<${ActionButton} name="terminate" id=${job.run.run_id} label=${taskId} />`}
       ${!isChild && isUnresolved(job.run) && html`<${ActionButton} name="retry" id=${job.job_id} label=${taskId} />`}
-      ${active && html`<a class="button" href=${`/jobs/new?edit=${job.job_id}`}>${t('edit')}</a>`}
+      ${(active || canCorrect) && html`<a class="button" href=${`/jobs/new?edit=${job.job_id}`}>${t('edit')}</a>`}
       ${!isChild && !isBackfill && html`<a class="button" href=${`/jobs/new?copy=${job.job_id}`}>${t('clone')}</a>`}
       ${active && html`<${ActionButton} name="cancel" id=${job.job_id} label=${taskId} />`}
       ${!active && html`<${ActionButton} name="delete" id=${job.job_id} label=${taskId} onDone=${(/** @type {any} */ response) => response.outcome === 'DELETED' && navigate('/jobs')} />`}
@@ -104,7 +106,7 @@ export default function Job() {
     <div class="columns job">
       <div>
         <${Card} title=${t('runs')} note=${html`<${Counts} counts=${job.counts} />`}>
-          ${runs.runs.length ? html`<${RunTimeline} runs=${runs.runs} group=${spec.node_group} isChild=${isChild} />` : html`<p class="none">${t('runs.none')}</p>`}
+          ${runs.runs.length ? html`<${RunTimeline} runs=${runs.runs} group=${spec.node_group} isChild=${isChild} onDemand=${spec.on_demand} />` : html`<p class="none">${t('runs.none')}</p>`}
           <nav class="pager" aria-label=${t('pagination')}>${queryParam('page') && html`<a href=${urlWith({ page: undefined })}>${t('page.first')}</a>`}${runs.next_page_token && html`<a href=${urlWith({ page: runs.next_page_token })}>${t('page.older')}</a>`}</nav>
         <//>
         <${Card} title=${t('menu.logs')} note=${html`<div class="actions"><a href=${`/logs?job=${job.job_id}`}>${t('search.log')}</a><${LogDownload} filter=${logFilter} name=${job.job_id} /></div>`}>

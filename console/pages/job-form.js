@@ -4,6 +4,7 @@ import { jobPath, PREFIX, read, readText, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { leadership, usePolling } from '../app/live.js'
 import { allowedGroups, currentUrl, defaultGroup, isRestricted, navigate, queryParam } from '../app/route.js'
+import { isWorkflow } from '../app/steps.js'
 import { enumLabel, errorText, t, violationText } from '../app/i18n.js'
 import { Card, Code, Heading, LoadError } from '../components/common.js'
 import { CronBuilder } from '../components/cron-builder.js'
@@ -15,7 +16,7 @@ import { errorDetails, notify, perform } from '../components/notifications.js'
 import { readRevisions, RevisionList } from '../components/revisions.js'
 import { Occurrences, previewCron } from '../components/schedule.js'
 
-const SCHEDULE_TYPES = /** @type {const} */ (['now', 'at', 'delay', 'cron', 'repeat'])
+const SCHEDULE_TYPES = /** @type {const} */ (['now', 'at', 'delay', 'cron', 'repeat', 'on_demand'])
 const PRESETS = /** @type {const} */ ([['minute', '0 * * * * ?'], ['hour', '0 0 * * * ?'], ['night', '0 0 2 * * ?'], ['workday', '0 0 9 ? * MON-FRI'], ['month', '0 0 3 1 * ?']])
 const ZONES = ['UTC', ...(Intl.supportedValuesOf?.('timeZone') ?? [])]
 const DST_RULES = ['AUTO', 'SKIP_SECOND', 'SKIP_FIRST', 'SHIFT_FIRST', 'SHIFT_BOTH']
@@ -37,7 +38,7 @@ async function readOriginal(id) {
   const text = await readText(jobPath(id))
   const { job } = JSON.parse(text)
   const draft = draftOf({ spec: job.spec, payload: payloadOf(text, ['job', 'spec']) })
-  return { draft, revision: job.revision, id: job.job_id, set: job.job_set, secrets: job.secret_param_names ?? [] }
+  return { draft, revision: job.revision, id: job.job_id, set: job.job_set, ended: Boolean(job.end_time), secrets: job.secret_param_names ?? [] }
 }
 
 /** The changes that were saved while the form was open. It takes the focus, because the form may be scrolled down. @param {{revisions: any[]}} props */
@@ -191,6 +192,7 @@ function Form({ view }) {
         ${isSaved && leadership.value.state === 'unreachable' && isTooLargeForUrl(view) && html`<p class="banner warn" role="alert">${t('draft.not.transferable', { address: location.host })}</p>`}
         ${sourceId && !editing && html`<p class="banner">${t('clone.secrets')} ${original.secrets.join(', ')}</p>`}
         ${editing && original.set && html`<p class="banner warn">${t('job.set.warning', { name: original.set })}</p>`}
+        ${editing && original.ended && isWorkflow(job) && html`<p class="banner">${t('edit.ended')}</p>`}
         ${steps.length > 0 && html`<p class="banner">${t('form.steps', { names: steps.map((step) => step.name).join(', ') })}</p>`}
         ${conflict && html`<${Conflict} revisions=${conflict} />`}
         <${Card} title=${t('form.job')}>
@@ -209,6 +211,7 @@ function Form({ view }) {
           ${draft.when === 'now' && (!editing || draft.debounce) && html`<div class="fields">
             ${field('debounce.delay', t('debounce'), html`<input pattern=${DURATION_PATTERN} ...${bind('debounce')} disabled=${editing} placeholder=${t('none')} />`, t(editing ? 'debounce.fixed' : 'debounce.hint'))}
             ${draft.debounce && field('debounce.max_wait', t('debounce.max'), html`<input pattern=${DURATION_PATTERN} ...${bind('debounce_max')} disabled=${editing} />`, t('debounce.max.hint'))}</div>`}
+          ${job.on_demand && html`<p class="muted">${t('on.demand.hint')}</p>`}
           ${draft.when === 'at' && field('trigger_time', t('run.at'), html`<input type="datetime-local" step="1" required ...${bind('at')} />`)}
           ${draft.when === 'delay' && field('trigger_delay', t('delay'), html`<input required pattern=${DURATION_PATTERN} ...${bind('delay')} />`, t('duration.hint'))}
           ${draft.when === 'cron' && html`
@@ -237,7 +240,7 @@ function Form({ view }) {
         <${Card} title=${t('form.flow')}>
           <div class="fields">
             ${field('gate.name', t('gate'), html`<input ...${bind('gate')} maxlength="64" list="gates" placeholder=${t('none')} autocomplete="off" spellcheck=${false} />`, t('gate.hint'))}
-            ${job.gate && field('gate.key', t('gate.key'), html`<input ...${bind('gate_key')} maxlength="256" autocomplete="off" spellcheck=${false} />`, t('gate.key.hint'))}
+            ${job.gate && field('gate.key', t('gate.key'), html`<input ...${bind('gate_key')} maxlength="256" autocomplete="off" spellcheck=${false} />`, t(job.on_demand ? 'gate.key.param.hint' : 'gate.key.hint'))}
           </div>
           <datalist id="gates">${gates.filter((/** @type {any} */ gate) => gate.node_group === job.node_group).map((/** @type {any} */ gate) => html`<option value=${gate.name} />`)}</datalist>
           ${job.gate && html`<label class="check"><input type="checkbox" name="declares_gate" checked=${draft.declares_gate} onChange=${bind('declares_gate').onInput} /> ${t('gate.declare')}</label>`}
@@ -272,9 +275,9 @@ function Form({ view }) {
         <${Card} title=${t('notify')}>
           ${notifyOption('on_failure')}${notifyOption('on_recovery')}
           <div class="fields">
-            ${periodic && field('notify.failures_in_a_row', t('notify.failures_in_a_row'), html`<input type="number" min="1" max="10000" ...${bind('failures_in_a_row')} placeholder="1" />`, t('notify.failures.hint'))}
+            ${(periodic || job.on_demand) && field('notify.failures_in_a_row', t('notify.failures_in_a_row'), html`<input type="number" min="1" max="10000" ...${bind('failures_in_a_row')} placeholder="1" />`, t('notify.failures.hint'))}
             ${field('notify.running_longer_than', t('notify.running_longer_than'), html`<input pattern=${DURATION_PATTERN} ...${bind('running_longer_than')} placeholder=${t('none')} />`, t('duration.hint'))}
-            ${periodic && field('notify.no_success_for', t('notify.no_success_for'), html`<input pattern=${DURATION_PATTERN} ...${bind('no_success_for')} placeholder=${t('none')} />`, t('duration.hint'))}
+            ${(periodic || job.on_demand) && field('notify.no_success_for', t('notify.no_success_for'), html`<input pattern=${DURATION_PATTERN} ...${bind('no_success_for')} placeholder=${t('none')} />`, t('duration.hint'))}
           </div>
         <//>
         <${Card}><details><summary>${t('advanced')}</summary>

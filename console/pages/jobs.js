@@ -23,7 +23,7 @@ const QUEUES = ['WAITING', 'READY', 'EXECUTING', 'CRON', 'REPEAT', 'SUSPENDED', 
 /** The queues whose rows are runs rather than jobs. */
 const RUN_QUEUES = new Set(['WAITING', 'READY', 'EXECUTING', 'FINISHED', 'DEAD'])
 const STATES = ['WAITING', 'READY', 'EXECUTING', 'SUSPENDED', 'SUCCEEDED', 'FAILED', 'DEAD', 'SKIPPED', 'CANCELLED']
-const TYPES = ['REAL_TIME', 'TRIGGER_TIME', 'CRON', 'REPEAT']
+const TYPES = ['REAL_TIME', 'TRIGGER_TIME', 'CRON', 'REPEAT', 'ON_DEMAND']
 const FILTERS = ['task', 'group', 'kind', 'state', 'type', 'owner', 'tag', 'tasktracker', 'from', 'to']
 const GROUPED_MAX = 1000
 /** The available page sizes. The first is the default. */
@@ -78,6 +78,7 @@ function useSelection(view, loaded) {
 function filter(queue = queryParam('queue')) {
   const timeField = queue === 'FINISHED' || queue === 'DEAD' ? 'end_time' : queue === 'WAITING' || queue === 'READY' ? 'due_time' : 'create_time'
   const suspended = queue === 'SUSPENDED'
+  const type = filterValue(queue, 'type')
   return {
     queue: suspended ? '' : queue,
     search: queryParam('task'),
@@ -86,7 +87,8 @@ function filter(queue = queryParam('queue')) {
     node_group: queryParam('group'),
     kind: queryParam('kind'),
     states: suspended ? [queue] : filterValue(queue, 'state') ? [queryParam('state')] : [],
-    job_type: filterValue(queue, 'type'),
+    job_type: type === 'ON_DEMAND' ? 'REPEAT' : type,
+    on_demand: type === 'ON_DEMAND' ? true : type === 'REPEAT' ? false : undefined,
     tasktracker: queryParam('tasktracker'),
     top_level_only: showsChildren() ? undefined : true,
     [`${timeField}.from_time`]: toTimestamp(queryParam('from')),

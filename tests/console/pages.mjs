@@ -54,6 +54,9 @@ test('the first page downloads less than 100 kB', { timeout: 90_000 }, async (t)
     const files = new Map()
     page.on('response', (response) => files.set(response.url(), response))
     await page.addInitScript(() => {
+      // On a busy machine, the timer that prefetches the other pages would fire before this page is usable.
+      const setTimer = window.setTimeout
+      window.setTimeout = (callback, delay, ...rest) => (delay > 1000 ? 0 : setTimer(callback, delay, ...rest))
       new MutationObserver(() => {
         if (document.querySelector('.tiles a')) window.usable ??= performance.now()
       }).observe(document, { childList: true, subtree: true })

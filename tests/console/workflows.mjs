@@ -223,6 +223,72 @@ scenario('the Schedules page fits 1024 px, and asks before it starts a second ru
   }
 }, { viewport: { width: 1024, height: 768 } })
 
+scenario('an on-demand job is created, run with parameters, edited and cloned without its placeholder schedule', async ({ page, click, agree, sees }, call) => {
+  const shownJob = async () => {
+    await page.waitForURL(/jobs\/\d/)
+    return jobOf(call, new URL(page.url()).pathname.split('/').at(-1))
+  }
+  await page.getByLabel('Kind').fill('unserved')
+  await click('On demand')
+  await click('Submit')
+  const { job_id: id, spec } = await shownJob()
+  await sees('On demand', page.locator('.schedule'))
+  assert.doesNotMatch(await page.locator('main').innerText(), /\b9999\b|Repeating|Backfill/)
+  await click('Run with overrides')
+  await page.getByRole('dialog').getByLabel('Parameters').fill('name=Ada')
+  await agree('Run now')
+  await sees('was triggered')
+  const [run] = (await call('GET', `/v1/jobs/${id}/runs`)).runs
+  assert.deepEqual(run.overrides.params, { name: 'Ada' })
+  await page.goto(`/jobs/${id}?open=${run.run_id}`)
+  await click('Terminate run')
+  await agree('Terminate run')
+  await sees('1 Cancelled')
+
+  await click('Edit')
+  await page.getByLabel('Description').fill('Greets')
+  await click('Save')
+  assert.deepEqual((await shownJob()).spec, { ...spec, description: 'Greets' })
+  await click('Clone')
+  await click('Fixed interval')
+  await click('Submit')
+  const copy = await shownJob()
+  assert.ok(!copy.spec.on_demand && !copy.spec.repeat.first_time?.startsWith('9999'))
+  for (const [type, task] of [['ON_DEMAND', spec.task_id], ['REPEAT', copy.spec.task_id]]) {
+    await page.goto(`/jobs?kind=unserved&type=${type}`)
+    await sees(task)
+    assert.equal(await page.locator('tbody a.row').count(), 1)
+  }
+  for (const each of [id, copy.job_id]) await call('POST', `/v1/jobs/${each}/cancel`, {})
+}, { at: '/jobs/new' })
+
+scenario('an outdated approval is pointed out, and its workflow is stopped with cleanup and then corrected', async ({ page, click, agree, sees }, call) => {
+  const { id } = await submitWorkflow(call, 'outdated', [
+    shell('announce', 'true', { only_if: { param: 'channel', not_equals: '' }, optional: true, secrets: { names: [] } }),
+    { name: 'review', approval: true },
+    shell('unlock', 'true', { after: ['review'], when: 'ALWAYS' }),
+  ])
+  await page.goto(`/jobs/${id}?step=announce`)
+  for (const text of ['Skipped', 'parameter channel ≠ ""', 'Optional', 'Secret parameters']) await sees(text, detailsOf(page, 'announce'))
+  await call('POST', `/v1/jobs/${id}/update`, { job: { params: { amount: '2' } } })
+  await sees('This approval is for an older revision')
+  await click('Approve review')
+  await sees('This approval is for an older revision', page.getByRole('dialog'))
+  await agree('Cancel')
+  await click(`Stop with cleanup ${id}/0`)
+  await agree('Stop with cleanup')
+  await sees('Succeeded', nodeOf(page, 'unlock'))
+
+  const before = (await jobOf(call, id)).spec
+  await page.reload()
+  await click('Edit')
+  await sees('This workflow has ended.')
+  await page.getByLabel('Description').fill('Corrected')
+  await click('Save')
+  await nodeOf(page, 'unlock').waitFor()
+  assert.deepEqual((await jobOf(call, id)).spec, { ...before, description: 'Corrected' })
+})
+
 scenario('a dialog states a validation error once', async ({ page, click, agree }) => {
   const dialog = page.getByRole('dialog')
   await click('New target')
