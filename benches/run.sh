@@ -18,6 +18,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   workflows       the CPU time of a fan-out, and the log entries between steps
   gates           the CPU time of gated jobs, and the memory per key
   purge_cost      the CPU time to purge a run, and disk usage over time
+  second_fan_out  the CPU time of a shell fan-out that follows another one
   restore         the time to restore a million jobs from a snapshot
   python_peers    the Python SDK against Celery, DBOS, Restate and Temporal
   sdk_python_cpu  CPU-bound Python jobs in processes against threads
@@ -61,7 +62,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | restore | python_peers | sdk_python_cpu | sdk_java)
+    realistic | versions | restore | second_fan_out | python_peers | sdk_python_cpu | sdk_java)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help

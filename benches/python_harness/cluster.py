@@ -101,8 +101,9 @@ class Cluster:
             check=self.processes.check_running,
         )
 
-    def start_tasktracker(self, *arguments: str) -> None:
-        self.processes.spawn("tasktracker", self.binary, "--addr", self.addresses, "tasktracker", "run", *arguments, env=self._environment)
+    def start_tasktracker(self, *arguments: str) -> Process:
+        command = [self.binary, "--addr", self.addresses, "tasktracker", "run", *arguments]
+        return self.processes.spawn("tasktracker", *command, env=self._environment)
 
     def kill(self, node: int) -> None:
         self.jobtrackers[node].kill()
