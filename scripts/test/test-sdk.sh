@@ -1,21 +1,20 @@
 #!/usr/bin/env bash
-# Holds every SDK to the same stories, lets all of them work on a real cluster of the binary that is named, and tries their packages and
-# first jobs. Further words choose among the SDKs. Five minutes after the build; what did not change is not built again.
+# Usage: test-sdk.sh RAFTSMAN [DRIVER...]
 #
-# An SDK is a folder with a conformance.json: sdk/conformance/README.md. Its check.sh, if it has one, tests its package with
-# RAFTSMAN_BINARY.
+# Runs the conformance suite against the mock cluster and against a real cluster of the given binary, and tests the SDKs' packages.
+# A driver is a folder with a conformance.json, as sdk/conformance/README.md describes. The default is all drivers.
 set -euo pipefail
-RAFTSMAN_BINARY=$(realpath "${1:?which raftsman?}")
+RAFTSMAN_BINARY=$(realpath "${1:?pass the path of the raftsman binary}")
 export RAFTSMAN_BINARY
 cd "$(dirname "$0")/../.."
 shift
 
-# Several times what it takes on two free cores: a first run downloads what Maven and npm want.
+# This is several times the usual duration on two cores, because a first run downloads Maven and npm packages.
 MINUTES_MAX=25
 CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 export CARGO_TARGET_DIR
 
-say() { printf 'test-sdk: %s, %d s\n' "$*" "$SECONDS"; }
+log() { printf 'test-sdk: %s, %d s\n' "$*" "$SECONDS"; }
 
 missing=()
 command -v npm > /dev/null || missing+=(nodejs npm)
@@ -24,7 +23,8 @@ command -v mvn > /dev/null || missing+=(maven)
 [ ${#missing[@]} = 0 ] || scripts/test/apt.sh install "${missing[@]}"
 
 folders=()
-for file in {sdk,examples}/*/conformance.json; do
+shopt -s nullglob
+for file in {sdk,examples}/{*,*/*,*/*/*}/conformance.json; do
     name=$(sed -n 's/.*"name": *"\([^"]*\)".*/\1/p' "$file")
     if [ $# = 0 ] || [[ " $* " == *" $name "* ]]; then folders+=("${file%/*}"); fi
 done
@@ -33,6 +33,6 @@ if [[ " ${folders[*]} " == *" sdk/go "* ]]; then PATH=$(sdk/go/find-go.sh):$PATH
 python=$(sdk/conformance/venv.sh)/python3
 
 "$python" -B sdk/conformance/run.py --build "${folders[@]}"
-say "the drivers are built"
+log "the drivers are built"
 [ $# != 0 ] || scripts/test/test-generated-client.sh "$RAFTSMAN_BINARY"
 exec timeout --kill-after=5 "${MINUTES_MAX}m" "$python" -B sdk/conformance/everything.py "$RAFTSMAN_BINARY" "${folders[@]}"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Checks the suite by ruff and mypy.
+# Checks the suite with ruff and mypy.
 set -euo pipefail
 cd "$(dirname "$0")"
 tools=$(./venv.sh)
-RUFF_CACHE_DIR=$tools/../ruff "$tools/ruff" check --quiet .
-"$tools/mypy" --cache-dir "$tools/../mypy" --no-error-summary everything.py quick_start.py scripted/grpc_api.py
+RUFF_CACHE_DIR=$tools/../ruff "$tools/ruff" check --quiet --config ruff.toml . ../../examples/conformance/builtin
+"$tools/mypy" --cache-dir "$tools/../mypy" --no-error-summary ./*.py ../../examples/conformance/builtin/*.py
 echo "conformance suite lint: ok"

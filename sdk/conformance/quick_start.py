@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Runs the first job of a README as its reader would: `quick_start.py sdk/go` types its blocks into an empty project.
+"""Follows the quick start of an SDK's README in an empty project: `quick_start.py sdk/go`.
 
-The project lies beside a checkout that is called `raftsman`. Blocks of `sh` are typed; others are a file, which the text before them
-names in backquotes. RAFTSMAN_BINARY is the cluster. The job has to say hello, in at most 15 program lines.
+The project is next to a checkout named `raftsman`. An `sh` block is executed. Any other block is saved under the file name that precedes
+it in backquotes. RAFTSMAN_BINARY runs the cluster. The program must print "hello", and may have at most 15 lines.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def first_job(readme: Path) -> list[tuple[str, str]]:
-    """What is typed, and files by their names, under the first heading of a second level."""
+    """Returns the file name and text of each block in the first section. A shell block has an empty name."""
     section = readme.read_text().split("\n## ")[1]
     blocks = [(match["name"] if match["language"] != "sh" else "", match["text"]) for match in BLOCK.finditer(section)]
     lines = [line for name, text in blocks if name for line in text.splitlines() if line.strip()]
@@ -47,7 +47,7 @@ def main() -> None:
             else:
                 output += run("bash", "-ec", text, timeout_seconds=BLOCK_TIMEOUT, cwd=project, env=environment)
         assert "hello" in output, output
-        print(f"{sys.argv[1]}: the first job said hello")
+        print(f"{sys.argv[1]}: the first job printed hello")
 
 
 if __name__ == "__main__":

@@ -1,10 +1,8 @@
 #!/usr/bin/env python3
-"""Judges SDKs by the stories; README.md has what drivers are told and say.
+"""Runs the stories and the response and health cases against SDK drivers. README.md describes them.
 
-    sdk/conformance/run.py sdk/python                       every rule: a file of stories/, whose name says it
-    sdk/conformance/run.py -k lost --timeout 5 sdk/python   those with this word, without much waiting
-    sdk/conformance/run.py --mutants sdk/python             rules that are broken on the way, which must be seen
-    sdk/conformance/run.py --whole RAFTSMAN sdk/*/          real work on a real cluster, whose leaders are killed
+    sdk/conformance/run.py sdk/python
+    sdk/conformance/run.py -k complete --part 502 --timeout 5 sdk/python
 """
 
 from __future__ import annotations
@@ -14,80 +12,133 @@ import subprocess
 import sys
 import time
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor, as_completed
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 import kit_path  # noqa: F401
 from python_kit import Durations
-from suite import whole
+from suite import limits
+from suite.case import Case, stories
+from suite.client_cases import client_cases
 from suite.driver import Sdk
-from suite.mutants import MUTANTS, Mutant
-from suite.story import Story, played, stories
+from suite.health_cases import health_cases
+from suite.mutants import MUTANT_TIMEOUT, MUTANTS, Mutant
+from suite.runner import STEP_TIMEOUT, Failure, run_case
+from suite.worker_cases import worker_cases
 
-# Stories wait more than they work.
-AT_A_TIME = 6
+# Generated cases mostly wait for stalls and backoff. Stories are short, so starting their drivers is a larger share of their time.
+GENERATED_AT_A_TIME, STORIES_AT_A_TIME = 10, 4
 DURATIONS = Durations()
 
 
-def problem_of(story: Story, sdk: Sdk, mutant: Mutant) -> str:
-    """What is not as it should be: a rule that is not kept, or a broken one that was not seen."""
-    with DURATIONS.measure(f"{sdk.name}: {story.name}"):
-        problem = played(story, sdk, mutant)
-    if not mutant.does:
-        return problem
-    return "" if problem and mutant.sees in problem else f"an SDK that {mutant.does} was not seen: {problem or 'it passed'}"
+@dataclass
+class Test:
+    sdk: Sdk
+    case: Case
+    mutant: Mutant
+    timeout: float = STEP_TIMEOUT
 
+    def run(self) -> Failure | None:
+        with DURATIONS.measure(f"{self.sdk.name}: {self.case.name}"):
+            failure = run_case(self.case, self.sdk, self.mutant, self.timeout)
+        if not self.mutant.bug:
+            return failure
+        if failure and self.mutant.symptom in failure.message:
+            return None
+        return Failure(None, f"an SDK that {self.mutant.bug} was not detected: {failure.message if failure else 'the case passed'}")
 
-def judged(sdk: Sdk, wanted: list[tuple[Story, Mutant]]) -> int:
-    """How many were not as they should be; each of those is shown."""
-    with ThreadPoolExecutor(AT_A_TIME) as pool:
-        running = {pool.submit(problem_of, story, sdk, mutant): (story, mutant) for story, mutant in wanted}
-        failed = [running[each] for each in as_completed(running) if each.result()]
-    wrong = 0
-    for story, mutant in failed:
-        # A busy machine is no reason to fail, so it has another try by itself.
-        problem = problem_of(story, sdk, mutant)
-        wrong += bool(problem)
-        print(f"{'FAILED' if problem else 'passed at the second try:'} {sdk.name}: {story.name}\n  {problem}".rstrip(), flush=True)
-    return wrong
+    def report(self, verdict: str, failure: Failure) -> None:
+        part = f": {failure.part.name}" if failure.part and failure.part.name else ""
+        print(f"{verdict} {self.sdk.name}: {self.case.name}{part}\n  {failure.message}".rstrip() + "\n", end="", flush=True)
 
 
 def main() -> int:
-    reader = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    reader.add_argument("--build", action="store_true", help="no more than build the drivers")
-    reader.add_argument("--mutants", action="store_true", help="break rules on the way, and see whether that is seen")
-    reader.add_argument("--whole", type=Path, metavar="RAFTSMAN", help="let them all work on a real cluster of this binary")
-    reader.add_argument("--timeout", type=float, default=0.0, metavar="SECONDS", help="how long to wait for each step")
-    reader.add_argument("--patience", dest="timeout", type=float, default=0.0, help=argparse.SUPPRESS)
-    reader.add_argument("-k", dest="words", action="append", default=[], help="only stories with this in their rule")
-    reader.add_argument("sdk", type=Path, nargs="+", help="a folder with a conformance.json")
-    asked = reader.parse_args()
-    sdks = [Sdk.at(folder.resolve()) for folder in asked.sdk]
-    for sdk in sdks:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--build", action="store_true", help="only build the drivers")
+    parser.add_argument("--list", action="store_true", help="list the cases, and those that the driver's limits skip")
+    parser.add_argument("--mutants", action="store_true", help="inject rule violations, which the cases must detect")
+    parser.add_argument("--keep-going", action="store_true", help="after a part of a generated case fails, run the rest with a new driver")
+    parser.add_argument("--timeout", "--patience", type=float, default=STEP_TIMEOUT, metavar="SECONDS", help="the timeout of each step")
+    parser.add_argument("-k", dest="texts", action="append", default=[], metavar="TEXT", help="run only the cases whose name contains this")
+    parser.add_argument("--part", default="", metavar="TEXT", help="run only the parts whose name contains this, such as a fault")
+    parser.add_argument("sdk", type=Path, nargs="+", help="a folder with a conformance.json")
+    arguments = parser.parse_args()
+    passed = True
+    for folder in arguments.sdk:
+        sdk = Sdk.at(folder.resolve())
+        if arguments.list:
+            list_cases(sdk)
+            continue
         if sdk.build:
             subprocess.run(sdk.build, cwd=sdk.folder, check=True)
-    if asked.build:
-        return 0
-    if asked.whole:
-        with TemporaryDirectory(prefix="raftsman-whole-") as folder:
-            return 1 if whole.judged(sdks, asked.whole.resolve(), Path(folder)) else 0
-    failed = [rules(sdk, asked.mutants, asked.words, asked.timeout) for sdk in sdks]
-    print(DURATIONS.report())
-    return 1 if any(failed) else 0
+        if not arguments.build:
+            tests = mutant_tests(sdk) if arguments.mutants else case_tests(sdk, arguments.timeout)
+            passed &= run_tests(sdk.name, narrow(tests, arguments.texts, arguments.part), keep_going=arguments.keep_going)
+    if not arguments.build and not arguments.list:
+        print(DURATIONS.report())
+    return 0 if passed else 1
 
 
-def rules(sdk: Sdk, broken: bool, words: Sequence[str] = (), timeout: float = 0.0) -> bool:
-    """Whether something was not as it should be."""
-    known = {story.name: story for story in stories() if story.fits(sdk) and all(word in story.name for word in words)}
-    wanted = [(story, Mutant(patience=timeout)) for story in known.values()]
-    if broken:
-        wanted = [(known[mutant.story], mutant) for mutant in MUTANTS if mutant.story in known]
-    began = time.monotonic()
-    wrong = judged(sdk, wanted)
-    what = "broken rules were seen" if broken else "rules are kept"
-    print(f"{sdk.name}: {len(wanted) - wrong} of {len(wanted)} {what}, {time.monotonic() - began:.0f} s", flush=True)
-    return bool(wrong or not wanted)
+def check(sdk: Sdk) -> bool:
+    """Returns whether the driver passes all cases. A complete SDK also runs the mutants."""
+    return run_tests(sdk.name, case_tests(sdk) + ([] if sdk.limits else mutant_tests(sdk)))
+
+
+def all_cases(sdk: Sdk) -> list[Case]:
+    return [*health_cases(), *worker_cases(sdk), *client_cases(sdk), *stories()]
+
+
+def case_tests(sdk: Sdk, timeout: float = STEP_TIMEOUT) -> list[Test]:
+    return [Test(sdk, case, Mutant(), timeout) for case in limits.select(all_cases(sdk), sdk)[0]]
+
+
+def mutant_tests(sdk: Sdk) -> list[Test]:
+    unknown = {mutant.case for mutant in MUTANTS} - {case.name for case in all_cases(sdk)}
+    assert not unknown, f"mutants name cases that do not exist: {unknown}"
+    return [Test(sdk, test.case, mutant, MUTANT_TIMEOUT if test.case.is_story else STEP_TIMEOUT)
+            for test in case_tests(sdk) for mutant in MUTANTS if mutant.case == test.case.name]
+
+
+def narrow(tests: list[Test], texts: Sequence[str], part_text: str) -> list[Test]:
+    for test in tests:
+        test.case = replace(test.case, parts=[part for part in test.case.parts if part_text in part.name])
+    return [test for test in tests if test.case.parts and all(text in test.case.name for text in texts)]
+
+
+def list_cases(sdk: Sdk) -> None:
+    cases, skipped = limits.select(all_cases(sdk), sdk)
+    for case in cases:
+        print(case.name + (f" ({len(case.parts)} parts)" if len(case.parts) > 1 else ""))
+    for limit, names in skipped.items():
+        print(f"\nSkipped in whole or in part, because of {limit}: {sdk.limits[limit]}", *names, sep="\n  ")
+
+
+def run_tests(name: str, tests: list[Test], *, keep_going: bool = False) -> bool:
+    started = time.monotonic()
+    with ThreadPoolExecutor(GENERATED_AT_A_TIME) as generated_pool, ThreadPoolExecutor(STORIES_AT_A_TIME) as story_pool:
+        generated = [generated_pool.submit(run_generated, test, keep_going) for test in tests if not test.case.is_story]
+        story_runs = [(test, story_pool.submit(test.run)) for test in tests if test.case.is_story]
+    failed = sum(not future.result() for future in generated)
+    for test, future in story_runs:
+        if first := future.result():
+            # Some stories have deadlines of a second, which a busy machine can miss. A failed story therefore runs once more, alone.
+            second = test.run()
+            failed += bool(second)
+            test.report("FAILED" if second else "passed at the second try:", second or first)
+    print(f"{name}: {len(tests) - failed} of {len(tests)} cases passed, {time.monotonic() - started:.0f} s", flush=True)
+    return bool(tests) and not failed
+
+
+def run_generated(test: Test, keep_going: bool) -> bool:
+    passed = True
+    while test.case.parts and (failure := test.run()):
+        passed = False
+        test.report("FAILED", failure)
+        if not keep_going or not failure.part:
+            break
+        test.case = replace(test.case, parts=test.case.parts[test.case.parts.index(failure.part) + 1:])
+    return passed
 
 
 if __name__ == "__main__":

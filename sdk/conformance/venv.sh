@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Says where the Python is that plays and checks the stories, and makes it if it is not there. Only the stories of the SDK in Rust need
-# more than the standard library: they speak gRPC.
+# Prints the bin directory of the suite's virtual environment, and creates the environment if necessary. Only gRPC and the linters need
+# more than the standard library.
 set -euo pipefail
 
-PACKAGES=(grpcio==1.86.1 protobuf==7.37.1 googleapis-common-protos==1.76.0 mypy==2.5.0 ruff==0.17.8)
+PACKAGES=(grpcio==1.86.1 h2==4.4.1 protobuf==7.37.1 googleapis-common-protos==1.76.0 mypy==2.5.0 ruff==0.17.8)
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/conformance
 
 if [ "$(cat "$TOOLS/installed" 2> /dev/null)" != "${PACKAGES[*]}" ]; then

@@ -43,12 +43,12 @@ def submit(target: Sdk | str, to: Destination) -> list[str]:
 
 def submit_with_driver(sdk: Sdk, to: Destination) -> list[str]:
     log = to.folder / f"{sdk.name}.log"
-    driver = Driver(sdk, {"RAFTSMAN_ADDR": to.address}, log, lambda line: [line])
+    driver = Driver(sdk, {"RAFTSMAN_ADDR": to.address}, log)
     try:
-        driver.tell({"do": "submit_examples", "call": 1, "node_group": to.node_group})
-        with driver.news:
-            driver.news.wait_for(lambda: driver.heard, TIMEOUT)
-        response = driver.heard[0] if driver.heard else {}
+        driver.send({"do": "submit_examples", "call": 1, "node_group": to.node_group})
+        with driver.changed:
+            driver.changed.wait_for(lambda: driver.output, TIMEOUT)
+        response = driver.output[0] if driver.output else {}
         return [] if response.get("answer") == 1 and not response.get("error") else [f"submit_examples: {response}\n{log_tail(log)}"]
     finally:
         driver.signal("KILL")

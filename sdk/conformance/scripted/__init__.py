@@ -1,1 +1,1 @@
-"""A cluster that does as a story tells it, with all that can go wrong on the way to it."""
+"""A mock cluster that stories control. The SDKs reach it through the faulty proxy."""

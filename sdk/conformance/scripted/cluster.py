@@ -1,7 +1,7 @@
-"""A scripted cluster: it answers as the real one does, writes down what it is told, and goes wrong where a story says so.
+"""The state that all mock JobTrackers share, and the log of the requests that they received.
 
-Not here: how a call arrives. `http_api` and `grpc_api` make the same dictionaries of it, with the names of the HTTP API; bytes of
-requests stand under `payload_base64` and `result_base64`, those of answers are bytes.
+`http_api` and `grpc_api` convert requests to the same dictionaries, with the field names of the HTTP API. In a request, bytes are in
+`payload_base64` and `result_base64`. In a response, they are `bytes`.
 """
 
 from __future__ import annotations
@@ -9,148 +9,98 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
-from typing import Any
 
 from .feedback import Feedback
-from .jobs import Jobs
-from .trackers import Trackers
-from .values import Json, Refused, span
+from .jobs import Jobs, committed
+from .trackers import FEATURE_LEVEL, Trackers
+from .values import ApiError, Json, canonical_duration
 
-SILENCE_MAX = 60.0
-SPANS = ("retry_after", "trigger_delay", "fixed", "run_timeout", "timeout")
-
-
-class Broken(Exception):
-    """The connection breaks here, without an answer."""
-
-
-@dataclass
-class Fault:
-    """What goes wrong with some calls."""
-
-    to: str
-    does: str
-    times: int = 1
-    refusal: Json = field(default_factory=dict)
-
-
-@dataclass
-class Wire:
-    """What a mutant does to what is said: it stands for an SDK that breaks a rule."""
-
-    said: Callable[[str, Json], Json] = lambda call, said: said
-    told: Callable[[str, Json], Json] = lambda call, told: told
-    retry_after: Callable[[int | None], int | None] = lambda after: after
+DURATION_FIELDS = ("retry_after", "trigger_delay", "fixed", "run_timeout", "timeout")
+# An SDK makes these calls to set up its connections, and every JobTracker serves them.
+CONNECTION_CALLS = ("watch", "open_client")
 
 
 class Cluster:
-    """All JobTrackers, which know the same."""
+    """Callers must hold `changed`. JobTrackers are numbered from 1."""
 
-    def __init__(self, stop_working_after: str = "7s", wire: Wire | None = None) -> None:
-        self.news = threading.Condition()
-        self.jobs = Jobs(self.news)
+    def __init__(self, stop_working_after: str) -> None:
+        self.changed = threading.Condition()
+        self.jobs = Jobs(self.changed)
         self.trackers = Trackers(self.jobs, stop_working_after)
         self.feedback = Feedback(self.jobs)
-        self.wire = wire or Wire()
-        self.said: list[Json] = []
-        self.faults: list[Fault] = []
-        # The number of the JobTracker that alone takes calls; 0 if all pass them on.
-        self.leader = 0
-        self.silent: set[int] = set()
-        # For those who follow the leader before they call: all JobTrackers, and who leads since which term.
-        self.members: list[Any] = []
-        self.leading, self.term, self.clients = 0, 0, 0
-        self.acts: dict[str, Callable[[Json], Json]] = {
-            "wait": self.jobs.wait, "poll": self.trackers.poll,
-            "complete": self.trackers.complete, "report": self.trackers.report, "return": self.trackers.give_back,
-            "hear": self.feedback.hear,
+        self.requests: list[Json] = []
+        self.addresses: list[str] = []
+        self.down: set[int] = set()
+        self.frozen: set[int] = set()
+        self.has_majority = True
+        # If this is set, the other JobTrackers reject calls instead of forwarding them.
+        self.fixed_leader = 0
+        self.leader = self.term = self.clients = 0
+        self.handlers: dict[str, Callable[[Json], Json]] = {
+            "wait": self.jobs.wait, "poll": self.trackers.poll, "complete": self.trackers.complete, "report": self.trackers.report,
+            "return": self.trackers.return_executions, "emit": self.trackers.emit, "inputs": self.trackers.inputs,
+            "feedback": self.feedback.poll, "watch": lambda _: self.leadership(), "open_client": self.open_client,
+            "declare": lambda _: {"renew_after": "0.200s"},
         }
 
-    def call(self, at: int, call: str, said: Json) -> Json:
-        """One call at the JobTracker with that number."""
-        said = self.wire.said(call, same_words(said))
-        with self.news:
-            key = said.pop("key", None)
-            self.note(at, call, {"key": key, **said})
-            fault = self.fault(at, call)
-            self.keep_silent(at, fault)
-            if fault and fault.does == "breaks off":
-                raise Broken
-            if fault and fault.does == "refuses":
-                refusal = Refused(**{"status": 503, "reason": "NO_LEADER", "message": "not now", **fault.refusal})
-                refusal.retry_after = self.wire.retry_after(refusal.retry_after)
-                raise refusal
-            answer = self.acts[call](said) if call in self.acts else self.jobs.once(key, said, call)
-            self.keep_silent(at)
-            if fault:
-                raise Broken
-            return self.wire.told(call, answer)
+    def handle(self, node: int, call: str, request: Json) -> Json:
+        if self.fixed_leader not in (0, node) and call not in CONNECTION_CALLS:
+            raise ApiError(503, "NOT_LEADER")
+        if call in self.handlers:
+            return self.handlers[call](request)
+        body = {name: value for name, value in request.items() if name not in ("key", "token")}
+        return self.jobs.deduplicate(request.get("key"), body, call)
 
-    def keep_silent(self, at: int, fault: Fault | None = None) -> None:
-        """As a process does that is frozen, or behind a network that swallows all."""
-        endless = fault is not None and fault.does == "keeps silent"
-        if endless or at in self.silent:
-            self.news.wait_for(lambda: self.jobs.over or not (endless or at in self.silent), SILENCE_MAX)
-            raise Broken
+    def open_client(self, _: Json) -> Json:
+        self.clients += 1
+        return {"client_id": f"{self.clients}.0", "window": 1024, "committed": committed(0), "feature_level": FEATURE_LEVEL}
 
-    def fault(self, at: int, call: str) -> Fault | None:
-        if self.leader not in (0, at):
-            return Fault(call, "refuses", refusal={"reason": "NOT_LEADER"})
-        for fault in self.faults:
-            if fault.to in (call, "all") and fault.times:
-                fault.times -= 1
-                return fault
-        return None
+    def leadership(self) -> Json:
+        """Returns a leadership update. A leader that is down or frozen is replaced."""
+        members = [{"node_id": f"{node}", "name": f"n{node}", "client_address": address} for node, address in enumerate(self.addresses, 1)]
+        candidates = [node for node in range(1, len(members) + 1) if node not in self.down | self.frozen and self.fixed_leader in (0, node)]
+        if not candidates or not self.has_majority:
+            return {"unavailable": {"term": self.term}, "jobtrackers": members}
+        if self.leader not in candidates:
+            self.leader, self.term = candidates[0], self.term + 1
+        return {"available": {"leader": members[self.leader - 1], "term": self.term}, "jobtrackers": members}
 
-    def leads(self) -> Json:
-        """Who leads; another one does when that is gone or silent."""
-        with self.news:
-            live = [member for member in self.members if member.server and member.number not in self.silent]
-            wanted = self.leader or next((member.number for member in live if member.number == self.leading), 0)
-            leader = next((member for member in live if wanted in (0, member.number)), None)
-            if leader and leader.number != self.leading:
-                self.leading, self.term = leader.number, self.term + 1
-            addresses = [{"node_id": f"{each.number}", "name": f"n{each.number}", "client_address": each.address} for each in self.members]
-            if leader is None:
-                return {"unavailable": {"term": self.term}, "jobtrackers": addresses}
-            return {"available": {"leader": addresses[leader.number - 1], "term": self.term}, "jobtrackers": addresses}
-
-    def note(self, at: int, call: str, said: Json) -> None:
-        """Writes down the call, and each of its parts as one thing that was said."""
-        parts: list[Json] = [{"call": call, **said}]
-        parts += [{"call": "completed", **result} for result in said.get("results", [])]
-        # What comes after the end is dropped.
-        parts += [{"call": "line" if self.executes(of["execution"]) else "late line", "execution": of["execution"], **line}
-                  for of in said.get("logs", []) for line in of["lines"]]
-        parts += [{"call": "progress", **progress} for progress in said.get("progress", [])]
-        parts += [{"call": "heard", "run_id": run_id} for run_id in said.get("heard", [])]
-        parts += [{"call": "not heard", **failed} for failed in said.get("failed", [])]
+    def record(self, node: int, call: str, request: Json, fault: str | None) -> None:
+        """Logs a request. Each item of a batch gets an entry too, so that patterns do not depend on the batching."""
+        entries: list[Json] = [{"call": call, **request}]
+        entries += [{"call": "submitted", **job} for job in request.get("jobs", [])]
+        running = {job.execution.id: job for job in self.jobs.all.values() if job.execution}
+        for result in request.get("results", []):
+            job = running.get(result["execution"])
+            entries.append({"call": "completed", **result, "items_stored": len(job.items) if job else None})
+        # A real cluster drops the lines that arrive after the result.
+        entries += [{"call": "line" if log["execution"] in running else "late line", "execution": log["execution"], **line}
+                    for log in request.get("logs", []) for line in log["lines"]]
+        entries += [{"call": "progress", **progress} for progress in request.get("progress", [])]
+        entries += [{"call": "acknowledged", "run_id": run_id} for run_id in request.get("heard", [])]
+        entries += [{"call": "handler failed", **failure} for failure in request.get("failed", [])]
         if call == "return":
-            parts += [{"call": "returned", "execution": each, "reason": said.get("reason")} for each in said["executions"]]
-        self.said += [{**part, "at": at, "time": time.monotonic()} for part in parts]
-        self.news.notify_all()
+            entries += [{"call": "returned", "execution": each, "reason": request.get("reason")} for each in request["executions"]]
+        self.requests += [{"call": entry["call"], "fault": fault, **entry, "node": node, "time": time.monotonic()} for entry in entries]
+        self.changed.notify_all()
 
-    def executes(self, execution: str) -> bool:
-        return any(job.execution and job.execution.id == execution for job in self.jobs.all.values())
-
-    def end(self) -> None:
-        """Whoever waits gets no answer any more."""
-        with self.news:
-            self.jobs.over = True
-            self.silent.clear()
-            self.news.notify_all()
+    def stop(self) -> None:
+        """Ends all waiting calls."""
+        self.jobs.stopped = True
+        self.changed.notify_all()
 
 
-def same_words(said: Json) -> Json:
-    """Spans in the words of the API, and ids as text: what means the same is the same."""
-    told: Json = {}
-    for name, value in said.items():
+def normalise(request: Json) -> Json:
+    """Gives equal durations and execution ids the same spelling."""
+    result: Json = {}
+    for name, value in request.items():
         if isinstance(value, dict):
-            value = same_words(value)
+            value = normalise(value)
+        elif name in ("running", "owed") and value:
+            value = [str(execution) for execution in value]
         elif isinstance(value, list):
-            value = [same_words(each) if isinstance(each, dict) else each for each in value]
-        elif name in SPANS and isinstance(value, str):
-            value = span(value)
-        told[name] = value
-    return told
+            value = [normalise(each) if isinstance(each, dict) else each for each in value]
+        elif name in DURATION_FIELDS and isinstance(value, str):
+            value = canonical_duration(value)
+        result[name] = value
+    return result

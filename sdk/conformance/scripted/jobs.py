@@ -1,4 +1,4 @@
-"""The jobs of a scripted cluster, and what clients may do with them. Each runs once: schedules are taken and never fire."""
+"""The mock cluster's jobs, and the client calls on them. Each job has one run. Schedules are accepted but never fire."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ import time
 from base64 import b64decode
 from dataclasses import dataclass, field
 
-from .values import Json, Refused, milliseconds
+from .values import ApiError, Json, milliseconds
 
-# A number that no double holds exactly, as tokens of a cluster that has worked for long.
+# A double cannot hold this number exactly, like the fencing tokens of a long-lived cluster.
 FIRST_EXECUTION = 2**60 + 1
 FINAL = ("SUCCEEDED", "FAILED", "DEAD", "CANCELLED")
 WAIT_MAX = 30.0
@@ -17,14 +17,14 @@ WAIT_MAX = 30.0
 
 @dataclass
 class Execution:
-    """A job on its way to a TaskTracker, or on one."""
+    """An attempt that was dispatched to a TaskTracker."""
 
     id: str
     tracker: str
-    # A poll has shown that it arrived.
+    # Whether a poll has listed it.
     arrived: bool = False
     stop: str | None = None
-    stop_told: bool = False
+    stop_sent: bool = False
 
 
 @dataclass
@@ -44,6 +44,7 @@ class Job:
     cancelled: bool = False
     execution: Execution | None = None
     ended: list[str] = field(default_factory=list)
+    items: list[Json] = field(default_factory=list)
 
     @property
     def run_id(self) -> str:
@@ -56,43 +57,43 @@ class Job:
         run = {"run_id": self.run_id, "job_id": self.job_id, "state": self.state, "result": self.result, "error": self.error,
                "attempts": [{"execution": execution} for execution in self.ended]}
         job = {"job_id": self.job_id, "spec": self.spec, "revision": self.revision, "state": self.state, "run": run}
-        # What the several calls that read a job answer, in one.
+        # This combines the responses of all calls that read a job.
         return {"done": self.state in FINAL, "state": self.state, "run": run, "job": job, "content_type": "application/octet-stream"}
 
 
 class Jobs:
-    """All jobs, in the order in which they came."""
+    """All jobs, in submission order."""
 
-    def __init__(self, news: threading.Condition) -> None:
-        self.news = news
+    def __init__(self, changed: threading.Condition) -> None:
+        self.changed = changed
         self.all: dict[str, Job] = {}
-        self.answers: dict[str, tuple[str, Json]] = {}
+        self.responses: dict[str, tuple[str, Json]] = {}
         self.executions = 0
-        self.over = False
+        self.stopped = False
 
-    def once(self, key: str | None, said: Json, act: str) -> Json:
-        """The first answer to a key is the answer to all that follow."""
+    def deduplicate(self, key: str | None, request: Json, call: str) -> Json:
+        """Runs a call, or replays the response to an earlier request with the same idempotency key."""
         if key is None:
-            return dict(getattr(self, act)(said))
-        same = f"{act} {said}"
-        if key in self.answers:
-            known, answer = self.answers[key]
-            if known != same:
-                raise Refused(409, "IDEMPOTENCY_MISMATCH", "the sequence or request id was used for another request")
-            return {**answer, "committed": {**answer["committed"], "replayed": True}}
-        answer = dict(getattr(self, act)(said))
-        self.answers[key] = (same, answer)
-        return answer
+            return dict(getattr(self, call)(request))
+        fingerprint = f"{call} {request}"
+        if key in self.responses:
+            known, response = self.responses[key]
+            if known != fingerprint:
+                raise ApiError(409, "IDEMPOTENCY_MISMATCH", "the sequence or request id was used for another request")
+            return {**response, "committed": {**response["committed"], "replayed": True}}
+        response = dict(getattr(self, call)(request))
+        self.responses[key] = (fingerprint, response)
+        return response
 
-    def submit(self, said: Json) -> Json:
-        results = [self._take(spec) for spec in said["jobs"]]
-        self.news.notify_all()
+    def submit(self, request: Json) -> Json:
+        results = [{"unchanged": False, **self._add(spec)} for spec in request["jobs"]]
+        self.changed.notify_all()
         return {"results": results, "committed": committed(len(self.all))}
 
-    def _take(self, spec: Json) -> Json:
+    def _add(self, spec: Json) -> Json:
         expression = spec.get("cron", {}).get("expression", "@daily")
         if not expression.startswith("@") and len(expression.split()) < 5:
-            return refused("INVALID_ARGUMENT", "cron.expression", f"has {len(expression.split())} field; write 5, 6 or 7")
+            return rejection("INVALID_ARGUMENT", "cron.expression", f"has {len(expression.split())} field; write 5, 6 or 7")
         key = (spec.get("node_group"), spec.get("task_id"))
         same = (job for job in self.all.values() if (job.spec.get("node_group"), job.spec.get("task_id")) == key)
         live = next((job for job in same if job.state not in FINAL), None)
@@ -105,71 +106,77 @@ class Jobs:
             self.all[job.job_id] = job
             return {"outcome": "ACCEPTED", "job_id": job.job_id, "revision": 1}
         if spec.get("on_conflict") == "REJECT":
-            return refused("JOB_EXISTS", "", f"job {live.job_id} is live and has this task id")
+            return rejection("JOB_EXISTS", "", f"job {live.job_id} is live and has this task id")
         if spec.get("on_conflict") == "REPLACE":
             live.spec, live.payload, live.revision = spec, payload_of(spec), live.revision + 1
             return {"outcome": "REPLACED", "job_id": live.job_id, "revision": live.revision}
         return {"outcome": "EXISTS", "job_id": live.job_id, "revision": live.revision}
 
-    def cancel(self, said: Json) -> Json:
-        job = self.all.get(said["job_id"])
+    def cancel(self, request: Json) -> Json:
+        job = self.all.get(request["job_id"])
         if job is None:
             return {"outcome": "NOT_FOUND", "committed": committed(0)}
-        answer = {"outcome": "CANCELLED", "job_id": job.job_id, "committed": committed(0)}
+        response = {"outcome": "CANCELLED", "job_id": job.job_id, "committed": committed(0)}
         if job.state in FINAL:
-            return {**answer, "outcome": "ALREADY_FINISHED", "finished_as": job.state}
+            return {**response, "outcome": "ALREADY_FINISHED", "finished_as": job.state}
         job.cancelled = True
         if job.execution is None:
             job.state = "CANCELLED"
         else:
-            job.execution.stop = said.get("reason") or "cancelled"
-            answer["outcome"] = "CANCEL_REQUESTED"
-        self.news.notify_all()
-        return answer
+            job.execution.stop = request.get("reason") or "cancelled"
+            response["outcome"] = "CANCEL_REQUESTED"
+        self.changed.notify_all()
+        return response
 
-    def terminate(self, said: Json) -> Json:
-        job = self.all.get(said["run_id"].split("/")[0])
+    def terminate(self, request: Json) -> Json:
+        job = self.all.get(request["run_id"].split("/")[0])
         if job is None:
             return {"outcome": "NOT_FOUND", "committed": committed(0)}
         if job.execution is None:
             return {"outcome": "ALREADY_FINISHED" if job.state in FINAL else "NOT_EXECUTING", "committed": committed(0)}
-        job.execution.stop = said.get("reason") or "terminated"
-        self.news.notify_all()
+        job.execution.stop = request.get("reason") or "terminated"
+        self.changed.notify_all()
         return {"outcome": "REQUESTED", "execution": job.execution.id, "committed": committed(0)}
 
-    def known(self, job_id: str) -> Job:
+    def get(self, job_id: str) -> Job:
         job = self.all.get(job_id.split("/")[0])
         if job is None:
-            raise Refused(404, "JOB_NOT_FOUND", f"job {job_id} is unknown or expired")
+            raise ApiError(404, "JOB_NOT_FOUND", f"job {job_id} is unknown or expired")
         return job
 
-    def wait(self, said: Json) -> Json:
-        """Until the job is final, no longer than the caller wants."""
-        job = self.known(said["job_id"])
-        seconds = min(milliseconds(said["timeout"]) / 1000 if said.get("timeout") else WAIT_MAX, WAIT_MAX)
-        self.news.wait_for(lambda: job.state in FINAL or self.over, seconds)
+    def find_task(self, task: Json) -> Job:
+        for job in reversed(self.all.values()):
+            if all(job.spec.get(name) == value for name, value in task.items()):
+                return job
+        raise ApiError(404, "JOB_NOT_FOUND", f"no job has the task id {task['task_id']}")
+
+    def wait(self, request: Json) -> Json:
+        """Waits until the job has finished or the request's timeout expires."""
+        job = self.find_task(request["task"]) if "task" in request else self.get(request.get("run_id") or request["job_id"])
+        seconds = min(milliseconds(request["timeout"]) / 1000 if request.get("timeout") else WAIT_MAX, WAIT_MAX)
+        self.changed.wait_for(lambda: job.state in FINAL or self.stopped, seconds)
         return job.view()
 
-    def begin(self, job: Job, tracker: str) -> Execution:
-        """Gives a ready job to a TaskTracker."""
+    def dispatch(self, job: Job, tracker: str) -> Execution:
+        """Dispatches a ready job to a TaskTracker."""
         execution = Execution(str(FIRST_EXECUTION + (self.executions << 20)), tracker)
         self.executions += 1
         job.execution, job.state = execution, "EXECUTING"
         return execution
 
-    def again(self, job: Job, counts: bool) -> None:
-        """What was given back, or is lost, is ready for another execution."""
+    def requeue(self, job: Job, counts_as_attempt: bool) -> None:
+        """Makes a returned or lost run ready again."""
         job.execution, job.state = None, "CANCELLED" if job.cancelled else "READY"
-        job.attempt += counts
-        self.news.notify_all()
+        job.attempt += counts_as_attempt
+        self.changed.notify_all()
 
-    def end(self, job: Job, said: Json) -> None:
-        """Its TaskTracker said what it came to."""
+    def finish(self, job: Job, request: Json) -> None:
+        """Applies the result that a TaskTracker reported."""
         assert job.execution is not None
         stopped = job.execution.stop is not None
         job.ended.append(job.execution.id)
-        job.execution, action = None, said["action"]
-        job.error, job.result = said.get("error", ""), bytes_of(said, "result")
+        job.execution, action = None, request["action"]
+        job.error, job.result = request.get("error", ""), bytes_of(request, "result")
         retry = job.spec.get("retry", {})
         if action == "EXECUTE_SUCCESS":
             job.state = "SUCCEEDED"
@@ -177,20 +184,20 @@ class Jobs:
             job.state = "CANCELLED" if job.cancelled else "FAILED"
         elif job.retries < retry.get("retries_max", 0):
             job.retries += 1
-            job.due = time.monotonic() + milliseconds(said.get("retry_after") or retry.get("fixed", "30s")) / 1000
-            self.again(job, counts=True)
+            job.due = time.monotonic() + milliseconds(request.get("retry_after") or retry.get("fixed", "30s")) / 1000
+            self.requeue(job, counts_as_attempt=True)
         else:
             job.state = "DEAD"
-        self.news.notify_all()
+        self.changed.notify_all()
 
 
 def committed(index: int) -> Json:
     return {"log_index": 100 + index, "term": 1, "replayed": False}
 
 
-def refused(reason: str, wrong: str, problem: str) -> Json:
-    violations = [{"field": wrong, "problem": problem}] if wrong else []
-    return {"outcome": "REFUSED", "revision": 0, "refusal": {"reason": reason, "message": f"{wrong}: {problem}".lstrip(": "),
+def rejection(reason: str, path: str, problem: str) -> Json:
+    violations = [{"field": path, "problem": problem}] if path else []
+    return {"outcome": "REFUSED", "revision": 0, "refusal": {"reason": reason, "message": f"{path}: {problem}".lstrip(": "),
                                                             "violations": violations}}
 
 
@@ -198,5 +205,5 @@ def payload_of(spec: Json) -> bytes:
     return bytes_of(spec, "payload")
 
 
-def bytes_of(said: Json, name: str) -> bytes:
-    return b64decode(said.get(f"{name}_base64", ""))
+def bytes_of(request: Json, name: str) -> bytes:
+    return b64decode(request.get(f"{name}_base64", ""))

@@ -1,154 +1,144 @@
-"""The two streams of the protocol, each served by the calls of those who have none.
-
-A stream polls for its TaskTracker or JobClient, and says what came as messages.
-"""
+"""The gRPC streams. Each makes the equivalent HTTP calls on behalf of its client, so the same rules and faults apply to both protocols."""
 
 from __future__ import annotations
 
-import queue
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Protocol
 
-import grpc
+from .cluster import Cluster
+from .values import ApiError, Json
 
-from .cluster import Broken, Cluster
-from .protocol import fill, kind, said
-from .values import Json, Refused
-
-HEARTBEAT = "200ms"
-Call = Callable[[str, Json], Json]
+HEARTBEAT_INTERVAL = "200ms"
+# A watch notices within this many seconds that its client has gone.
+WATCH_PAUSE = 1.0
 
 
-class Stream:
-    """Messages to whoever opened it, until one side ends it."""
+class Stream(Protocol):
+    """One streaming call."""
 
-    answers = ""
+    cluster: Cluster
+    node: int
+    requests: Iterator[Json]
 
-    def __init__(self, cluster: Cluster, at: int, requests: Iterator[Any], call: Call) -> None:
-        self.cluster, self.at, self.requests, self.call = cluster, at, requests, call
-        self.queue: queue.Queue[Any] = queue.Queue()
-        self.hello: Json = said(next(requests).hello)
-        self.over = self.broken = False
-        self.known: set[str] = set()
+    def is_open(self) -> bool: ...
 
-    def tell(self, **message: Json) -> None:
-        self.queue.put(fill(kind(self.answers)(), message))
+    def send(self, response: Json) -> None: ...
 
-    def told(self) -> Iterator[Any]:
-        while (message := self.queue.get()) is not None:
-            yield message
+    def call(self, call: str, request: Json) -> Json:
+        """Calls the cluster through the proxy."""
 
-    def end(self) -> None:
-        self.over = True
-        self.queue.put(None)
-
-    def guarded(self, work: Callable[[], None]) -> None:
-        """Whatever breaks off ends the stream."""
-        try:
-            work()
-        except (Broken, Refused):
-            self.broken = True
-            self.end()
-        except grpc.RpcError:
-            # The other side has hung up.
-            self.end()
-
-    def hear(self) -> None:
-        raise NotImplementedError
-
-    def poll(self) -> None:
-        raise NotImplementedError
+    def spawn(self, work: Callable[[], None]) -> None:
+        """Runs `work` on another thread. The stream ends when it returns."""
 
 
-class Session(Stream):
-    """A TaskTracker's."""
+def watch_leader(stream: Stream) -> None:
+    update, sent = stream.call("watch", {}), None
+    while stream.is_open():
+        if update != sent and stream.node not in stream.cluster.frozen:
+            stream.send(sent := update)
+        with stream.cluster.changed:
+            if stream.cluster.leadership() == update:
+                stream.cluster.changed.wait(WATCH_PAUSE)
+            update = stream.cluster.leadership()
 
-    answers = "SessionResponse"
 
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
-        self.known = {*self.hello.get("running", []), *self.hello.get("owed", [])}
-        self.who = {name: self.hello.get(name) for name in ("node_group", "identity", "start_number")}
-        self.stopped: set[str] = set()
-        self.drained = False
+class Session:
+    """A TaskTracker's session."""
+
+    def __init__(self, stream: Stream) -> None:
+        self.stream, self.cluster = stream, stream.cluster
+        self.hello = next(stream.requests)["hello"]
+        self.sender = {name: self.hello.get(name) for name in ("node_group", "identity", "start_number")}
+        self.held = {*self.hello.get("running", []), *self.hello.get("owed", [])}
+        self.stops_sent: set[str] = set()
+        self.drain_sent = False
         self.draining = bool(self.hello.get("draining"))
-        with self.cluster.news:
-            self.cluster.trackers.greeted(self.who, self.known)
 
-    def poll(self) -> None:
-        welcomed = False
-        while not self.over and not self.cluster.jobs.over:
-            asked = {**self.who, "capacity": self.hello["capacity"], "kinds": self.hello.get("kinds", []), "running": sorted(self.known),
-                     "draining": self.draining}
-            try:
-                news = self.call("poll", asked)
-            except Refused as refusal:
-                if welcomed or refusal.retryable:
-                    raise
-                self.tell(refused={"reason": refusal.reason, "message": refusal.message, "retry_after": "100ms"})
-                return self.end()
-            if not welcomed:
-                welcomed = True
-                self.tell(welcome={"session_id": news["session_id"], "term": self.cluster.term, "heartbeat_interval": HEARTBEAT,
-                                   "stop_working_after": news["stop_working_after"], "limits": news["limits"], "leader": "n1"})
-            self.pass_on(news)
+    def run(self) -> None:
+        with self.cluster.changed:
+            self.cluster.trackers.reconnect(self.sender, self.held)
+        try:
+            update = self.poll()
+        except ApiError as error:
+            if error.retryable:
+                raise
+            self.stream.send({"refused": {"reason": error.reason, "message": error.message, "retry_after": "100ms"}})
+            return
+        self.stream.send({"welcome": {**update, "term": self.cluster.term, "heartbeat_interval": HEARTBEAT_INTERVAL, "leader": "n1"}})
+        self.stream.spawn(self.receive)
+        while self.stream.is_open():
+            self.deliver(update)
+            update = self.poll()
 
-    def pass_on(self, news: Json) -> None:
-        if news["jobs"]:
-            self.known |= {job["execution"] for job in news["jobs"]}
-            self.tell(push={"jobs": [{**job, "term": self.cluster.term} for job in news["jobs"]]})
-        for stop in news["stop"]:
-            if stop["execution"] not in self.stopped:
-                self.stopped.add(stop["execution"])
-                self.tell(terminate=stop)
-        if "drain" in news and not self.drained:
-            self.drained = True
-            self.tell(drain=news["drain"])
+    def poll(self) -> Json:
+        return self.call("poll", {"capacity": self.hello["capacity"], "kinds": self.hello.get("kinds", []), "running": sorted(self.held),
+                                  "draining": self.draining})
 
-    def hear(self) -> None:
-        for request in self.requests:
-            word = request.WhichOneof("message")
-            message = said(request).get(word, {})
-            if word == "heartbeat" and self.at not in self.cluster.silent:
-                self.tell(heartbeat_ack={"sequence": message["sequence"]})
-            elif word == "completed" and message.get("results"):
-                answers = self.call("complete", {**self.who, "results": message["results"]})["answers"]
-                self.known -= {answer["execution"] for answer in answers}
-                self.tell(completed_ack={"answers": answers})
-            elif word == "biz_logs":
-                logs = self.call("report", {**self.who, "logs": message["executions"]})["logs"]
-                self.tell(biz_logs_ack={"executions": logs})
-            elif word == "progress":
-                self.call("report", {**self.who, "progress": message["executions"]})
-            elif word == "returned":
-                self.known -= set(message["executions"])
-                self.call("return", {**self.who, **message})
-            elif word == "leave":
+    def call(self, call: str, request: Json) -> Json:
+        return self.stream.call(call, {**self.sender, **request})
+
+    def deliver(self, update: Json) -> None:
+        if update["jobs"]:
+            self.held |= {job["execution"] for job in update["jobs"]}
+            self.stream.send({"push": {"jobs": [{**job, "term": self.cluster.term} for job in update["jobs"]]}})
+        for stop in update["stop"]:
+            if stop["execution"] not in self.stops_sent:
+                self.stops_sent.add(stop["execution"])
+                self.stream.send({"terminate": stop})
+        if "drain" in update and not self.drain_sent:
+            self.drain_sent = True
+            self.stream.send({"drain": update["drain"]})
+
+    def receive(self) -> None:
+        for request in self.stream.requests:
+            (name, message), = request.items()
+            if name == "heartbeat" and self.stream.node not in self.cluster.frozen:
+                self.stream.send({"heartbeat_ack": {"sequence": message["sequence"]}})
+            elif name == "completed" and message.get("results"):
+                response = self.call("complete", {"results": message["results"]})
+                self.held -= {each["execution"] for each in response["answers"]}
+                self.stream.send({"completed_ack": response})
+            elif name == "biz_logs":
+                self.stream.send({"biz_logs_ack": {"executions": self.call("report", {"logs": message["executions"]})["logs"]}})
+            elif name == "progress":
+                self.call("report", {"progress": message["executions"]})
+            elif name == "returned":
+                self.call("return", message)
+                self.held -= set(message["executions"])
+            elif name == "leave":
                 self.draining = True
                 if message.get("done"):
-                    self.call("poll", {**self.who, "draining": True, "leave": True})
-                    break
-        self.end()
+                    self.call("poll", {"draining": True, "leave": True})
+                    return
 
 
-class Listening(Stream):
-    """A JobClient's that hears feedback."""
+class Listener:
+    """A feedback listener's stream."""
 
-    answers = "ListenResponse"
+    def __init__(self, stream: Stream) -> None:
+        self.stream = stream
+        self.hello = {"window": 64, **next(stream.requests)["hello"]}
+        self.handling: set[str] = set()
 
-    def poll(self) -> None:
-        self.tell(welcome={"term": self.cluster.term})
-        while not self.over and not self.cluster.jobs.over:
-            feedback = self.call("hear", {**self.hello, "window": self.hello.get("window", 64), "handling": sorted(self.known)})["feedback"]
-            if feedback:
-                self.known |= {one["run_id"] for one in feedback}
-                self.tell(feedback={"feedback": feedback})
+    def run(self) -> None:
+        self.stream.send({"welcome": {"term": self.stream.cluster.term}})
+        self.stream.spawn(self.receive)
+        while self.stream.is_open():
+            response = self.stream.call("feedback", {**self.hello, "handling": sorted(self.handling)})
+            if response["feedback"]:
+                self.handling |= {item["run_id"] for item in response["feedback"]}
+                self.stream.send({"feedback": response})
 
-    def hear(self) -> None:
-        for request in self.requests:
-            message = said(request)
-            heard, failed = message.get("heard", {}).get("run_ids", []), message.get("failed", {}).get("failures", [])
-            # Answered at once, as who leaves is.
-            self.call("hear", {**self.hello, "heard": heard, "failed": failed, "leave": True})
-            self.known -= {*heard, *(one["run_id"] for one in failed)}
-        self.end()
+    def receive(self) -> None:
+        for request in self.stream.requests:
+            handled, failed = request.get("heard", {}).get("run_ids", []), request.get("failed", {}).get("failures", [])
+            # With `leave`, the call returns at once and delivers nothing.
+            self.stream.call("feedback", {**self.hello, "heard": handled, "failed": failed, "leave": True})
+            self.handling -= {*handled, *(item["run_id"] for item in failed)}
+
+
+STREAMS: dict[str, Callable[[Stream], None]] = {
+    "Subscribe": watch_leader,
+    "Session": lambda stream: Session(stream).run(),
+    "Listen": lambda stream: Listener(stream).run(),
+}

@@ -1,138 +1,154 @@
-"""What a scripted cluster tells TaskTrackers: the promises of a session, by docs/guides/tasktracker-over-http.md."""
+"""The mock cluster's TaskTracker calls, which follow docs/guides/tasktracker-stopped-http.md."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
-from .jobs import Execution, Job, Jobs
-from .values import Json, Refused
+from .jobs import Execution, Job, Jobs, bytes_of
+from .values import ApiError, Json
 
-# The real one waits a second. Less makes stories quick, and changes no rule.
+# A real cluster waits for one second. No rule depends on that, and a shorter wait speeds up the suite.
 POLL_WAIT = 0.2
+FEATURE_LEVEL = 13
 LIMITS = {"result_bytes_max": 65536, "error_bytes_max": 8192, "biz_log_bytes_max": 65536, "terminate_grace": "10s"}
 
 
 @dataclass
 class Session:
-    """One start of a TaskTracker."""
+    """One incarnation of a TaskTracker."""
 
     start_number: int
     newest: int = 0
-    # Its process is gone, so that another one may have its identity.
+    # Whether its process has ended, which frees its identity.
     gone: bool = False
     drain: Json | None = None
-    drain_told: bool = False
-    lines: dict[str, int] = field(default_factory=dict)
+    drain_sent: bool = False
 
 
 class Trackers:
     """All TaskTrackers, by their identities."""
 
     def __init__(self, jobs: Jobs, stop_working_after: str) -> None:
-        self.jobs, self.news = jobs, jobs.news
+        self.jobs, self.changed = jobs, jobs.changed
         self.stop_working_after = stop_working_after
         self.sessions: dict[str, Session] = {}
-        # Executions that are told once more, though polls name them.
-        self.repeated: set[str] = set()
+        # These executions are delivered once more, although polls list them.
+        self.redelivered: set[str] = set()
 
-    def session(self, said: Json) -> Session:
-        identity = said["identity"]
+    def session(self, request: Json) -> Session:
+        identity = request["identity"]
         known = self.sessions.get(identity)
-        if known is None or (known.gone and known.start_number != said["start_number"]):
-            known = self.sessions[identity] = Session(said["start_number"])
-        if known.start_number != said["start_number"]:
-            raise Refused(409, "IDENTITY_IN_USE", "another live TaskTracker has this identity")
+        if known is None or (known.gone and known.start_number != request["start_number"]):
+            known = self.sessions[identity] = Session(request["start_number"])
+        if known.start_number != request["start_number"]:
+            raise ApiError(409, "IDENTITY_IN_USE", "another live TaskTracker has this identity")
         return known
 
-    def poll(self, said: Json) -> Json:
-        session, who = self.session(said), said["identity"]
-        number = said.get("poll_number", 0)
+    def poll(self, request: Json) -> Json:
+        session = self.session(request)
+        number = request.get("poll_number", 0)
         overtaken = number < session.newest
         if not overtaken:
-            session.newest, session.gone = number, bool(said.get("leave"))
-            self.read(said)
-        if not said.get("leave"):
-            self.news.wait_for(lambda: number < session.newest or self.jobs.over or self.has_news(session, said), POLL_WAIT)
+            session.newest, session.gone = number, bool(request.get("leave"))
+            self.reconcile(request)
+        if not request.get("leave"):
+            self.changed.wait_for(lambda: number < session.newest or self.jobs.stopped or self.has_update(session, request), POLL_WAIT)
         newest = not overtaken and number == session.newest and not session.gone
-        answer = {"session_id": "41.0", "stop_working_after": self.stop_working_after, "limits": LIMITS,
-                  "jobs": self.pushes(said) if newest else [], "stop": self.stops(said), "slots": said.get("capacity", 1)}
+        response = {"session_id": "41.0", "stop_working_after": self.stop_working_after, "limits": LIMITS,
+                  "jobs": self.pushes(request) if newest else [], "stop": self.stops(request), "slots": request.get("capacity", 1)}
         if session.drain:
-            answer["drain"], session.drain_told = session.drain, True
-        return {**answer, "who": who}
+            response["drain"], session.drain_sent = session.drain, True
+        return response
 
-    def of(self, who: str) -> list[tuple[Job, Execution]]:
-        """What a TaskTracker was given and has not completed."""
+    def executions_of(self, identity: str) -> list[tuple[Job, Execution]]:
+        """Returns the unfinished executions of a TaskTracker."""
         jobs = self.jobs.all.values()
-        return [(job, job.execution) for job in jobs if job.execution and job.execution.tracker == who]
+        return [(job, job.execution) for job in jobs if job.execution and job.execution.tracker == identity]
 
-    def greeted(self, who: Json, named: set[str]) -> None:
-        """What the hello of a new stream does not name is sent again, as long as the process is the same."""
-        session = self.sessions.get(who["identity"])
-        if session and session.start_number == who["start_number"]:
-            for _, execution in self.of(who["identity"]):
-                execution.arrived = execution.id in named
+    def reconnect(self, sender: Json, listed: set[str]) -> None:
+        """When the same process opens a new stream, the executions that its hello omits are delivered again."""
+        session = self.sessions.get(sender["identity"])
+        if session and session.start_number == sender["start_number"]:
+            for _, execution in self.executions_of(sender["identity"]):
+                execution.arrived = execution.id in listed
 
-    def read(self, said: Json) -> None:
-        """What a poll names has arrived; what it named before and no longer names is lost."""
-        named = {*said.get("running", []), *said.get("owed", [])}
-        for job, execution in self.of(said["identity"]):
-            if execution.id in named:
+    def reconcile(self, request: Json) -> None:
+        """A listed execution has arrived. One that was listed earlier and is now omitted is lost."""
+        listed = {*request.get("running", []), *request.get("owed", [])}
+        for job, execution in self.executions_of(request["identity"]):
+            if execution.id in listed:
                 execution.arrived = True
             elif execution.arrived:
-                self.jobs.again(job, counts=True)
-            elif said.get("draining") or said.get("leave") or execution.stop:
-                self.jobs.again(job, counts=False)
+                self.jobs.requeue(job, counts_as_attempt=True)
+            elif request.get("draining") or request.get("leave") or execution.stop:
+                self.jobs.requeue(job, counts_as_attempt=False)
 
-    def has_news(self, session: Session, said: Json) -> bool:
-        stops = any(execution.stop and not execution.stop_told for _, execution in self.of(said["identity"]))
-        return bool(stops or (session.drain and not session.drain_told) or self.to_push(said))
+    def has_update(self, session: Session, request: Json) -> bool:
+        stops = any(execution.stop and not execution.stop_sent for _, execution in self.executions_of(request["identity"]))
+        return bool(stops or (session.drain and not session.drain_sent) or self.to_push(request))
 
-    def to_push(self, said: Json) -> list[Job]:
-        mine = self.of(said["identity"])
-        lost = [job for job, execution in mine if not execution.arrived or execution.id in self.repeated]
-        session = self.sessions[said["identity"]]
-        if said.get("draining") or session.drain:
+    def to_push(self, request: Json) -> list[Job]:
+        held = self.executions_of(request["identity"])
+        lost = [job for job, execution in held if not execution.arrived or execution.id in self.redelivered]
+        session = self.sessions[request["identity"]]
+        if request.get("draining") or session.drain:
             return lost
-        kinds, group = said.get("kinds", []), said.get("node_group")
-        fits = [job for job in self.jobs.all.values() if job.is_ready() and job.spec.get("node_group") == group
-                and (not kinds or job.spec.get("kind") in kinds)]
-        return lost + fits[: max(0, said.get("capacity", 1) - len(mine))]
+        kinds, group = request.get("kinds", []), request.get("node_group")
+        eligible = [job for job in self.jobs.all.values() if job.is_ready() and job.spec.get("node_group") == group
+                and (not kinds or job.spec.get("kind") in kinds or job.spec.get("misrouted"))]
+        return lost + eligible[: max(0, request.get("capacity", 1) - len(held))]
 
-    def pushes(self, said: Json) -> list[Json]:
-        told = []
-        for job in self.to_push(said):
-            execution = job.execution or self.jobs.begin(job, said["identity"])
-            self.repeated.discard(execution.id)
-            told.append(push(job, execution))
-        return told
+    def pushes(self, request: Json) -> list[Json]:
+        messages = []
+        for job in self.to_push(request):
+            execution = job.execution or self.jobs.dispatch(job, request["identity"])
+            self.redelivered.discard(execution.id)
+            job.spec.pop("misrouted", None)
+            messages.append(push(job, execution))
+        return messages
 
-    def stops(self, said: Json) -> list[Json]:
-        told = []
-        for _, execution in self.of(said["identity"]):
-            if execution.stop and execution.id in said.get("running", []):
-                execution.stop_told = True
-                told.append({"execution": execution.id, "reason": execution.stop, "grace": "10s"})
-        return told
+    def stops(self, request: Json) -> list[Json]:
+        messages = []
+        for _, execution in self.executions_of(request["identity"]):
+            if execution.stop and execution.id in request.get("running", []):
+                execution.stop_sent = True
+                messages.append({"execution": execution.id, "reason": execution.stop, "grace": "10s"})
+        return messages
 
-    def complete(self, said: Json) -> Json:
+    def complete(self, request: Json) -> Json:
         answers = []
-        for result in said["results"]:
-            mine = (job for job, execution in self.of(said["identity"]) if execution.id == result["execution"])
-            job = next(mine, None)
+        for result in request["results"]:
+            held = (job for job, execution in self.executions_of(request["identity"]) if execution.id == result["execution"])
+            job = next(held, None)
             if job:
-                self.jobs.end(job, result)
+                self.jobs.finish(job, result)
             answers.append({"execution": result["execution"], "outcome": "ACCEPTED" if job else "STALE"})
         return {"answers": answers}
 
-    def report(self, said: Json) -> Json:
-        lines = [(of["execution"], of["lines"]) for of in said.get("logs", []) if of["lines"]]
+    def report(self, request: Json) -> Json:
+        lines = [(log["execution"], log["lines"]) for log in request.get("logs", []) if log["lines"]]
         return {"logs": [{"execution": execution, "up_to": each[-1]["number"]} for execution, each in lines]}
 
-    def give_back(self, said: Json) -> Json:
-        for job, execution in self.of(said["identity"]):
-            if execution.id in said["executions"]:
-                self.jobs.again(job, counts=said.get("reason") == "INTERRUPTED")
+    def return_executions(self, request: Json) -> Json:
+        for job, execution in self.executions_of(request["identity"]):
+            if execution.id in request["executions"]:
+                self.jobs.requeue(job, counts_as_attempt=request.get("reason") == "INTERRUPTED")
         return {}
+
+    def emit(self, request: Json) -> Json:
+        items = self.job_of(request).items
+        items += request.get("items", [])[len(items) - request.get("first", 0):]
+        return {"items": len(items), "feature_level": FEATURE_LEVEL}
+
+    def inputs(self, request: Json) -> Json:
+        inputs = self.job_of(request).spec.get("inputs", [])
+        return {"inputs": [{"step": each["step"], "index": 0, "state": "SUCCEEDED", "result": bytes_of(each, "result")} for each in inputs]}
+
+    def job_of(self, request: Json) -> Job:
+        for job, execution in self.executions_of(request["identity"]):
+            if execution.id == str(request["execution"]):
+                return job
+        raise ApiError(404, "EXECUTION_UNKNOWN", "this TaskTracker does not hold the execution")
 
 
 def push(job: Job, execution: Execution) -> Json:
@@ -142,5 +158,5 @@ def push(job: Job, execution: Execution) -> Json:
         "node_group": spec.get("node_group", ""), "kind": spec.get("kind", ""), "content_type": "application/octet-stream",
         "payload": job.payload, "params": spec.get("params", {}), "attempt": job.attempt, "retries": job.retries,
         "reclaims": job.attempt - 1 - job.retries, "planned_time": "2031-04-05T06:07:08.009Z", "due_time": "2031-04-05T06:07:08.009Z",
-        "term": 1, **{name: spec[name] for name in ("run_timeout", "trace") if name in spec},
+        "term": 1, **{name: spec[name] for name in ("run_timeout", "trace", "parent") if name in spec},
     }

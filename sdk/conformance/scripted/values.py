@@ -1,48 +1,59 @@
-"""Bytes, spans and errors as the HTTP API writes and reads them; docs/reference/http-api.md has the rules."""
+"""Encodes bytes, durations and errors as the HTTP API does. docs/reference/http-api.md has the rules."""
 
 from __future__ import annotations
 
 import base64
 import json
 import re
+from dataclasses import dataclass, field
 from typing import Any
 
 Json = dict[str, Any]
 
-# Up to here JavaScript and jq hold every whole number.
+# JavaScript and jq represent every integer up to this one exactly.
 EXACT_MAX = 2**53
 BYTES = ("payload", "result")
 UNITS = {"ms": 1, "s": 1000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
+CODE_NAMES = {400: "INVALID_ARGUMENT", 401: "UNAUTHENTICATED", 403: "PERMISSION_DENIED", 404: "NOT_FOUND", 409: "ALREADY_EXISTS",
+              429: "RESOURCE_EXHAUSTED", 500: "INTERNAL", 501: "UNIMPLEMENTED", 503: "UNAVAILABLE", 504: "DEADLINE_EXCEEDED"}
 
 _decoder = json.JSONDecoder()
-_blanks = re.compile(r"[ \t\r\n]*")
+_whitespace = re.compile(r"[ \t\r\n]*")
 
 
-class Refused(Exception):
-    """The answer to a call that was refused, or that cannot be taken now."""
+@dataclass
+class ApiError(Exception):
+    """An error response of the cluster."""
 
-    def __init__(self, status: int, reason: str, message: str, **more: Any) -> None:
-        super().__init__(message)
-        self.status, self.reason, self.message = status, reason, message
-        self.retryable: bool = status in (429, 503, 504)
-        self.retry_after: int | None = more.get("retry_after")
-        self.fields: list[str] = more.get("fields", [])
-        # Without that nobody knows whether the call was or will be done.
-        self.not_applied: bool = more.get("not_applied", True)
+    status: int
+    reason: str
+    message: str = "injected by the conformance suite"
+    fields: list[str] = field(default_factory=list)
+    retry_after: int | None = None
+    # Without this guarantee, the caller cannot know whether the request took effect.
+    not_applied: bool = True
+
+    @property
+    def retryable(self) -> bool:
+        return self.status in (429, 503, 504)
+
+    @property
+    def code_name(self) -> str:
+        return CODE_NAMES.get(self.status, "UNKNOWN")
 
 
-def encoded(given: bytes) -> str:
-    return base64.b64encode(given).decode()
+def to_base64(data: bytes) -> str:
+    return base64.b64encode(data).decode()
 
 
-def read(text: str) -> Any:
-    """JSON whose payloads and results have become `payload_base64` and `result_base64`."""
+def parse_request(text: str) -> Any:
+    """Parses JSON, and converts its payloads and results to `payload_base64` and `result_base64`."""
     value, _ = _value(text, _skip(text, 0))
     return value
 
 
 def _skip(text: str, at: int) -> int:
-    found = _blanks.match(text, at)
+    found = _whitespace.match(text, at)
     return found.end() if found else at
 
 
@@ -62,9 +73,9 @@ def _object(text: str, at: int) -> tuple[Json, int]:
         at = _skip(text, _skip(text, at) + 1)
         if name in BYTES:
             value, end = _decoder.raw_decode(text, at)
-            # A text is its UTF-8, anything else its JSON as it was sent; base64 beside it wins.
+            # A string stands for its UTF-8 bytes, and any other value for its JSON text. The base64 field takes precedence.
             sent = value if isinstance(value, str) else text[at:end]
-            members.setdefault(f"{name}_base64", encoded(sent.encode()))
+            members.setdefault(f"{name}_base64", to_base64(sent.encode()))
         else:
             members[name], end = _value(text, at)
         at = _comma(text, end)
@@ -86,45 +97,45 @@ def _comma(text: str, at: int) -> int:
     return _skip(text, at + 1) if text[at] == "," else at
 
 
-def shown(given: bytes, name: str) -> Json:
-    """As it stands in an answer: with base64 beside it where a usual reader would not get the same bytes back."""
-    if not given:
+def bytes_fields(data: bytes, name: str) -> Json:
+    """Returns the response fields for these bytes. They include base64 if a JSON parser would not preserve the bytes."""
+    if not data:
         return {}
-    exact = {f"{name}_base64": encoded(given)}
+    exact = {f"{name}_base64": to_base64(data)}
     try:
-        text = given.decode()
+        text = data.decode()
     except UnicodeDecodeError:
-        return {name: {"binary_bytes": len(given)}, **exact}
+        return {name: {"binary_bytes": len(data)}, **exact}
     large: list[str] = []
     try:
-        value = json.loads(text, parse_constant=_no_json, parse_int=lambda digits: _whole(digits, large))
+        value = json.loads(text, parse_constant=_reject_constant, parse_int=lambda digits: _parse_integer(digits, large))
     except ValueError:
         return {name: text}
-    reads_back = not large and not isinstance(value, str) and written(value) == text
-    return {name: value, **({} if reads_back else exact)}
+    round_trips = not large and not isinstance(value, str) and compact_json(value) == text
+    return {name: value, **({} if round_trips else exact)}
 
 
-def _no_json(word: str) -> Any:
-    raise ValueError(word)
+def _reject_constant(constant: str) -> Any:
+    raise ValueError(constant)
 
 
-def _whole(digits: str, large: list[str]) -> int:
+def _parse_integer(digits: str, large: list[str]) -> int:
     if abs(int(digits)) > EXACT_MAX:
         large.append(digits)
     return int(digits)
 
 
-def written(value: Any) -> str:
+def compact_json(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
-def milliseconds(span: str) -> int:
-    """Of `250ms`, `90s`, `1h30m`, `5 min`."""
-    parts = re.findall(r"([0-9.]+)\s*([a-z]+)", span)
+def milliseconds(duration: str) -> int:
+    """Parses a duration such as `250ms`, `90s`, `1h30m` or `5 min`."""
+    parts = re.findall(r"([0-9.]+)\s*([a-z]+)", duration)
     return round(sum(float(count) * UNITS[unit] for count, unit in parts))
 
 
-def span(text: str) -> str:
-    """The same span always in the same words, as the API writes them."""
+def canonical_duration(text: str) -> str:
+    """Formats a duration as the API does, so that equal durations compare equal."""
     ms = milliseconds(text)
     return f"{ms // 1000}s" if ms % 1000 == 0 else f"{ms}ms"

@@ -1,1 +1,1 @@
-"""Plays stories with drivers of SDKs, and judges them."""
+"""Runs stories and generated cases against the drivers of the SDKs."""

@@ -1,95 +1,98 @@
-"""SDKs that break a rule, made of right ones by changing what is said on the way: the suite must see each.
-
-`Mutant()` changes nothing.
-"""
+"""Tests the suite itself. A mutant changes the traffic of a correct SDK so that it appears to break a rule, and a case must detect that."""
 
 from __future__ import annotations
 
 import itertools
 import shutil
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, replace
 
-from scripted.cluster import Wire
-from scripted.values import encoded
+from proxy.faults import FAULTS
+from proxy.injector import Injection
+from scripted.values import Json, to_base64
 
-Json = dict[str, Any]
-_numbers = itertools.count(1)
+# Most mutants are detected by a step that times out, so their timeout is short.
+MUTANT_TIMEOUT = 8.0
+_keys = itertools.count(1)
 
 
 @dataclass
 class Mutant:
-    """What it does, the story that must see it, and a word of what the suite then says."""
+    """A bug, the case that must detect it, and a text that the failure must contain. `Mutant()` changes nothing."""
 
-    does: str = ""
-    story: str = ""
-    sees: str = ""
-    patience: float = 0.0
+    bug: str = ""
+    case: str = ""
+    symptom: str = ""
 
-    def wire(self) -> Wire:
-        return Wire(self.said, self.told, self.refused) if self.does else Wire()
+    def request(self, call: str, request: Json) -> Json:
+        match self.bug, call:
+            case "uses a new key for each attempt", "submit":
+                return {**request, "key": f"key-{next(_keys)}"}
+            case "changes payloads", "submit":
+                return {**request, "jobs": [{**job, "payload_base64": to_base64(b"{}")} for job in request["jobs"]]}
+            case "numbers each report from 1", "report":
+                logs = [{**log, "lines": [{**line, "number": number} for number, line in enumerate(log["lines"], 1)]}
+                        for log in request.get("logs", [])]
+                return {**request, "logs": logs}
+            case "does not list its executions", "poll":
+                return {**request, "running": [], "owed": []}
+            case "returns interrupted jobs with a wrong reason", "return":
+                return {**request, "reason": "NO_SLOT"}
+            case "turns a success into a failure", "complete":
+                return {**request, "results": [{**result, "action": "EXECUTE_EXCEPTION"} for result in request["results"]]}
+        return request
 
-    def said(self, call: str, said: Json) -> Json:
-        """What reaches the cluster."""
-        does = self.does
-        if does == "has a new key for each try" and "key" in said:
-            return {**said, "key": f"key-{next(_numbers)}"}
-        if does == "changes payloads" and call == "submit":
-            return {**said, "jobs": [{**job, "payload_base64": encoded(b"{}")} for job in said["jobs"]]}
-        if does == "numbers each report from 1" and call == "report":
-            logs = [{**of, "lines": [{**line, "number": at + 1} for at, line in enumerate(of["lines"])]} for of in said.get("logs", [])]
-            return {**said, "logs": logs}
-        if does == "does not name what runs" and call == "poll":
-            return {**said, "running": [], "owed": []}
-        if does == "completes what it interrupted" and call == "return":
-            return {**said, "reason": "NO_SLOT"}
-        return said
+    def response(self, response: Json) -> Json:
+        if self.bug == "keeps working while disconnected" and "stop_working_after" in response:
+            return {**response, "stop_working_after": "1h"}
+        if self.bug == "ignores stop requests" and "stop" in response:
+            return {**response, "stop": []}
+        dropped = {"ignores the run timeout": "run_timeout", "drops the trace context": "trace"}.get(self.bug)
+        if dropped and "jobs" in response:
+            return {**response, "jobs": [{name: job[name] for name in job if name != dropped} for job in response["jobs"]]}
+        return response
 
-    def told(self, call: str, told: Json) -> Json:
-        """What reaches the SDK."""
-        if self.does == "does not stop when cut off" and "stop_working_after" in told:
-            return {**told, "stop_working_after": "1h"}
-        if self.does == "does not hear who is to stop" and "stop" in told:
-            return {**told, "stop": []}
-        dropped = {"ignores the run timeout": "run_timeout", "drops the trace context": "trace"}.get(self.does)
-        if dropped and "jobs" in told:
-            return {**told, "jobs": [{name: job[name] for name in job if name != dropped} for job in told["jobs"]]}
-        return told
+    def injection(self, injection: Injection) -> Injection:
+        match self.bug:
+            case "ignores Retry-After":
+                return replace(injection, retry_after=None)
+            case "treats every fault as final":
+                return replace(injection, fault=FAULTS["INVALID_ARGUMENT"])
+            case "never meets the fault":
+                return replace(injection, call="nothing")
+        return injection
 
-    def refused(self, after: int | None) -> int | None:
-        """When the SDK is told to come again."""
-        return None if self.does == "comes too early" else after
-
-    def heard(self, line: Json) -> list[Json]:
-        """What its driver says of it."""
-        again = {"begins what comes again": "began", "forgets who heard": "feedback"}.get(self.does, "")
-        if again and line.get("event") == again:
-            return [line, line]
-        if self.does == "rounds the fencing token" and line.get("event") == "began":
-            return [{**line, "fencing_token": str(int(float(line["fencing_token"])))}]
+    def output(self, line: Json) -> list[Json]:
+        match self.bug, line.get("event"):
+            case ("starts a redelivered execution", "began") | ("handles redelivered feedback", "feedback"):
+                return [line, line]
+            case "rounds the fencing token", "began":
+                return [{**line, "fencing_token": str(int(float(line["fencing_token"])))}]
+            case "fails liveness when it is not ready", None if "live" in line:
+                return [{**line, "live": line["ready"]}]
         return [line]
 
-    def killed(self, results: str) -> None:
-        if self.does == "keeps no result":
-            shutil.rmtree(results, ignore_errors=True)
+    def after_kill(self, results_dir: str) -> None:
+        if self.bug == "does not store results":
+            shutil.rmtree(results_dir, ignore_errors=True)
 
 
-# Long enough for what has to come, since each of these waits for what never does.
-PATIENCE = 8.0
-
-MUTANTS = [Mutant(does, story, sees, PATIENCE) for does, story, sees in (
-    ("has a new key for each try", "a submit whose answer was lost is sent again with the same key and body", "EXISTS"),
-    ("changes payloads", "payloads and results come as the bytes that were sent", "payload_base64"),
-    ("numbers each report from 1", "lines whose answer was lost keep their numbers", '"number": 2'),
-    ("does not name what runs", "each poll names what runs", "running"),
-    ("comes too early", "after 429 a call waits as long as it is told", "too early"),
-    ("does not stop when cut off", "cut off from the cluster the work is stopped and given back", "asked_to_stop"),
-    ("completes what it interrupted", "cut off from the cluster the work is stopped and given back", "INTERRUPTED"),
-    ("does not hear who is to stop", "a terminated run is told the reason and ends", "asked_to_stop"),
-    ("begins what comes again", "an execution that comes again is begun once", "times"),
-    ("rounds the fencing token", "a function is told all that the cluster says of its run", "may not say"),
-    ("keeps no result", "a result is kept on disk and told after a restart", "SUCCEEDED"),
-    ("ignores the run timeout", "a job is stopped at its run timeout", "asked_to_stop"),
-    ("drops the trace context", "the trace context goes from the submit to the job", "traceparent"),
-    ("forgets who heard", "feedback is handled once though it comes again", "times"),
-)]
+MUTANTS = [
+    Mutant("uses a new key for each attempt", "submit is retried with the same key and body", "EXISTS"),
+    Mutant("changes payloads", "payload and result bytes are preserved", "payload_base64"),
+    Mutant("numbers each report from 1", "resent log lines keep their numbers", '"number": 2'),
+    Mutant("does not list its executions", "poll lists running executions", "running"),
+    Mutant("ignores Retry-After", "client honours retry after", "too early"),
+    Mutant("keeps working while disconnected", "disconnected worker interrupts and returns its jobs", "asked_to_stop"),
+    Mutant("returns interrupted jobs with a wrong reason", "disconnected worker interrupts and returns its jobs", "INTERRUPTED"),
+    Mutant("ignores stop requests", "terminated job receives the reason", "asked_to_stop"),
+    Mutant("starts a redelivered execution", "redelivered execution starts once", "times"),
+    Mutant("rounds the fencing token", "job receives its run details", "invalid driver output"),
+    Mutant("does not store results", "stored result is sent after a restart", "SUCCEEDED"),
+    Mutant("ignores the run timeout", "job is stopped at its run timeout", "asked_to_stop"),
+    Mutant("drops the trace context", "trace context reaches the job", "traceparent"),
+    Mutant("handles redelivered feedback", "redelivered feedback is handled once", "times"),
+    Mutant("turns a success into a failure", "worker meets faults on complete", "EXECUTE_EXCEPTION"),
+    Mutant("treats every fault as final", "client meets faults on submit", "INVALID_ARGUMENT"),
+    Mutant("never meets the fault", "short outage does not affect running jobs", "only 0 times"),
+    Mutant("fails liveness when it is not ready", "health from startup to drain", '"live": false'),
+]

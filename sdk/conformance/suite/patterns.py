@@ -1,54 +1,54 @@
-"""What a story says fits what was said.
+"""Matches requests and driver output against the patterns of a story.
 
-An object fits one that has at least its members, a list one of the same length. `$name` is whatever comes there first, and the same
-from then on. `~text` is a text with that in it, whatever its case.
+An object matches one that has at least its fields, and a list matches one of the same length. `$name` is a variable, which is bound to
+the first value that it matches. `~text` matches any string that contains the text, ignoring case.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-Names = dict[str, Any]
+Variables = dict[str, Any]
 
 
-def fits(pattern: Any, value: Any, names: Names) -> Names | None:
-    """The names as they are after it, if it fits."""
+def match(pattern: Any, value: Any, variables: Variables) -> Variables | None:
+    """Returns the variables with any new bindings, or None if the value does not match."""
     if isinstance(pattern, str) and pattern.startswith("$"):
         name = pattern[1:]
-        if name in names:
-            return names if names[name] == value else None
-        return {**names, name: value} if value is not None else None
+        if name in variables:
+            return variables if variables[name] == value else None
+        return {**variables, name: value} if value is not None else None
     if isinstance(pattern, str) and pattern.startswith("~"):
-        return names if pattern[1:].lower() in str(value).lower() else None
+        return variables if pattern[1:].lower() in str(value).lower() else None
     if isinstance(pattern, dict):
         if not isinstance(value, dict):
             return None
         for name, part in pattern.items():
-            found = fits(part, value.get(name), names)
+            found = match(part, value.get(name), variables)
             if found is None:
                 return None
-            names = found
-        return names
+            variables = found
+        return variables
     if isinstance(pattern, list) and pattern:
         if not isinstance(value, list) or len(value) != len(pattern):
             return None
         for part, each in zip(pattern, value):
-            found = fits(part, each, names)
+            found = match(part, each, variables)
             if found is None:
                 return None
-            names = found
-        return names
-    # An empty text and `false` may be left out.
-    says_nothing = not isinstance(pattern, int) or pattern is False
-    return names if pattern == value or (says_nothing and not pattern and not value) else None
+            variables = found
+        return variables
+    # An empty value or `false` may be omitted.
+    may_be_omitted = not isinstance(pattern, int) or pattern is False
+    return variables if pattern == value or (may_be_omitted and not pattern and not value) else None
 
 
-def filled(pattern: Any, names: Names) -> Any:
-    """With what the names stand for."""
+def substitute(pattern: Any, variables: Variables) -> Any:
+    """Replaces the bound variables with their values."""
     if isinstance(pattern, str) and pattern.startswith("$"):
-        return names.get(pattern[1:], pattern)
+        return variables.get(pattern[1:], pattern)
     if isinstance(pattern, dict):
-        return {name: filled(part, names) for name, part in pattern.items()}
+        return {name: substitute(part, variables) for name, part in pattern.items()}
     if isinstance(pattern, list):
-        return [filled(part, names) for part in pattern]
+        return [substitute(part, variables) for part in pattern]
     return pattern

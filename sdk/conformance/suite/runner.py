@@ -1,0 +1,351 @@
+"""Runs one case with its own driver, proxy and mock cluster.
+
+A step is an object whose first key names a `do_` method of `Runner`. Its other keys are that method's keyword arguments.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+import tempfile
+import threading
+import time
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple, TypeVar
+
+from proxy import http1
+from proxy.faults import FAULTS
+from proxy.injector import Injection, Injector
+from proxy.listener import Listener
+from python_kit import log_tail
+from scripted.cluster import CONNECTION_CALLS, Cluster
+from scripted.values import milliseconds
+
+from .case import Case, Part
+from .driver import Driver, Json, Sdk
+from .mutants import Mutant
+from .patterns import match, substitute
+
+STEP_TIMEOUT = 30.0
+# Each wait has its own deadline. This limit also ends a case that is blocked on a driver that does not read its input.
+CASE_TIMEOUT = 600.0
+# A waiting step checks this often whether the case has already failed.
+CHECK_INTERVAL = 0.25
+# The `call` numbers of health commands start above those that stories use.
+FIRST_HEALTH_CALL = 1000
+
+T = TypeVar("T")
+
+
+class Violation(Exception):
+    """The SDK broke a rule."""
+
+
+class Failure(NamedTuple):
+    # This is None if the case failed outside its parts.
+    part: Part | None
+    message: str
+
+
+def run_case(case: Case, sdk: Sdk, mutant: Mutant, timeout: float = STEP_TIMEOUT) -> Failure | None:
+    with tempfile.TemporaryDirectory(prefix="raftsman-conformance-") as folder:
+        runner = Runner(case, sdk, Path(folder), mutant, timeout)
+        started = time.monotonic()
+        try:
+            runner.run()
+        except Exception as error:  # noqa: BLE001 (a case that cannot run has failed too)
+            stderr = log_tail(runner.log) if runner.log.exists() else ""
+            message = str(error) if isinstance(error, Violation) else repr(error)
+            return Failure(runner.part, f"{message}\n  after {time.monotonic() - started:.1f} s\n{stderr}")
+    return None
+
+
+class Runner:
+    def __init__(self, case: Case, sdk: Sdk, folder: Path, mutant: Mutant, timeout: float) -> None:
+        self.case, self.sdk, self.mutant, self.timeout = case, sdk, mutant, timeout
+        self.log, self.token_file = folder / "stderr.log", folder / "token"
+        self.cluster = Cluster(case.stop_working_after)
+        self.injector = Injector(self.cluster, mutant)
+        serve = http1.serve
+        if sdk.speaks == "grpc":
+            # Only gRPC needs packages beyond the standard library.
+            from proxy import grpc_calls
+
+            serve = grpc_calls.serve
+        self.listeners = [Listener(partial(serve, self.injector, node + 1)) for node in range(case.jobtrackers)]
+        self.cluster.addresses = [listener.address for listener in self.listeners]
+        self.variables: Json = {"dir": str(folder / "results"), "token_file": str(self.token_file)}
+        self.drivers: list[Driver] = []
+        self.part: Part | None = None
+        # The indexes of the driver's lines that a step has matched.
+        self.consumed: set[int] = set()
+        # The length of the request log at the start of each step, and at the end of the previous part.
+        self.step_starts, self.part_start = [0], 0
+        self.health_calls, self.token_numbers = itertools.count(FIRST_HEALTH_CALL), itertools.count(1)
+
+    def run(self) -> None:
+        watchdog = threading.Timer(CASE_TIMEOUT, self.kill_drivers)
+        watchdog.start()
+        try:
+            self.write_new_token()
+            if self.case.starts_driver:
+                self.do_start(True)
+            self.run_steps(self.case.setup)
+            shared = set(self.variables)
+            for part in self.case.parts:
+                self.part = part
+                self.run_steps([*part.steps, {"clear_faults": True}])
+                self.check_forbidden()
+                self.variables = {name: self.variables[name] for name in shared}
+                self.part_start = len(self.cluster.requests)
+            self.part, self.part_start = None, 0
+            self.driver.end()
+            for total in self.case.totals:
+                self.check_total(total)
+            self.check_invariants()
+        finally:
+            watchdog.cancel()
+            self.kill_drivers()
+            with self.cluster.changed:
+                self.cluster.stop()
+            for listener in self.listeners:
+                listener.close()
+
+    def kill_drivers(self) -> None:
+        for driver in self.drivers:
+            driver.signal("KILL")
+
+    def run_steps(self, steps: list[Json]) -> None:
+        for step in steps:
+            (name, argument), *rest = substitute(step, self.variables).items()
+            options = dict(rest)
+            if options.pop("only", self.sdk.speaks) != self.sdk.speaks:
+                continue
+            self.step_starts.append(len(self.cluster.requests))
+            try:
+                getattr(self, f"do_{name}")(argument, **options)
+            except (Violation, OSError) as error:
+                raise Violation(f"{json.dumps(step, ensure_ascii=False)[:400]}\n  {error}") from None
+
+    def wait(self, changed: threading.Condition, condition: Callable[[], T], timeout: float = 0.0) -> T:
+        """Returns the condition's first true value, or its last value after the timeout."""
+        deadline = time.monotonic() + (timeout or self.timeout)
+        with changed:
+            while not (value := changed.wait_for(condition, CHECK_INTERVAL)) and time.monotonic() < deadline:
+                self.check_forbidden()
+        return value
+
+    @property
+    def driver(self) -> Driver:
+        return self.drivers[-1]
+
+    # Steps for the driver
+
+    def do_start(self, _: bool) -> None:
+        environment = {"RAFTSMAN_ADDR": ",".join(self.cluster.addresses), **substitute(self.case.environment, self.variables)}
+        self.drivers.append(Driver(self.sdk, environment, self.log, self.mutant.output))
+        self.consumed.clear()
+
+    def do_send(self, command: Json) -> None:
+        self.driver.send(command)
+
+    def do_expect(self, pattern: Json, within: str = "", alternative: Json | None = None) -> Json:
+        # A call has only one response, so a wrong one fails the step at once.
+        selector = {"answer": pattern["answer"]} if "answer" in pattern else pattern
+        output = self.driver.output
+
+        def candidates() -> list[int]:
+            return [index for index, line in enumerate(output) if index not in self.consumed and match(selector, line, {}) is not None]
+
+        found = self.wait(self.driver.changed, candidates, milliseconds(within) / 1000)
+        if not found:
+            raise Violation(f"no such line arrived; the driver wrote {excerpt(output)}\n  the proxy received {excerpt(self.cluster.requests)}")
+        line = output[found[0]]
+        variables = match(pattern, line, self.variables)
+        if variables is None and alternative:
+            variables = match(alternative, line, self.variables)
+        if variables is None:
+            raise Violation(f"the response was {excerpt([line])}")
+        self.variables = variables
+        self.consumed.add(found[0])
+        return line
+
+    def do_expect_no(self, pattern: Json) -> None:
+        if found := matching(pattern, self.driver.output):
+            raise Violation(f"the driver wrote {excerpt(found)}")
+
+    def do_expect_health(self, expected: Json) -> None:
+        """Readiness may take a while to change, but liveness must never fail in between."""
+        deadline = time.monotonic() + self.timeout
+        while True:
+            call = next(self.health_calls)
+            self.do_send({"do": "health", "call": call})
+            health = self.do_expect({"answer": call, **({"live": True} if expected["live"] else {})})
+            if not health["ready"] and not health.get("reason"):
+                raise Violation(f"the worker gives no reason: {excerpt([health])}")
+            if all(health[name] == value for name, value in expected.items()):
+                return
+            if time.monotonic() > deadline:
+                raise Violation(f"the health is still {excerpt([health])}")
+            time.sleep(CHECK_INTERVAL)
+
+    def do_signal(self, name: str) -> None:
+        self.driver.signal(name)
+
+    def do_kill(self, _: bool) -> None:
+        """The cluster notices the crash at once, so that the next process can use the same identity."""
+        self.driver.signal("KILL")
+        self.driver.process.wait(self.timeout)
+        self.mutant.after_kill(self.variables["dir"])
+        with self.cluster.changed:
+            for session in self.cluster.trackers.sessions.values():
+                session.gone = True
+
+    def do_revoke_token(self, fault: str) -> None:
+        """From now on, every request with the current token meets the fault. The token file gets a new token."""
+        with self.cluster.changed:
+            self.injector.revocations.append(Injection(FAULTS[fault], "all", times=None, containing=self.variables["token"]))
+        self.write_new_token()
+
+    def write_new_token(self) -> None:
+        self.variables["token"] = f"token-{next(self.token_numbers):04}"
+        staged = self.token_file.with_suffix(".new")
+        staged.write_text(self.variables["token"] + "\n")
+        staged.replace(self.token_file)
+
+    # Steps for the proxy
+
+    def do_inject(self, fault: str, times: int | str = 1, **options: Any) -> None:
+        injection = Injection(FAULTS[fault], times=None if times == "always" else int(times), **options)
+        with self.cluster.changed:
+            self.injector.injections.append(self.mutant.injection(injection))
+
+    def do_expect_faults(self, _: bool) -> None:
+        for injection in self.injector.injections:
+            if not self.wait(self.cluster.changed, injection.is_proven):
+                raise Violation(f"the fault {injection.fault.name!r} was injected into {injection.call} only {injection.delivered} times; "
+                                f"the proxy received {excerpt(self.cluster.requests)}")
+
+    def do_clear_faults(self, _: bool, then: Json | None = None) -> None:
+        """`then` is an `inject` step that takes effect before any further request arrives."""
+        self.do_expect_faults(True)
+        with self.cluster.changed:
+            self.injector.injections.clear()
+            self.run_steps([then] if then else [])
+            self.cluster.changed.notify_all()
+
+    def do_expect_request(self, pattern: Json, times: int = 1, new: int = 0, same: list[str] | None = None, apart: str = "") -> None:
+        start = self.step_starts[-2] if new else self.part_start
+        requests = self.cluster.requests
+        self.wait(self.cluster.changed, lambda: len(matching(pattern, requests[start:])) >= (new or times))
+        found = matching(pattern, requests[start:])
+        if len(found) < (new or times):
+            raise Violation(f"{len(found)} such requests arrived; the proxy received {excerpt(requests)}")
+        self.variables = match(pattern, found[0], self.variables) or self.variables
+        for name in same or []:
+            if any(each.get(name) != found[0].get(name) for each in found):
+                raise Violation(f"{name} differs between the requests: {excerpt([{name: each.get(name)} for each in found])}")
+        for before, after in itertools.pairwise(found):
+            if after["time"] - before["time"] < milliseconds(apart) / 1000:
+                raise Violation(f"the retry after {after['time'] - before['time']:.3f} s was too early")
+
+    # Steps for the cluster
+
+    def do_expect_acknowledged(self, run_id: str) -> None:
+        if not self.wait(self.cluster.changed, lambda: self.cluster.feedback.items[run_id].acknowledged):
+            raise Violation(f"the feedback was not acknowledged; the proxy received {excerpt(self.cluster.requests)}")
+
+    def do_jobtrackers(self, change: Json) -> None:
+        (action, selection), = change.items()
+        cluster = self.cluster
+        with cluster.changed:
+            for node in self.nodes(selection):
+                listener = self.listeners[node - 1]
+                match action:
+                    case "start":
+                        cluster.down.remove(node)
+                        listener.open()
+                    case "kill":
+                        cluster.down.add(node)
+                        listener.close()
+                    case "disconnect":
+                        listener.drop_connections()
+                    case "freeze":
+                        cluster.frozen.add(node)
+                    case "resume":
+                        cluster.frozen.remove(node)
+                    case "elect":
+                        cluster.fixed_leader = node
+                    case _:
+                        raise ValueError(f"unknown action {action}")
+            cluster.changed.notify_all()
+
+    def nodes(self, selection: str | list[int]) -> list[int]:
+        every = list(range(1, len(self.listeners) + 1))
+        last = [request["node"] for request in self.cluster.requests if request["call"] not in CONNECTION_CALLS][-1:]
+        named = {"all": every, "last used": last, "others": [node for node in every if node not in last]}
+        return named[selection] if isinstance(selection, str) else selection
+
+    def do_cluster(self, change: Json) -> None:
+        (action, value), = change.items()
+        cluster = self.cluster
+        with cluster.changed:
+            match action:
+                case "submit" | "submit_finished":
+                    job_id = cluster.jobs.submit({"jobs": [{"node_group": "g", "kind": "k", **value}]})["results"][0]["job_id"]
+                    job = cluster.jobs.get(job_id)
+                    self.variables.update(last_job=job_id, last_run=job.run_id)
+                    if action == "submit_finished":
+                        job.state, job.result = "SUCCEEDED", job.payload
+                case "redeliver":
+                    cluster.trackers.redelivered.add(value)
+                case "redeliver_feedback":
+                    cluster.feedback.items[value].acknowledged = False
+                case "drain":
+                    cluster.trackers.sessions[value].drain = {"draining": True, "leave": True, "reason": "host replacement"}
+                case "open_session":
+                    cluster.trackers.session(value)
+                case "close_session":
+                    cluster.trackers.sessions[value].gone = True
+                case "has_majority":
+                    cluster.has_majority = value
+                case _:
+                    raise ValueError(f"unknown action {action}")
+            cluster.changed.notify_all()
+
+    # Checks of the whole case
+
+    def check_forbidden(self) -> None:
+        for total in self.case.totals:
+            if total["times"] == 0:
+                self.check_total(total)
+
+    def check_total(self, total: Json) -> None:
+        if "request" in total:
+            found = matching(total["request"], self.cluster.requests[self.part_start:])
+        else:
+            found = matching(total["output"], [line for driver in self.drivers for line in driver.output])
+        if len(found) != total["times"]:
+            raise Violation(f"{json.dumps(total, ensure_ascii=False)} occurred {len(found)} times: {excerpt(found)}")
+
+    def check_invariants(self) -> None:
+        for driver in self.drivers:
+            started = [line["execution"] for line in driver.output if line.get("event") == "began"]
+            if len(started) != len(set(started)):
+                raise Violation(f"an execution was started twice: {started}")
+            for line in driver.output:
+                if "invalid_json" in line or (line.get("event") == "began" and line["fencing_token"] != line["execution"]):
+                    raise Violation(f"invalid driver output: {line}")
+
+
+def matching(pattern: Json, lines: list[Json]) -> list[Json]:
+    return [line for line in lines if match(pattern, line, {}) is not None]
+
+
+def excerpt(lines: list[Json]) -> str:
+    """Formats the last lines. Of consecutive requests of the same call with the same fault, only the last is shown."""
+    groups = itertools.groupby(lines, lambda line: (line.get("call") or id(line), line.get("fault")))
+    last = [{name: value for name, value in list(group)[-1].items() if name != "time"} for _, group in groups][-8:]
+    return "".join(f"\n    {json.dumps(line, ensure_ascii=False)[:300]}" for line in last) or "nothing"
