@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""All that an SDK has to pass: `everything.py RAFTSMAN FOLDER...`; `scripts/test/test-sdk.sh` builds them first.
+"""Runs every check of the SDKs: `everything.py RAFTSMAN FOLDER...`. `scripts/test/test-sdk.sh` builds the drivers first.
 
-The rules, rules that are broken on the way, the whole on a real cluster, and the check.sh that an SDK brings for its package.
+The checks are the cases on the mock cluster, the cases on real clusters, and each SDK's own check.sh.
 """
 
 from __future__ import annotations
@@ -17,16 +17,17 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import example_trackers
 import job_fields
 import kit_path  # noqa: F401
+import real_cluster
+import run
 from job_examples.submitters import BUILT_IN
 from python_kit import Process, exit_on_signals, log_tail
-from run import DURATIONS, rules
-from suite import whole
 from suite.driver import Sdk
 
 LINES_SHOWN = 60
-SDKS_AT_A_TIME = 2
+SDKS_AT_A_TIME = 4
 # A check takes a few minutes if it has to download its dependencies.
 CHECK_TIMEOUT = 900.0
 # The lines that are shown from a successful check: skipped parts, and the slowest tests of pytest.
@@ -34,7 +35,7 @@ NOTEWORTHY = re.compile(r"SKIPPED|[\d.]+s (setup|call|teardown) ")
 
 
 class Checks(threading.Thread):
-    """The packages of the SDKs, one after the other, beside the stories: these wait more than they work."""
+    """Runs each SDK's check.sh in turn. They use the CPU time that the conformance cases leave idle."""
 
     def __init__(self, folders: list[Path], raftsman: Path) -> None:
         super().__init__(daemon=True)
@@ -51,11 +52,11 @@ class Checks(threading.Thread):
                     self.passed += self.check(script, Path(logs) / f"{script.parent.name}.log")
 
     def check(self, script: Path, log: Path) -> bool:
-        name, began = f"{script.parent.name}/{script.name}", time.monotonic()
+        name, started_at = f"{script.parent.name}/{script.name}", time.monotonic()
         self.running = Process(log, script, env=self.environment, start_new_session=True)
         with self.running, contextlib.suppress(subprocess.TimeoutExpired):
             self.running.wait(CHECK_TIMEOUT)
-        seconds = time.monotonic() - began
+        seconds = time.monotonic() - started_at
         if self.running.returncode:
             print(f"FAILED {name} after {seconds:.0f} of {CHECK_TIMEOUT:.0f} s:\n{log_tail(log, LINES_SHOWN)}", flush=True)
             return False
@@ -71,23 +72,23 @@ class Checks(threading.Thread):
 
 def main() -> int:
     exit_on_signals()
-    raftsman, *folders = (Path(word).resolve() for word in sys.argv[1:])
+    raftsman, *folders = (Path(argument).resolve() for argument in sys.argv[1:])
     sdks = [Sdk.at(folder) for folder in folders]
     checks = Checks(folders, raftsman)
     checks.start()
     try:
         with ThreadPoolExecutor(SDKS_AT_A_TIME) as pool:
-            failed = list(pool.map(lambda each: rules(*each), [(sdk, broken) for sdk in sdks for broken in (False, True)]))
-        failed.append(not job_fields.check(raftsman, [*sdks, *BUILT_IN]))
-        with TemporaryDirectory(prefix="raftsman-whole-") as folder:
-            failed.append(whole.judged(sdks, raftsman, Path(folder)) > 0)
+            running = [*(pool.submit(run.check, sdk) for sdk in sdks), pool.submit(example_trackers.check)]
+        results = [check.result() for check in running]
+        results.append(job_fields.check(raftsman, [*(sdk for sdk in sdks if not sdk.limits), *BUILT_IN]))
+        results += [real_cluster.run_part(part, sdks, raftsman) for part in real_cluster.PARTS]
         checks.join()
     finally:
         checks.stop()
-    print(DURATIONS.report())
-    wrong = sum(failed) + len(checks.scripts) - checks.passed
-    print(f"sdk: {len(failed) + len(checks.scripts) - wrong} passed, {wrong} failed", flush=True)
-    return 1 if wrong else 0
+    print(run.DURATIONS.report())
+    passed, total = sum(results) + checks.passed, len(results) + len(checks.scripts)
+    print(f"sdk: {passed} passed, {total - passed} failed", flush=True)
+    return 0 if passed == total else 1
 
 
 if __name__ == "__main__":

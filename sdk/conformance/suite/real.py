@@ -1,12 +1,14 @@
-"""Three real JobTrackers on ports of loopback, whose leader can be killed. They speak TLS and ask for tokens, as in production."""
+"""Three real JobTrackers on loopback ports, which can be stopped and restarted. They require TLS and tokens, as in production."""
 
 from __future__ import annotations
 
 import itertools
 import json
 import os
+import signal
 import ssl
 import urllib.request
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Self
 
@@ -31,7 +33,8 @@ class RealCluster:
         self.raftsman, self.folder = raftsman, folder
         self.clients = [reserve_address() for _ in range(JOBTRACKERS)]
         self.peers = [reserve_address() for _ in range(JOBTRACKERS)]
-        # An empty file, so that none of this machine is read.
+        self.advertised = self.clients
+        # An explicit file keeps the JobTrackers from reading the host's configuration.
         (folder / "raftsman.toml").write_text("# all defaults\n")
         self.token = ""
         self.processes = Processes(folder)
@@ -39,13 +42,13 @@ class RealCluster:
 
     @property
     def environment(self) -> dict[str, str]:
-        """For programs that shall find it. Node trusts what its own variable names."""
+        """The variables that connect a program as an admin. Node.js has its own variable for trusted CAs."""
         authority = str(self.folder / "ca.pem")
         return {"RAFTSMAN_ADDR": ",".join(f"https://{address}" for address in self.clients), "RAFTSMAN_CA_FILE": authority,
                 "NODE_EXTRA_CA_CERTS": authority, "RAFTSMAN_TOKEN": self.token}
 
     def __enter__(self) -> Self:
-        for words in ("ca create", "cert create 127.0.0.1"):
+        for words in ("ca create", "cert create 127.0.0.1 localhost"):
             self.command("tls", *words.split(), "--directory", str(self.folder))
         try:
             self.jobtrackers = [self.start(number) for number in range(JOBTRACKERS)]
@@ -66,6 +69,11 @@ class RealCluster:
                             check=self.processes.check_running)
         return str(json.loads(output)["token"])
 
+    def token_for(self, name: str, *roles: str, groups: Sequence[str] = ()) -> str:
+        """Creates a token and returns its secret. Without `groups`, it is valid for all node groups."""
+        flags = [f"--role={role}" for role in roles] + [f"--node-group={group}" for group in groups]
+        return self.command("auth", "create", name, *flags, "-o", "id").strip()
+
     def command(self, *arguments: str) -> str:
         return run(self.raftsman, *arguments, timeout_seconds=TIMEOUT, env={**os.environ, **self.environment})
 
@@ -73,38 +81,56 @@ class RealCluster:
         name = f"n{number + 1}"
         words = [self.raftsman, "jobtracker", "--config", self.folder / "raftsman.toml", "--node-name", name, "--data-dir", self.folder / name,
                  "--join", ",".join(self.peers), "--listen-client", self.clients[number], "--listen-peer", self.peers[number],
-                 # A full disk is no matter here.
+                 "--set", f"node.advertise_client={self.advertised[number]}",
+                 # The tests must also pass on a nearly full disk.
                  "--set", "limits.disk_free_min_percent=0", "--set", "auth.mode=token"]
         for key, value in {"client_mode": "require", "peer_mode": "require", "ca_file": self.folder / "ca.pem",
                            "cert_file": self.folder / "127.0.0.1.pem", "key_file": self.folder / "127.0.0.1-key.pem"}.items():
             words += ["--set", f"tls.{key}={value}"]
         return self.processes.spawn(name, *words)
 
-    def get(self, path: str) -> Json:
-        """From whichever JobTracker answers."""
+    def stop(self, number: int, how: signal.Signals) -> None:
+        self.jobtrackers[number].send_signal(how)
+        self.processes.wait_for_exit(self.jobtrackers[number])
+
+    def wait_until_ready(self, number: int) -> None:
         trusted = ssl.create_default_context(cafile=self.folder / "ca.pem")
 
-        def asked() -> Json | None:
+        def is_ready() -> bool:
+            with urllib.request.urlopen(f"https://{self.clients[number]}/readyz", timeout=5, context=trusted):
+                return True
+
+        wait_until(is_ready, f"n{number + 1} is ready", timeout_seconds=TIMEOUT, tolerate=(OSError,), check=self.processes.check_running)
+
+    def get(self, path: str) -> Json:
+        """Returns the first successful response of any JobTracker."""
+        trusted = ssl.create_default_context(cafile=self.folder / "ca.pem")
+
+        def try_each() -> Json | None:
             for address in self.clients:
                 request = urllib.request.Request(f"https://{address}{path}", headers={"authorization": f"Bearer {self.token}"})
                 try:
-                    with urllib.request.urlopen(request, timeout=5, context=trusted) as answer:
-                        return dict(json.load(answer))
+                    with urllib.request.urlopen(request, timeout=5, context=trusted) as response:
+                        return dict(json.load(response))
                 except OSError:
                     continue
             return None
 
-        return wait_until(asked, f"a JobTracker responds to {path}", timeout_seconds=TIMEOUT, check=self.processes.check_running)
+        return wait_until(try_each, f"a JobTracker responds to {path}", timeout_seconds=TIMEOUT, check=self.processes.check_running)
 
     def leader(self) -> int | None:
         status = self.get("/v1/cluster")
         leaders = [node["client_address"] for node in status["nodes"] if node.get("role") == "LEADER"]
-        return self.clients.index(leaders[0]) if leaders else None
+        return self.advertised.index(leaders[0]) if leaders else None
+
+    def wait_for_leader(self) -> int:
+        # The list keeps node 0 from counting as false.
+        [leader] = wait_until(lambda: [number for number in [self.leader()] if number is not None], "there is a leader", timeout_seconds=TIMEOUT)
+        return leader
 
     def kill_leader(self) -> None:
         """Sends SIGKILL to the leader, and restarts it once another node leads."""
-        [leader] = wait_until(lambda: [at for at in [self.leader()] if at is not None], "there is a leader", timeout_seconds=TIMEOUT)
-        self.jobtrackers[leader].kill()
-        self.processes.wait_for_exit(self.jobtrackers[leader])
+        leader = self.wait_for_leader()
+        self.stop(leader, signal.SIGKILL)
         wait_until(lambda: self.leader() not in (None, leader), "another node leads", timeout_seconds=TIMEOUT)
         self.jobtrackers[leader] = self.start(leader)

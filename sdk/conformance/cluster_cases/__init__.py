@@ -1,0 +1,1 @@
+"""The conformance cases that need a real cluster. README.md describes them."""

@@ -1,0 +1,65 @@
+#!/usr/bin/env python3
+"""Runs the conformance cases that need a real cluster. Build the drivers first with `run.py --build`."""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import sys
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+import kit_path  # noqa: F401
+from cluster_cases import failover, released, restarts, schedules, values
+from python_kit import ProcessExitedError, exit_on_signals, time_limit
+from suite.driver import Sdk
+
+PARTS = ("values", "schedules", "failover", "restarts")
+# Each part takes less than a minute on an idle host.
+PART_SECONDS_MAX = 900
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("raftsman", type=Path, help="the server binary")
+    parser.add_argument("sdk", type=Path, nargs="+", help="a folder with a conformance.json")
+    parser.add_argument("--only", action="append", choices=PARTS, help="run only this part; repeatable")
+    parser.add_argument("-k", dest="words", action="append", default=[], help="run only the value and schedule cases with this text in their name")
+    parser.add_argument("--record", type=Path, metavar="FOLDER", help="record the released drivers in this folder instead; record.sh uses this")
+    arguments = parser.parse_intermixed_args()
+    exit_on_signals()
+    raftsman, sdks = arguments.raftsman.resolve(), [Sdk.at(folder.resolve()) for folder in arguments.sdk]
+    if arguments.record:
+        drivers = [Sdk.at(file.parent) for file in sorted(arguments.record.glob("*/conformance.json"))]
+        released.record(drivers, sdks, raftsman, arguments.record)
+        return 0
+    results = [run_part(part, sdks, raftsman, arguments.words) for part in arguments.only or PARTS]
+    return 0 if all(results) else 1
+
+
+def run_part(part: str, sdks: list[Sdk], raftsman: Path, words: Sequence[str] = ()) -> bool:
+    """Returns whether the part passed. Otherwise its logs are kept."""
+    applicable = [sdk for sdk in sdks if not sdk.limits or part == "values" or (part == "schedules" and "submit" not in sdk.limits)]
+    if not applicable:
+        print(f"{part}: no case applies to these drivers", flush=True)
+        return True
+    folder = Path(tempfile.mkdtemp(prefix=f"raftsman-{part}-"))
+    try:
+        with time_limit(part, PART_SECONDS_MAX):
+            if part in ("values", "schedules"):
+                passed = (values.run if part == "values" else schedules.run)(applicable, raftsman, folder, words)
+            else:
+                passed = (failover.run if part == "failover" else restarts.run)(applicable, raftsman, folder)
+    except (AssertionError, ProcessExitedError) as error:
+        print(f"FAILED {part}: {error}", flush=True)
+        passed = False
+    if passed:
+        shutil.rmtree(folder)
+    else:
+        print(f"{part}: the logs are in {folder}", flush=True)
+    return passed
+
+
+if __name__ == "__main__":
+    sys.exit(main())
