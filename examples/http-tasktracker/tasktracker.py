@@ -1,13 +1,13 @@
-"""A TaskTracker over HTTP, with nothing but Python's standard library (3.9 or later).
+"""A TaskTracker over HTTP that needs only Python's standard library (3.9 or later).
 
     def greet(job):
-        job.log("on its way")
+        job.log("started")
         return f"hello {job.params['who']}"
 
     TaskTracker("127.0.0.1:5870", "default", {"greet": greet}).run()
 
-Give it all JobTrackers, with commas between. A handler that takes long waits by `job.pause(seconds)`, which ends when the
-execution is to stop, or looks at `job.stopping`. `job.execution` is the fencing token.
+List all JobTrackers, separated by commas. A long-running handler should check `job.stopping`, or wait with `job.pause(seconds)`,
+which raises when the execution must stop. `job.execution` is the fencing token.
 """
 import http.client
 import itertools
@@ -20,13 +20,16 @@ import sys
 import threading
 import time
 
+# A success response without these fields did not come from the cluster.
+REQUIRED_FIELDS = {"poll": ["stop_working_after"], "report": ["logs"], "complete": ["answers"], "return": []}
+
 
 class Failed(Exception):
-    """It failed for good: no retry."""
+    """Fails the run without a retry."""
 
 
 class Later(Exception):
-    """Not now: again `after` a span such as "30s", else by the job's policy."""
+    """Requests a retry `after` a duration such as "30s". The default is the job's retry policy."""
 
     def __init__(self, why="", after=None):
         super().__init__(why)
@@ -34,19 +37,23 @@ class Later(Exception):
 
 
 class Stopped(Exception):
-    """What `pause` raises when the execution is to stop."""
+    """`pause` raises this when the execution must stop."""
+
+
+class Rejected(RuntimeError):
+    """A request failed in a way that a retry cannot fix."""
 
 
 class Job:
-    """One execution, with what the JobTracker said of it: kind, payload, params, task_id, run_id, attempt, planned_time, ...
+    """One execution, with the fields of the poll response: kind, payload, params, task_id, run_id, attempt, planned_time, ...
 
-    The payload is a JSON value or a text; `payload_base64` is there too if that might not be all of it.
+    The payload is a JSON value or a string. If that cannot represent its bytes exactly, `payload_base64` is set too.
     """
 
-    def __init__(self, said):
+    def __init__(self, fields):
         self.params, self.payload = {}, ""
-        self.__dict__.update(said)
-        self.stopping, self.why, self.cut_off = threading.Event(), "", False
+        self.__dict__.update(fields)
+        self.stopping, self.why, self.disconnected = threading.Event(), "", False
         self.lines, self.numbers, self.reporting = [], itertools.count(1), threading.Lock()
 
     def log(self, text, level="INFO"):
@@ -56,68 +63,69 @@ class Job:
         if self.stopping.wait(seconds):
             raise Stopped(self.why)
 
-    def stop(self, why, cut_off=False):
+    def stop(self, why, disconnected=False):
         if not self.stopping.is_set():
-            self.why, self.cut_off = why, cut_off
+            self.why, self.disconnected = why, disconnected
             self.stopping.set()
 
 
 class TaskTracker:
     def __init__(self, addresses, node_group, handlers, identity=None, capacity=4):
         self.addresses, self.handlers, self.capacity = addresses.split(","), handlers, capacity
-        self.who = {"node_group": node_group, "identity": identity or f"{socket.gethostname()}-{os.getpid()}",
-                    "start_number": random.randrange(1, 2**53)}
-        self.running, self.draining, self.work_until, self.asked = {}, False, float("inf"), 0
+        self.sender = {"node_group": node_group, "identity": identity or f"{socket.gethostname()}-{os.getpid()}",
+                       "start_number": random.randrange(1, 2**53)}
+        self.running, self.draining, self.work_until = {}, False, float("inf")
+        self.connected, self.failures = False, 0
 
     def run(self):
-        """Until SIGTERM, or until an operator lets it leave; what runs is finished first."""
+        """Runs until SIGTERM or an operator's drain request, and then finishes the running jobs."""
         signal.signal(signal.SIGTERM, lambda *_: setattr(self, "draining", True))
         for work in (self.watch, self.report_all):
             threading.Thread(target=work, daemon=True).start()
         for number in itertools.count(1):
             leave = self.draining and not self.running
-            news, sent = self.ask("poll", poll_number=number, kinds=list(self.handlers), capacity=self.capacity,
-                                  running=list(self.running), draining=self.draining, leave=leave)
+            update, sent = self.request("poll", poll_number=number, kinds=list(self.handlers), capacity=self.capacity,
+                                        running=list(self.running), draining=self.draining, leave=leave)
             if leave:
                 return
-            self.work_until = sent + float(news["stop_working_after"].rstrip("s"))
-            self.draining = self.draining or news.get("drain", {}).get("leave", False)
-            for said in news.get("jobs", []):
-                if said["execution"] not in self.running:
-                    job = self.running[said["execution"]] = Job(said)
+            self.work_until = sent + float(update["stop_working_after"].rstrip("s"))
+            self.draining = self.draining or update.get("drain", {}).get("leave", False)
+            for fields in update.get("jobs", []):
+                if fields["execution"] not in self.running:
+                    job = self.running[fields["execution"]] = Job(fields)
                     threading.Thread(target=self.execute, args=(job,), daemon=True).start()
-            for order in news.get("stop", []):
+            for order in update.get("stop", []):
                 if order["execution"] in self.running:
                     self.running[order["execution"]].stop(order.get("reason", ""))
 
     def execute(self, job):
-        said = {"execution": job.execution, "run_id": job.run_id, "start_time": now(), "action": "EXECUTE_SUCCESS"}
+        fields = {"execution": job.execution, "run_id": job.run_id, "start_time": now(), "action": "EXECUTE_SUCCESS"}
         try:
             result = self.handlers[job.kind](job)
-            said["result"] = json.loads(json.dumps("" if result is None else result))
+            fields["result"] = json.loads(json.dumps("" if result is None else result))
         except Failed as e:
-            said.update(action="EXECUTE_FAILED", error=str(e))
+            fields.update(action="EXECUTE_FAILED", error=str(e))
         except Later as e:
-            said.update(action="EXECUTE_LATER", error=str(e), **e.when)
-        except Exception as e:  # noqa: BLE001 (whatever it is, the job's policy says what follows)
-            said.update(action="EXECUTE_EXCEPTION", error=f"{type(e).__name__}: {e}")
+            fields.update(action="EXECUTE_LATER", error=str(e), **e.when)
+        except Exception as e:  # noqa: BLE001 (the job's retry policy handles every other error)
+            fields.update(action="EXECUTE_EXCEPTION", error=f"{type(e).__name__}: {e}")
         self.report(job)
-        if job.cut_off and said["action"] == "EXECUTE_EXCEPTION":
-            self.ask("return", executions=[job.execution], reason="INTERRUPTED")
+        if job.disconnected and fields["action"] == "EXECUTE_EXCEPTION":
+            self.request("return", executions=[job.execution], reason="INTERRUPTED")
         else:
-            said["end_time"] = now()
+            fields["end_time"] = now()
             try:
-                self.ask("complete", results=[said])
-            except RuntimeError as e:  # The result is refused, since it is too large, say.
-                self.ask("complete", results=[{**said, "action": "EXECUTE_EXCEPTION", "result": "", "error": str(e)[:8192]}])
-        del self.running[job.execution]  # Not before it is acknowledged: what no poll names comes again.
+                self.request("complete", results=[fields])
+            except Rejected as e:  # The cluster rejected the content, for example because it is too large.
+                self.request("complete", results=[{**fields, "action": "EXECUTE_EXCEPTION", "result": "", "error": str(e)[:8192]}])
+        del self.running[job.execution]  # Polls must list the execution until now, or the job would run again.
 
     def watch(self):
-        """Cut off from the cluster for too long, it stops everything: others may run it by then."""
+        """Stops all jobs when the lease expires, because other TaskTrackers may then run them."""
         while True:
             time.sleep(0.1)
             for job in list(self.running.values()) if time.monotonic() > self.work_until else []:
-                job.stop("cut off from the cluster", cut_off=True)
+                job.stop("disconnected from the cluster", disconnected=True)
 
     def report_all(self):
         while True:
@@ -128,30 +136,58 @@ class TaskTracker:
     def report(self, job):
         with job.reporting:
             while lines := job.lines[:1000]:
-                self.ask("report", logs=[{"execution": job.execution, "lines": lines}])
+                try:
+                    self.request("report", logs=[{"execution": job.execution, "lines": lines}])
+                except Rejected as e:
+                    print(f"dropping {len(lines)} log lines: {e}", file=sys.stderr, flush=True)
                 del job.lines[:len(lines)]
 
-    def ask(self, call, **say):
-        """Asks one JobTracker after the other until one answers. Returns also when the answered call was sent."""
-        body = json.dumps({**self.who, **say})
-        while True:
+    def request(self, call, **fields):
+        """Tries the JobTrackers in turn until the cluster responds. Returns the response and the time when it was requested."""
+        body = json.dumps({**self.sender, **fields})
+        for attempt in itertools.count():
             sent = time.monotonic()
-            try:
-                connection = http.client.HTTPConnection(self.addresses[self.asked % len(self.addresses)], timeout=3)
-                connection.request("POST", f"/v1/{call}", body, {"Content-Type": "application/json"})
-                answer = connection.getresponse()
-                status, text = answer.status, answer.read().decode()
-                connection.close()
-            except (OSError, http.client.HTTPException):
-                status = 503
-            if status == 200:
-                return json.loads(text), sent
-            if status not in (409, 429, 503, 504):
-                raise RuntimeError(f"{call}: {status} {text}")
-            if status == 409:  # Another live process has the name: this one takes over when that is gone.
-                print(f"{call}: {text}", file=sys.stderr, flush=True)
-            self.asked += 1
-            time.sleep(1 if status == 409 else 0.1)
+            status, response = post(self.addresses[self.failures % len(self.addresses)], call, body)
+            if status == 200 and isinstance(response, dict) and all(name in response for name in REQUIRED_FIELDS[call]):
+                self.connected = True
+                return response, sent
+            error = cluster_error(response)
+            problem = f"{call}: status {status}: {error or 'not a response of the cluster'}" if status else f"{call}: {response}"
+            # After the first connection, only the cluster itself can reject a request. A proxy's error is always retried.
+            is_final = 200 <= status < 500 and status not in (408, 409, 429) and (error or not self.connected)
+            # A rejected token must not change a result, so other calls are retried until a rejected poll ends the process.
+            if is_final and (status not in (401, 403) or call == "poll"):
+                raise Rejected(problem)
+            if attempt % 60 == 0:
+                print(f"{problem}; retrying", file=sys.stderr, flush=True)
+            self.failures += 1
+            time.sleep(min(0.1 * (attempt + 1), 0.5))
+
+
+def post(address, call, body):
+    """Returns the status and the JSON body, which is None if it is invalid. Without a complete response, returns 0 and the error."""
+    connection = http.client.HTTPConnection(address, timeout=3)
+    try:
+        connection.request("POST", f"/v1/{call}", body, {"Content-Type": "application/json"})
+        response = connection.getresponse()
+        data = response.read()
+    except (OSError, http.client.HTTPException) as error:
+        return 0, error
+    finally:
+        connection.close()
+    try:
+        return response.status, json.loads(data)
+    except ValueError:
+        return response.status, None
+
+
+def cluster_error(response):
+    """Returns the message if this is the API's error body, and otherwise None."""
+    try:
+        error = response["error"]
+        return error["message"] if any(detail.get("domain") == "raftsman" for detail in error["details"]) else None
+    except (KeyError, TypeError, AttributeError):
+        return None
 
 
 def now():
