@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 import raftsman
-from raftsman import JobClient, Rejected, TaskTracker
+from raftsman import JobClient, NotApplied, Rejected, TaskTracker
 from raftsman.dev import DevCluster
 from workers import TIMEOUT
 
@@ -26,7 +26,7 @@ def blocks(page: str) -> list[str]:
 
 def execute(code: list[str], **given: Any) -> dict[str, Any]:
     names = {**vars(raftsman), "contextlib": contextlib, "contextvars": contextvars, **given}
-    exec("\n".join(code), names)
+    exec(compile("\n".join(code), "<guide>", "exec", dont_inherit=True), names)
     return names
 
 
@@ -34,6 +34,10 @@ def test_testing_guide(raftsman_cluster: DevCluster) -> None:
     guide = execute(blocks("testing.md"))
     guide["test_halve"]()
     guide["test_halve_on_a_cluster"](raftsman_cluster)
+
+
+def test_values_guide() -> None:
+    execute(blocks("values.md"))
 
 
 def test_middleware_guide(raftsman_cluster: DevCluster) -> None:
@@ -127,3 +131,21 @@ def test_a_row_with_a_stored_rejection_is_submitted_after_the_fix(raftsman_clust
         database.execute("UPDATE outbox SET error = NULL")
     guide["relay"](database, client)
     assert (len(list(client.jobs(node_group="outbox-gate"))), database.execute("SELECT * FROM outbox").fetchall()) == (1, [])
+
+
+def test_a_full_node_group_or_a_proxy_only_postpones_its_rows(outbox: Any) -> None:
+    (guide, database), attempts = outbox, []
+
+    class Client:
+        def submit(self, *_: Any, node_group: str, **options: Any) -> None:
+            attempts.append(node_group)
+            if node_group == "full":
+                raise NotApplied("the node group is full", reason="BUSY")
+            if node_group == "proxied":
+                raise Rejected("unexpected response with status 404")
+
+    for order_id, group in enumerate(["full", "full", "proxied", "mail"]):
+        guide["place_order"](database, order_id, node_group=group)
+    guide["relay"](database, Client())
+    assert attempts == ["full", "proxied", "mail"]
+    assert database.execute("SELECT key_suffix, error, due_at > 0 FROM outbox").fetchall() == [(0, None, 1)] * 3

@@ -1,31 +1,58 @@
-"""Property test: a value of any supported type is unchanged after a round trip as a payload and as a result."""
+"""Property test: a value of any supported type is unchanged after a round trip as a payload, an argument and a result."""
 
+import collections
 import dataclasses
 import datetime
 import decimal
 import enum
+import json
 import os
 import random
 import uuid
 from collections import Counter
-from typing import Annotated, Any, Callable, Dict, List, Literal, NewType, Optional, Tuple, TypedDict, Union
+from typing import (
+    Annotated,
+    Any,
+    Callable,
+    Dict,
+    Generic,
+    List,
+    Literal,
+    NamedTuple,
+    NewType,
+    Optional,
+    Sequence,
+    Tuple,
+    TypedDict,
+    TypeVar,
+    Union,
+)
 
 import pydantic
 import pydantic.v1
 import pytest
 from pydantic.alias_generators import to_camel
 
-from raftsman import JobClient, TaskTracker
+from raftsman import JobClient, TaskTracker, bind
 from raftsman._encoding._serialization import decode_field, encode_field, read, write_payload, write_result
+from raftsman._encoding._stored_payloads import same_value
 from raftsman.dev import DevCluster
+from raftsman.testing import run_job
 
-CASES = 600
+CASES = 900
 #: Strings that could be mistaken for JSON, base64 or an absent value.
 STRINGS = ["", "null", "7", "true", '"q"', "{}", "[1]", "aGk=", "abcd", " ", "订单", "a\nb"]
 
 #: A type, and a function that draws values of it.
 Shape = Tuple[Any, Callable[[], Any]]
 Sku = NewType("Sku", bytes)
+T = TypeVar("T")
+
+
+@dataclasses.dataclass
+class Page(Generic[T]):
+    first: T
+    rest: List[T]
 
 
 class Carrier(enum.Enum):
@@ -41,10 +68,21 @@ class Shapes:
         self.seen: Counter[str] = Counter()
 
     def any(self, depth: int, in_model: bool = False) -> Shape:
-        makers = [self.scalar, self.optional, self.list, self.dict, self.model, self.model]
+        makers = [self.scalar, self.optional, self.list, self.dict, self.set, self.model, self.model, self.model]
         if not in_model:
-            makers += [self.tuple, self.dataclass, self.typed_dict, self.pydantic_v1_model]
-        return self.random.choice(makers if depth else makers[:1])(depth - 1, in_model)
+            makers += [self.tuple, self.dataclass, self.typed_dict, self.pydantic_v1_model, self.optional]
+            makers += [
+                self.sequence,
+                self.numbered_dict,
+                self.named_tuple,
+                self.generic,
+                self.union,
+                self.subclass,
+                self.init_false,
+            ]
+        maker = self.random.choice(makers if depth else makers[:1])
+        self.seen[maker.__name__] += 1
+        return maker(depth - 1, in_model)
 
     def scalar(self, depth: int, in_model: bool) -> Shape:
         draw = self.random
@@ -61,6 +99,16 @@ class Shapes:
         ]
         if not in_model:  # pydantic itself writes only bytes that are UTF-8.
             shapes += [(kind, lambda: draw.choice([b"\xff\x00", b"abcd", b""])) for kind in (bytes, Sku, Annotated[bytes, 1])]
+            zone = datetime.timezone(datetime.timedelta(minutes=draw.randrange(-720, 720)))
+            shapes += [
+                (datetime.datetime, lambda: datetime.datetime.fromtimestamp(draw.uniform(0, 2**31), draw.choice([zone, None]))),
+                (datetime.date, lambda: datetime.date.fromordinal(draw.randint(1, 10**6))),
+                (datetime.time, lambda: datetime.time(draw.randrange(24), microsecond=draw.randrange(10**6), tzinfo=zone)),
+                (datetime.timedelta, lambda: datetime.timedelta(microseconds=draw.randint(-(10**15), 10**15))),
+                (decimal.Decimal, lambda: decimal.Decimal(f"{draw.getrandbits(120)}e{draw.randint(-40, 3)}")),
+                (Literal[1, True, Carrier.SF], lambda: draw.choice([1, True, Carrier.SF])),
+                (Union[float, int, bool, str], lambda: draw.choice([1.0, 1, True, "1"])),
+            ]
         return draw.choice(shapes)
 
     def optional(self, depth: int, in_model: bool) -> Shape:
@@ -84,6 +132,52 @@ class Shapes:
         kind, value = self.any(depth)
         generated = dataclasses.make_dataclass("Data", [("dry_run", kind)])
         return generated, lambda: generated(value())
+
+    def set(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.scalar(0, in_model)
+        create: Any = self.random.choice([set, frozenset])
+        return create[kind], lambda: create(value() for _ in range(self.random.randrange(4)))
+
+    def sequence(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth)
+        styles: Any = [(Tuple, (kind, ...), tuple), (Sequence, kind, list), (collections.deque, kind, collections.deque)]
+        generic, arguments, create = self.random.choice(styles)
+        return generic[arguments], lambda: create(value() for _ in range(self.random.randrange(3)))
+
+    def numbered_dict(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth)
+        create: Any = self.random.choice([dict, collections.OrderedDict])
+        key = self.random.choice([-7, 0.5, True])
+        return create[type(key), kind], lambda: create({key: value()})
+
+    def named_tuple(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth)
+        create: Any = NamedTuple
+        generated = create("Pair", [("first", kind), ("second", int)])
+        return generated, lambda: generated(value(), 7)
+
+    def generic(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth)
+        return Page[kind], lambda: Page(value(), [value()])  # type: ignore[valid-type]
+
+    def union(self, depth: int, in_model: bool) -> Shape:
+        """Every member can be built from the JSON of the others, so only the best fit is right."""
+        kind, value = self.any(depth)
+        extras: Any = [[], [("cents", int, 250)], [("cents", int, 1), ("tag", Literal["a"], "a")], [("tag", Literal["b"], "b")]]
+        members = [dataclasses.make_dataclass("Member", [("item", kind), *extra]) for extra in self.random.sample(extras, 3)]
+        return Union[tuple(members)], lambda: self.random.choice(members)(value())
+
+    def subclass(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth)
+        base = dataclasses.make_dataclass("Base", [("number", int)])
+        child = dataclasses.make_dataclass("Child", [("item", kind)], bases=(base,))
+        return base, lambda: self.random.choice([base(7), child(7, value())])
+
+    def init_false(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth)
+        fields = [("item", kind, dataclasses.field(init=False, default_factory=value))]
+        generated = dataclasses.make_dataclass("Generated", fields, frozen=True)
+        return generated, generated
 
     def typed_dict(self, depth: int, in_model: bool) -> Shape:
         kind, value = self.any(depth)
@@ -121,6 +215,28 @@ class Shapes:
         return generated, lambda: generated(dryRun=True)
 
 
+def exactly(value: Any) -> Any:
+    """Returns a value to compare. Equality alone ignores classes, UTC offsets and the trailing zeros of a decimal."""
+    if dataclasses.is_dataclass(value) or isinstance(value, (pydantic.BaseModel, pydantic.v1.BaseModel)):
+        return type(value), {name: exactly(item) for name, item in vars(value).items()}
+    if isinstance(value, (set, frozenset)):
+        return type(value), {exactly(item) for item in value}
+    if isinstance(value, (list, tuple, dict, collections.deque)):
+        return type(value), [exactly(item) for item in (value.items() if isinstance(value, dict) else value)]
+    return type(value), str(value)
+
+
+def as_argument(value: Any, kind: Any) -> Any:
+    tracker, received = TaskTracker(), []
+
+    def receive(argument: Any) -> None:
+        received.append(argument)
+
+    receive.__annotations__["argument"] = kind
+    run_job(tracker, bind(tracker.job("receive")(receive), value)).result()
+    return received[0]
+
+
 def test_values_of_random_types_round_trip() -> None:
     seed = int(os.environ.get("SEED") or random.randrange(2**32))
     print(f"SEED={seed}")
@@ -129,9 +245,15 @@ def test_values_of_random_types_round_trip() -> None:
         kind, draw = shapes.any(3)
         for value in (draw(), draw(), draw()):
             data, media_type = write_payload(value)
-            assert read(decode_field(encode_field("payload", data), "payload"), kind, media_type) == value, (kind, data)
+            received = read(decode_field(encode_field("payload", data), "payload"), kind, media_type)
+            assert (received, exactly(received)) == (value, exactly(value)), (kind, data)
+            assert write_payload(received)[0] == data
+            if media_type == "application/json":
+                assert same_value(value, json.dumps(json.loads(data), sort_keys=True).encode()), (kind, data)
             if value != b"":  # A result has no media type, so empty bytes cannot be distinguished from None.
                 assert read(write_result(value), kind) == value, (kind, data)
+        assert exactly(as_argument(value, kind)) == exactly(value), (kind, data)
+    assert all(shapes.seen[case] for case in ("set", "named_tuple", "generic", "union", "subclass", "init_false")), shapes.seen
     rare = ("alias", "alias is another field", "path", "pydantic 1", "optional bytes", "optional str")
     assert all(shapes.seen[case] for case in rare), shapes.seen
 

@@ -14,7 +14,7 @@ JOBS = """
 from dataclasses import dataclass
 from typing import Any
 from typing_extensions import assert_type
-from raftsman import AsyncJobClient, JobClient, JobContext, JobHandle, Steps, TaskTracker
+from raftsman import AsyncJobClient, JobClient, JobContext, JobHandle, Steps, TaskTracker, bind
 
 @dataclass
 class Order:
@@ -38,8 +38,17 @@ async def nothing() -> None: ...
 def plan(ctx: JobContext) -> Steps: return Steps()
 @tracker.job("f")
 async def plan_async(size: int) -> Steps: return Steps()
+@tracker.job("h", retry_on=[OSError, KeyError])
+def remind(ctx: JobContext, user_id: int, *, priority: str = "low") -> Label: return Label("")
+@tracker.job("i")
+async def add(one: int, other: int) -> int: return 1
 """
 GOOD = """
+assert_type(client.submit(bind(remind, 7, priority="high"), priority=5).result(), Label)
+assert_type(client.submit(bind(add, 1, other=2)).result(), int)
+assert_type(client.submit(bind(plan)).result(), Any)
+tracker.cron(bind(add, 1, 2), "@daily")
+Steps().then(bind(remind, user_id=7))
 assert_type(ship(Order(1)), Label)
 assert_type(client.submit(ship, Order(1), request_id="r", delay=5).result(), Label)
 assert_type(client.submit(context_first, Order(1)).result(5), list[Label])
@@ -58,6 +67,11 @@ async def main() -> None:
     assert_type(await (await awaitable.submit(ship, Order(1))).result(), Label)
 """
 BAD = """
+bind(remind, "7")  # error
+bind(remind, 7, priority=5)  # error
+bind(add, 1)  # error
+bind(add, 1, 2, delay=5)  # error
+client.submit(bind(add, 1, 2), 3)  # error
 client.submit(ship, "order 1")  # error
 client.submit(ship)  # error
 client.submit(context_first, 1)  # error

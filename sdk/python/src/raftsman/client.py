@@ -149,8 +149,8 @@ class JobClient(Generic[Typed]):
 
             job = client.submit("order.ship", {"order_id": 7}, node_group="trade", max_retries=3)
 
-        `kind` may also be a function that is registered with a TaskTracker, or the `Steps` of a workflow. Calls with the same
-        `request_id` within 24 hours submit the job only once.
+        `kind` may also be a function that is registered with a TaskTracker, such a function with its arguments from `bind`,
+        or the `Steps` of a workflow. Calls with the same `request_id` within 24 hours submit the job only once.
         """
         return self._handle_for(kind, self._perform(_submit.submit(self._submitter, Job(kind, payload, **options), request_id)))
 

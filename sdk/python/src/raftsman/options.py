@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
 
 from ._encoding import _serialization
 from ._encoding._time_format import Duration, format_duration, format_timestamp
+from .arguments import BoundJob, prepare_payload
 from .errors import Rejected
 from .gates import Gate
 
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 
     from .steps import Steps
 
-#: A job kind, or a function that is registered with a `TaskTracker`.
+#: A job kind, a function that is registered with a `TaskTracker`, or such a function with its arguments from `bind`.
 Kind = Union[str, Callable[..., Any]]
 #: A kind that returned steps may use: a kind in the job's node group, a registered function, or `(kind, node_group)`.
 SpawnTarget = Union[Kind, tuple[str, str]]
@@ -154,6 +155,8 @@ class Job:
     """A job that has not been submitted yet, for use with `JobClient.submit_many`."""
 
     def __init__(self, kind: Kind | Steps, payload: Any = None, **options: Unpack[JobOptions]) -> None:
+        if callable(kind):
+            kind, payload = prepare_payload(kind, payload, options)
         self.kind, self.payload, self.options = kind, payload, options
 
 
@@ -161,6 +164,8 @@ def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
     """Returns the name of the kind. For a registered function, also returns its node group and default options."""
     if isinstance(kind, str):
         return kind, {}
+    if isinstance(kind, BoundJob):
+        kind = kind.function
     job = getattr(kind, "__raftsman_job__", None)
     if job is None:
         raise Rejected(

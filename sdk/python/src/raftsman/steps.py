@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
 
 from ._encoding import _serialization
 from ._encoding._time_format import Duration, format_duration
+from .arguments import BoundJob, prepare_payload
 from .errors import Rejected
 from .gates import Gate
 from .options import Kind, SpawnTarget, check_option_names, encode_options, merge_options, resolve_kind, write_payload
@@ -99,12 +100,18 @@ class StepOptions(TypedDict, total=False):
 class Step:
     """A template for the child jobs of a workflow. `StepOptions` describes the options.
 
-    `kind` is a kind, a registered function, nested `Steps`, or `None` for a step that only waits for its `delay` or its
-    approval. Without a `payload`, the step gets the payload of the workflow.
+    `kind` is a kind, a registered function, the result of `bind`, nested `Steps`, or `None` for a step that only waits for its
+    `delay` or its approval. Without a `payload`, the step gets the payload of the workflow.
     """
 
     def __init__(self, kind: Kind | Steps | None, payload: Any = _INHERITED, **options: Unpack[StepOptions]) -> None:
         check_option_names(options, StepOptions, "step")
+        if isinstance(kind, BoundJob) and payload is _INHERITED:
+            payload = None
+        if payload is not _INHERITED:
+            kind, payload = prepare_payload(kind, payload, options)
+        # The registration of a schedule compares these with the stored steps.
+        self._payload, self._nested = None if payload is _INHERITED else payload, kind if isinstance(kind, Steps) else None
         values: dict[str, Any] = dict(options)
         #: The step's name.
         self.name: str = values.pop("name", None) or _default_name(kind)

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import functools
-import logging
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
@@ -20,7 +18,7 @@ from ._encoding._time_format import now, parse_timestamp
 from ._runtime import _django
 from ._runtime._execution import Execution, StopCause
 from ._runtime._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, result_type
-from ._runtime._job_log import JobLogBuffer, JobLogHandler
+from ._runtime._job_log import JobLogBuffer, capture_job_logs
 from ._runtime._step_channel import StepChannel
 from .errors import JobFailed
 from .items import Input, Item
@@ -35,8 +33,6 @@ __all__ = ["JobRun", "run_job", "run_job_async"]
 
 T = TypeVar("T")
 _JOB_ID, _RUN_ID = "1.0", "1.0/0"
-#: One handler serves all concurrent calls, so that no line is copied twice.
-_handler, _handler_lock, _handler_users = JobLogHandler(), threading.Lock(), set[object]()
 
 
 @dataclass(frozen=True)
@@ -86,7 +82,7 @@ def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unp
     as retries, timeouts and gates, have no effect.
     """
     harness = _Harness(tracker, job, payload, **options)
-    with _capture_logs(), _django.keep_connections():
+    with capture_job_logs(), _django.keep_connections():
         if harness.function.is_async:
             asyncio.run(harness.execution.run_async(harness.finish))
         else:
@@ -97,7 +93,7 @@ def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unp
 async def run_job_async(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unpack[_RunOptions]) -> JobRun:
     """Like `run_job`, for async tests. An async job runs on the current event loop, and any other in a thread."""
     harness = _Harness(tracker, job, payload, **options)
-    with _capture_logs(), _django.keep_connections():
+    with capture_job_logs(), _django.keep_connections():
         if harness.function.is_async:
             await asyncio.ensure_future(harness.execution.run_async(harness.finish))
         else:
@@ -169,20 +165,3 @@ class _MemoryChannel(StepChannel):
     def _request(self, request: Request) -> Any:
         self._emitted.append(request.body or {})
         return {"feature_level": COMPOSITION_LEVEL}
-
-
-@contextlib.contextmanager
-def _capture_logs() -> Iterator[None]:
-    """A running TaskTracker already has a handler that copies the lines."""
-    root, user = logging.getLogger(), object()
-    with _handler_lock:
-        _handler_users.add(user)
-        if not any(isinstance(handler, JobLogHandler) for handler in root.handlers):
-            root.addHandler(_handler)
-    try:
-        yield
-    finally:
-        with _handler_lock:
-            _handler_users.remove(user)
-            if not _handler_users:
-                root.removeHandler(_handler)

@@ -8,14 +8,16 @@ from __future__ import annotations
 
 import collections.abc
 import dataclasses
+import decimal
 import functools
 import json
 import operator
-import types
 import typing
-from typing import Any, NamedTuple
+from typing import Any, Callable, NamedTuple
 
-UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
+from ._annotations import NONE, UNIONS, class_of, field_names, is_model, nested_types, unwrap
+
+_COLLECTIONS = (list, tuple, set, frozenset, collections.deque, collections.abc.Sequence, collections.abc.Set)
 
 
 class _Field(NamedTuple):
@@ -26,20 +28,81 @@ class _Field(NamedTuple):
     accepted: tuple[tuple[str | int, ...], ...]
 
 
-def is_model(kind: Any) -> bool:
-    """Whether a type is a pydantic model."""
-    return hasattr(kind, "model_validate_json") or hasattr(kind, "parse_raw")
-
-
-def read(data: bytes, model: Any) -> Any:
-    """Validates JSON as a model. Raises `ValueError` if it does not fit."""
+def read(value: Any, model: Any, exact: Callable[[float], decimal.Decimal], data: bytes | None) -> Any:
+    """Validates parsed JSON as a model. `data` is its text, if that is at hand. Raises `ValueError` if it does not fit."""
     validate = getattr(model, "model_validate_json", None) or model.parse_raw
+
+    def keep_digits(member: float | None, kind: Any) -> Any:
+        """pydantic reads a number as a float before it makes a Decimal of it."""
+        if member is None or not _is_decimal(kind) or exact(member) == decimal.Decimal(repr(member)):
+            return member
+        return str(exact(member))
+
+    renamed = _with_aliases(value, model, keep_digits) if _needs_rewriting(model) else value
     try:
-        value = json.loads(data)
+        return validate(data if data and renamed == value else json.dumps(renamed))
     except ValueError:
-        return validate(data)  # pydantic has the better message.
-    renamed = _with_aliases(value, model)
-    return validate(data if renamed == value else json.dumps(renamed))
+        # The model's own validators get the first chance to interpret a null.
+        filled = _with_aliases(value, model, lambda member, kind: _empty(kind) if member is None else keep_digits(member, kind))
+        if filled == renamed:
+            raise
+        return validate(json.dumps(filled))
+
+
+def unknown_keys(value: Any, kind: Any) -> collections.abc.Set[str]:
+    """Returns the keys of a JSON object that a model or a dataclass would drop."""
+    known = _known_keys(kind) if isinstance(value, dict) else None
+    return frozenset() if known is None else value.keys() - known
+
+
+def describes(value: dict[str, Any], kind: Any) -> bool:
+    """Whether `kind` is a model or a dataclass with exactly the object's keys, and with its values in all `Literal` fields."""
+    if not (dataclasses.is_dataclass(kind) or is_model(kind)) or unknown_keys(value, kind):
+        return False
+    computed = getattr(kind, "model_computed_fields", ())
+    return _fit({key: item for key, item in value.items() if key not in computed}, kind) == 1
+
+
+def field_count(kind: Any) -> int:
+    return len(_fields(kind))
+
+
+@functools.lru_cache(maxsize=1024)
+def _known_keys(kind: Any) -> frozenset[str | int] | None:
+    """Returns `None` for a model that keeps every key."""
+    extra = (
+        kind.model_config.get("extra")
+        if is_model(kind) and hasattr(kind, "model_config")
+        else getattr(getattr(kind, "__config__", None), "extra", None)
+    )
+    if extra == "allow" or getattr(kind, "__pydantic_root_model__", False) or getattr(kind, "__custom_root_type__", False):
+        return None
+    keys = [key for field in _fields(kind) for key in (*field.written, *(path[0] for path in field.accepted))]
+    return frozenset([*keys, *getattr(kind, "model_computed_fields", ())])
+
+
+@functools.lru_cache(maxsize=1024)
+def _needs_rewriting(model: Any) -> bool:
+    """Most models have no alias, computed field or decimal, so their JSON need not be visited."""
+    for kind in nested_types(model):
+        has_alias = any(field.accepted != (field.written,) for field in _fields(kind))
+        if has_alias or getattr(kind, "model_computed_fields", None) or _is_decimal(kind) or isinstance(kind, typing.ForwardRef):
+            return True
+    return False
+
+
+def _is_decimal(kind: Any) -> bool:
+    if typing.get_origin(kind) in UNIONS:
+        members = [unwrap(member) for member in typing.get_args(kind)]
+        return all(member in (NONE, int) or _is_decimal(member) for member in members) and any(map(_is_decimal, members))
+    return decimal.Decimal in getattr(kind, "__mro__", ())
+
+
+def _empty(kind: Any) -> Any:
+    """Returns the JSON of an empty collection of this type, or `None` for any other type."""
+    return (
+        {} if _is_mapping(class_of(kind)) and not hasattr(kind, "__total__") else [] if class_of(kind) in _COLLECTIONS else None
+    )
 
 
 def rename_keys(value: dict[str, Any], kind: Any) -> dict[str, Any]:
@@ -62,29 +125,33 @@ def rename_keys(value: dict[str, Any], kind: Any) -> dict[str, Any]:
     return renamed
 
 
-def _with_aliases(value: Any, kind: Any) -> Any:
-    """Renames the keys of every model inside a JSON value."""
+def _with_aliases(value: Any, kind: Any, repair: Callable[[Any, Any], Any]) -> Any:
+    """Renames the keys of every model inside a JSON value, and passes each float and null to `repair` with its type."""
     if not isinstance(value, (dict, list)):
-        return value
+        return repair(value, unwrap(kind)) if value is None or isinstance(value, float) else value
     origin, args = typing.get_origin(kind), typing.get_args(kind)
     if origin is typing.Annotated:
-        return _with_aliases(value, args[0])
+        return _with_aliases(value, args[0], repair)
     if origin in UNIONS:
-        return _with_aliases(value, max(args, key=lambda member: _fit(value, member)))
+        return _with_aliases(value, max(args, key=lambda member: _fit(value, member)), repair)
     if getattr(kind, "__pydantic_root_model__", False) or getattr(kind, "__custom_root_type__", False):
-        return _with_aliases(value, _fields(kind)[0].annotation)
+        return _with_aliases(value, _fields(kind)[0].annotation, repair)
     if isinstance(value, list):
         if origin is tuple and len(args) == len(value) and Ellipsis not in args:
-            return [_with_aliases(item, member) for item, member in zip(value, args)]
-        return [_with_aliases(item, args[0]) for item in value] if args else value
+            return [_with_aliases(item, member, repair) for item, member in zip(value, args)]
+        return [_with_aliases(item, args[0], repair) for item in value] if args else value
     if _is_mapping(origin) and args:
-        return {key: _with_aliases(item, args[-1]) for key, item in value.items()}
+        return {key: _with_aliases(item, args[-1], repair) for key, item in value.items()}
     value = rename_keys(value, kind)
     for field in _fields(kind):
         for path in field.accepted:
-            if (member := _container_at(value, path)) is not None:
-                value = _put(value, path, _with_aliases(member, field.annotation))
-                break
+            try:
+                member: Any = functools.reduce(operator.getitem, path, value)
+            except (LookupError, TypeError):
+                continue
+            if (changed := _with_aliases(member, field.annotation, repair)) is not member:
+                value = _put(value, path, changed)
+            break
     is_closed = getattr(kind, "model_config", {}).get("extra") == "forbid"
     computed = getattr(kind, "model_computed_fields", ()) if is_closed else ()
     return {key: item for key, item in value.items() if key not in computed}
@@ -105,24 +172,16 @@ def _fit(value: Any, kind: Any) -> float:
     matches = 0
     for field in fields:
         key = next((key for key in (*field.written, *(path[0] for path in field.accepted)) if key in value), None)
-        is_tag = typing.get_origin(field.annotation) is typing.Literal
-        if key is not None and is_tag and value[key] not in typing.get_args(field.annotation):
-            return 0
+        if key is not None and typing.get_origin(tag := unwrap(field.annotation)) is typing.Literal:
+            choices = [getattr(choice, "value", choice) for choice in typing.get_args(tag)]
+            if value[key] not in choices:
+                return 0
         matches += key is not None
     return matches / max(len(fields), len(value))
 
 
 def _is_mapping(kind: Any) -> bool:
     return isinstance(kind, type) and issubclass(kind, collections.abc.Mapping)
-
-
-def _container_at(value: Any, path: tuple[str | int, ...]) -> Any:
-    """The object or array at a path, if there is one."""
-    try:
-        member = functools.reduce(operator.getitem, path, value)
-    except (LookupError, TypeError):
-        return None
-    return member if isinstance(member, (dict, list)) else None
 
 
 def _put(container: Any, path: tuple[str | int, ...], value: Any) -> Any:
@@ -154,11 +213,17 @@ def _class_fields(kind: Any) -> list[_Field]:
     if hasattr(kind, "parse_raw") and hasattr(kind, "__fields__"):
         by_name = kind.__config__.allow_population_by_field_name
         return [
-            _Field(field.outer_type_, (name,), ((field.alias,), (name,)) if by_name else ((field.alias,),))
+            _Field(
+                typing.Optional[field.outer_type_] if field.allow_none else field.outer_type_,
+                (name,),
+                ((field.alias,), (name,)) if by_name else ((field.alias,),),
+            )
             for name, field in kind.__fields__.items()
         ]
-    if dataclasses.is_dataclass(kind) or hasattr(kind, "__total__"):
-        return [_Field(annotation, (name,), ((name,),)) for name, annotation in type_hints(kind).items()]
+    if hasattr(kind, "__dataclass_fields__"):
+        return [_Field(_type_hints(kind).get(name, Any), (name,), ((name,),)) for name in field_names(kind)]
+    if hasattr(kind, "__total__"):
+        return [_Field(annotation, (name,), ((name,),)) for name, annotation in _type_hints(kind).items()]
     return []
 
 
@@ -173,7 +238,7 @@ def _version_2_field(name: str, field: Any, config: Any) -> _Field:
 
 
 @functools.lru_cache(maxsize=1024)
-def type_hints(kind: Any) -> dict[str, Any]:
+def _type_hints(kind: Any) -> dict[str, Any]:
     """The annotations of a class, or none if they name types that do not exist at run time."""
     try:
         return typing.get_type_hints(kind)

@@ -5,11 +5,10 @@ from __future__ import annotations
 import contextlib
 import inspect
 import traceback
-import types
 import typing
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any, Callable, Union
 
 from .._encoding import _serialization
 from .._encoding._time_format import format_duration
@@ -18,61 +17,85 @@ from ..errors import UnreadableValue
 from ..middleware import Middleware
 from ..steps import Steps
 from ._job_log import truncate_middle
+from ._job_signature import JobSignature, function_name, resolve_annotation
 
 _PACKAGE_DIR = str(Path(__file__).parents[1])
 #: The limits of a cluster with default settings for a result and for an error.
 RESULT_BYTES_MAX, ERROR_BYTES_MAX = 64 << 10, 8 << 10
-_CONTEXT_NAMES = ("ctx", "context")
+#: The exception classes that cause a retry.
+RetryOn = Union[type[BaseException], Iterable[type[BaseException]]]
+
+
+class UndecodablePayload(UnreadableValue):
+    """The payload does not fit this worker's version of the function, and `retry_undecodable` leaves it to another worker."""
 
 
 class JobFunction:
-    """A job's function. It takes a `JobContext`, the payload, both or neither, as determined by parameter types and names."""
+    """A job's function, with the settings of its registration."""
 
-    def __init__(self, call: Callable[..., Any], kind: str | None, interrupt: bool, middleware: Sequence[Middleware]) -> None:
+    def __init__(
+        self,
+        call: Callable[..., Any],
+        kind: str | None,
+        interrupt: bool,
+        middleware: Sequence[Middleware],
+        *,
+        retry_on: RetryOn | None = None,
+        retry_undecodable: bool = False,
+        reject_missing_fields: bool = False,
+    ) -> None:
         self.call, self.kind, self.interrupt, self.middleware = call, kind, interrupt, middleware
         call_method = getattr(call, "__call__", None)  # noqa: B004 (the job may be a callable object)
         self.is_async = inspect.iscoroutinefunction(call) or inspect.iscoroutinefunction(call_method)
-        parameters = _positional_parameters(call)
-        self._parameter_roles = ["context" if _is_context(item) else "payload" for item in parameters]
-        payloads = [item for item, role in zip(parameters, self._parameter_roles) if role == "payload"]
-        if len(payloads) > 1 and payloads[1].default is inspect.Parameter.empty:
-            names = " and ".join(item.name for item in payloads)
-            raise TypeError(f"{_name(call)} has the payload parameters {names}, but a job has only one; use a dataclass")
-        self._payload = payloads[0] if payloads else None
-        if len(payloads) > 1:
-            self._parameter_roles = self._parameter_roles[: parameters.index(payloads[1])]
-        self._payload_type: Any = None
-
-    def arguments(self, job: JobContext) -> list[Any]:
-        """Builds the arguments. Raises `Failed` if the payload does not match its type, because a retry would fail too."""
-        return [job if role == "context" else self._read_payload(job) for role in self._parameter_roles]
+        #: Returns a text to append to the error of an attempt. A framework uses it to recognize the exception later.
+        self.error_suffix: Callable[[BaseException], str] = lambda _: ""
+        self._retry_on = check_retry_on(retry_on)
+        self._retry_undecodable, self._reject_missing_fields = retry_undecodable, reject_missing_fields
+        self._signature = JobSignature(call)
+        with contextlib.suppress(AttributeError, TypeError):  # Bound methods and built-in types do not accept attributes.
+            call.__raftsman_signature__ = self._signature  # type: ignore[attr-defined]
 
     def resolve(self) -> None:
-        """Resolves the payload's annotation. This is deferred because the type may be defined after the function."""
-        if self._payload is None:
-            return
-        annotation = self._payload.annotation
-        if isinstance(annotation, str):
-            try:
-                annotation = typing.get_type_hints(inspect.unwrap(self.call), include_extras=True)[self._payload.name]
-            except Exception as error:
-                raise TypeError(
-                    f"cannot resolve the type of parameter {self._payload.name} of {_name(self.call)}: {error}"
-                ) from None
-        self._payload_type = Any if annotation is inspect.Parameter.empty else annotation
+        """Raises `TypeError` if the type of the payload does not exist at run time."""
+        self._signature.resolve()
 
-    def _read_payload(self, job: JobContext) -> Any:
-        default = self._payload.default if self._payload and not job.payload else inspect.Parameter.empty
-        if default is not inspect.Parameter.empty and _serialization.is_absent(job.payload, job.content_type):
-            return default
-        if self._payload_type is None:
-            self.resolve()
+    def invoke(self, job: JobContext) -> Any:
+        """Decodes the payload and calls the function. The caller awaits the result of an async one."""
         try:
-            return _serialization.read(job.payload, self._payload_type, job.content_type)
-        except UnreadableValue as error:
-            if default is not inspect.Parameter.empty:
-                return default
-            raise Failed(f"cannot decode the payload: {error}") from None
+            arguments = self._signature.decode(job, reject_missing_fields=self._reject_missing_fields)
+        except ValueError as error:
+            raise (UndecodablePayload if self._retry_undecodable else Failed)(f"cannot decode the payload: {error}") from None
+        return self._signature.call(arguments, job)
+
+    def failure_outcome(self, error: BaseException, bytes_max: int, job: JobContext) -> dict[str, Any]:
+        """Returns the outcome of a function that raised. Never raises, because an attempt without a result would hang."""
+        try:
+            outcome = _describe(error)
+            # A job that has been asked to stop may raise anything while it unwinds.
+            if outcome["action"] == "EXECUTE_EXCEPTION" and not job._stop_observed and not self._is_retried(error):
+                outcome["action"] = "EXECUTE_FAILED"
+        except Exception as problem:
+            text = (
+                f"the job raised an invalid {type(error).__name__}: {traceback.format_exception_only(type(problem), problem)[-1]}"
+            )
+            outcome = _error_outcome("EXECUTE_EXCEPTION", text.strip())
+        return {**outcome, "error": truncate_middle(outcome["error"] + self.error_suffix(error), bytes_max)}
+
+    def _is_retried(self, error: BaseException) -> bool:
+        if self._retry_on is None or isinstance(error, (*self._retry_on, UndecodablePayload, Later)):
+            return True
+        is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)  # It may be the backport.
+        return is_group and all(map(self._is_retried, getattr(error, "exceptions", ())))
+
+
+def check_retry_on(retry_on: Any) -> tuple[type[BaseException], ...] | None:
+    """Returns the classes as a tuple. Raises `TypeError` for anything else."""
+    if retry_on is None:
+        return None
+    classes = tuple(retry_on) if isinstance(retry_on, Iterable) else (retry_on,)
+    if not all(isinstance(kind, type) and issubclass(kind, BaseException) for kind in classes):
+        raise TypeError(f"invalid retry_on {retry_on!r}; use exception classes, such as [ConnectionError, TimeoutError]")
+    return classes
 
 
 def result_type(call: Callable[..., Any]) -> Any:
@@ -81,72 +104,47 @@ def result_type(call: Callable[..., Any]) -> Any:
     annotation: Any = Any
     with contextlib.suppress(ValueError):  # A built-in function may have no signature.
         annotation = inspect.signature(function).return_annotation
-    if isinstance(annotation, str):
-        # Only this annotation is resolved, because those of the parameters may name types that exist only for type checkers.
-        holder = types.SimpleNamespace(__annotations__={"return": annotation})
-        try:
-            annotation = typing.get_type_hints(holder, getattr(function, "__globals__", {}), include_extras=True)["return"]
-        except Exception as error:
-            raise TypeError(f"cannot resolve the return type of {_name(call)}: {error}; pass returns=... to result()") from None
-    return Any if annotation is inspect.Signature.empty or Steps in (annotation, *typing.get_args(annotation)) else annotation
+    try:
+        annotation = resolve_annotation(annotation, function)
+    except Exception as error:
+        raise TypeError(
+            f"cannot resolve the return type of {function_name(call)}: {error}; pass returns=... to result()"
+        ) from None
+    return Any if Steps in (annotation, *typing.get_args(annotation)) else annotation
 
 
-def success_outcome(value: Any, bytes_max: int) -> dict[str, Any]:
-    """Returns the outcome of a function that returned `value`. Raises `Failed` if the result cannot be sent."""
+def encode_result(value: Any, bytes_max: int) -> bytes:
+    """Encodes a function's return value. Raises `Failed` if it cannot be sent."""
     try:
         result = _serialization.write_result(value)
     except UnreadableValue as error:
         raise Failed(f"cannot encode the result: {error}") from None
     if len(result) > bytes_max:
         raise Failed(f"the result has {len(result)} bytes; at most {bytes_max} are allowed")
-    return {"action": "EXECUTE_SUCCESS", **_serialization.encode_field("result", result)}
+    return result
 
 
-def failure_outcome(error: BaseException, bytes_max: int) -> dict[str, Any]:
-    """Returns the outcome of a function that raised. Never raises, because an attempt without a result would hang."""
-    try:
-        return _describe(error, bytes_max)
-    except Exception as problem:
-        text = f"the job raised an invalid {type(error).__name__}: {traceback.format_exception_only(type(problem), problem)[-1]}"
-        return _error_outcome("EXECUTE_EXCEPTION", truncate_middle(text.strip(), bytes_max))
+def success_outcome(value: Any, bytes_max: int) -> dict[str, Any]:
+    """Returns the outcome of a function that returned `value`. Raises `Failed` if the result cannot be sent."""
+    return {"action": "EXECUTE_SUCCESS", **_serialization.encode_field("result", encode_result(value, bytes_max))}
 
 
-def _describe(error: BaseException, bytes_max: int) -> dict[str, Any]:
+def _describe(error: BaseException) -> dict[str, Any]:
     if isinstance(error, Failed):
-        return _error_outcome("EXECUTE_FAILED", truncate_middle(str(error), bytes_max))
+        return _error_outcome("EXECUTE_FAILED", str(error))
     if isinstance(error, Later):
         after = {} if error.after is None else {"retry_after": format_duration(error.after)}
-        return {**_error_outcome("EXECUTE_LATER", truncate_middle(str(error), bytes_max)), **after}
+        return {**_error_outcome("EXECUTE_LATER", str(error)), **after}
+    if isinstance(error, UndecodablePayload):
+        return _error_outcome("EXECUTE_EXCEPTION", str(error))
     # The summary comes before the traceback, because job lists show only the first line.
     summary = "".join(traceback.format_exception_only(type(error), error)).strip()
     frame = error.__traceback__
     while frame and frame.tb_frame.f_code.co_filename.startswith(_PACKAGE_DIR):
         frame = frame.tb_next
     trace = "".join(traceback.format_exception(type(error), error, frame)).strip() if frame else ""
-    return _error_outcome("EXECUTE_EXCEPTION", truncate_middle(f"{summary}\n{trace}".strip(), bytes_max))
+    return _error_outcome("EXECUTE_EXCEPTION", f"{summary}\n{trace}".strip())
 
 
 def _error_outcome(action: str, error: str) -> dict[str, Any]:
     return {"action": action, "error": error}
-
-
-def _positional_parameters(call: Callable[..., Any]) -> list[inspect.Parameter]:
-    """Returns the positional parameters. A built-in function without a signature is assumed to take a payload."""
-    positional = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
-    try:
-        return [item for item in inspect.signature(call).parameters.values() if item.kind in positional]
-    except ValueError:
-        return [inspect.Parameter("payload", positional[0])]
-
-
-def _is_context(parameter: inspect.Parameter) -> bool:
-    annotation = parameter.annotation
-    if annotation is inspect.Parameter.empty:
-        return parameter.name in _CONTEXT_NAMES
-    if isinstance(annotation, str):
-        return annotation.strip("'\"").rpartition(".")[2] == JobContext.__name__
-    return annotation is JobContext
-
-
-def _name(call: Callable[..., Any]) -> str:
-    return getattr(call, "__qualname__", repr(call))

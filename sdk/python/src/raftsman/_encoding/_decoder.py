@@ -1,0 +1,341 @@
+"""Converts parsed JSON to a Python type. A value that does not fit raises `ValueError` with the path of its field."""
+
+from __future__ import annotations
+
+import collections
+import collections.abc
+import contextlib
+import dataclasses
+import datetime
+import decimal
+import enum
+import functools
+import json
+import typing
+from typing import Any, Callable, NoReturn
+
+from . import _annotations, _encoder, _pydantic_models
+from ._annotations import NONE, UNIONS, Field, class_of, fields_of, name_of, unwrap
+from ._scalars import READER_ERRORS, READERS
+
+_LISTS: dict[Any, Callable[[Any], Any]] = {
+    **{kind: kind for kind in (list, tuple, set, frozenset, collections.deque)},
+    **dict.fromkeys((collections.abc.Sequence, collections.abc.MutableSequence, collections.abc.Iterable), list),
+    **dict.fromkeys((collections.abc.Set, collections.abc.MutableSet), set),
+}
+_DICTS: dict[Any, Callable[[Any], Any]] = {
+    **dict.fromkeys((dict, collections.abc.Mapping, collections.abc.MutableMapping), dict),
+    **{kind: kind for kind in (collections.OrderedDict, collections.Counter)},
+    collections.defaultdict: functools.partial(collections.defaultdict, None),
+}
+#: A float holds every integer up to this one.
+_EXACT_INTEGER_MAX = 2**53
+
+
+class _MissingField(ValueError):
+    """A required field is absent."""
+
+
+@dataclasses.dataclass
+class _Fit:
+    """Counts how closely a value and everything inside it fit a type. It decides between the members of a union."""
+
+    #: Keys and items that the type has no place for.
+    lost: int = 0
+    #: Values that the type accepts but would have written differently, such as null for an empty list.
+    coerced: int = 0
+    #: Declared fields that are absent, and undeclared keys that are kept.
+    unmatched: int = 0
+    matched: int = 0
+
+    def is_better_than(self, other: _Fit) -> bool:
+        if (self.lost, self.coerced) != (other.lost, other.coerced):
+            return (self.lost, self.coerced) < (other.lost, other.coerced)
+        # A plain dict has no absent fields, but that does not make it better than a class with a default.
+        return self.unmatched < other.unmatched and self.matched >= other.matched
+
+    def add(self, other: _Fit) -> None:
+        self.lost += other.lost
+        self.coerced += other.coerced
+        self.unmatched += other.unmatched
+        self.matched += other.matched
+
+
+class Decoder:
+    """Converts the parts of one JSON document. `document` is the result of parsing `data`."""
+
+    def __init__(self, data: bytes, document: Any, *, reject_missing_fields: bool = False) -> None:
+        self._data, self._document, self._rejects_missing_fields = data, document, reject_missing_fields
+        self._fit = _Fit()
+        self._exact_numbers: dict[int, decimal.Decimal] | None = None
+
+    def convert(self, value: Any, target: Any, path: str) -> Any:
+        """Converts a part of the document to the `target` type. `path` is its location, for error messages."""
+        if type(value) is target:
+            return value
+        target = unwrap(target)
+        kind = class_of(target)
+        if kind is Any or kind is object:
+            return value
+        if kind in UNIONS:
+            return self.convert_union(value, typing.get_args(target), path)
+        if kind is typing.Literal:
+            return self._literal(value, target, path)
+        if kind is collections.abc.Collection and (value is None or isinstance(value, list)):
+            kind = list
+        if value is None and (kind in _LISTS or kind in _DICTS or kind in (bytes, bytearray)):
+            self._fit.coerced += 1  # Go writes an empty slice or map as null.
+            value = [] if kind in _LISTS else {} if kind in _DICTS else ""
+        if value is None:
+            return None if kind in (None, NONE) else _raise_mismatch(value, target, path)
+        if kind in _LISTS:
+            return self._list(value, target, _LISTS[kind], path)
+        if kind in _DICTS:
+            return _DICTS[kind](self._dict(value, target, path))
+        return self._instance(value, target, kind, path) if isinstance(kind, type) else value
+
+    def _instance(self, value: Any, target: Any, kind: Any, path: str) -> Any:
+        if dataclasses.is_dataclass(kind) or _annotations.is_model(kind):
+            return self.convert_record(value, target, path)
+        if _annotations.is_typed_dict(kind):
+            return self._typed_dict(value, target, path)
+        if _annotations.is_named_tuple(kind):
+            return self._named_tuple(value, target, path)
+        return self._scalar(value, kind, path) if kind is target else value
+
+    def convert_union(self, value: Any, members: collections.abc.Sequence[Any], path: str) -> Any:
+        """Converts to the member that fits best, or to the first of those that fit equally well."""
+        if type(value) in members:  # "7" stays a string in `Decimal | str`.
+            return value
+        best: tuple[Any, _Fit] | None = None
+        problems = []
+        for member in members:
+            try:
+                converted, fit = self._measure(value, member, path)
+            except ValueError as error:
+                problems.append(error)
+                continue
+            if best is None or fit.is_better_than(best[1]):
+                best = converted, fit
+            if not (best[1].lost or best[1].coerced or best[1].unmatched):
+                break
+        if best is None or (best[1].lost and self._belongs_to_failed_member(value, members, best[0])):
+            kind = _MissingField if any(isinstance(problem, _MissingField) for problem in problems) else ValueError
+            raise kind("; ".join(dict.fromkeys(map(str, problems))))
+        self._fit.add(best[1])
+        return best[0]
+
+    def convert_record(self, value: Any, target: Any, path: str) -> Any:
+        """Builds a dataclass or a model. Unknown keys are ignored, because the submitter may have a newer version of it."""
+        kind = class_of(target)
+        unknown = _pydantic_models.unknown_keys(value, kind)
+        if unknown and (instance := self._subclass(value, kind, path)) is not None:
+            return instance
+        self._fit.lost += len(unknown)
+        if dataclasses.is_dataclass(kind) and not _annotations.is_model(kind):
+            return self._dataclass(value, target, path)
+        if isinstance(value, dict):
+            self._fit.matched += len(value) - len(unknown)
+            self._fit.unmatched += max(_pydantic_models.field_count(kind) - len(value) + len(unknown), 0)
+        try:
+            is_whole = value is self._document and isinstance(value, (dict, list))
+            return _pydantic_models.read(value, kind, self._exact, self._data if is_whole else None)
+        except ValueError as error:
+            raise ValueError(f"{path}: {error}" if path else str(error)) from None
+
+    def _measure(self, value: Any, target: Any, path: str) -> tuple[Any, _Fit]:
+        outer, self._fit = self._fit, _Fit()
+        try:
+            return self.convert(value, target, path), self._fit
+        finally:
+            self._fit = outer
+
+    def _belongs_to_failed_member(self, value: Any, members: collections.abc.Sequence[Any], chosen: Any) -> bool:
+        """A partial refund with an invalid amount must fail, and not become a full refund with an unknown key."""
+        if not _annotations.is_record(type(chosen)) or not _pydantic_models.unknown_keys(value, type(chosen)):
+            return False
+        for member in map(unwrap, members):
+            if _pydantic_models.describes(value, class_of(member)):
+                try:
+                    self._measure(value, member, "")
+                except ValueError:
+                    return True
+        return False
+
+    def _subclass(self, value: Any, base: Any, path: str) -> Any:
+        """Returns an instance of the subclass that has exactly the value's keys, if there is one."""
+        fitting = [kind for kind in _annotations.subclasses(base) if _pydantic_models.describes(value, kind)]
+        candidates, problem = [], None
+        for kind in fitting:
+            if not any(parent in fitting for parent in kind.__mro__[1:]):
+                try:
+                    candidates.append(self._measure(value, kind, path))
+                except ValueError as error:
+                    problem = error
+        if len(candidates) > 1:
+            names = " and ".join(type(instance).__name__ for instance, _ in candidates)
+            raise ValueError(f"{path or 'the value'} fits the subclasses {names}; give each a Literal field with its own value")
+        if not candidates:
+            if problem:
+                raise problem
+            return None
+        self._fit.add(candidates[0][1])
+        self._fit.coerced += 1
+        return candidates[0][0]
+
+    def _dataclass(self, value: Any, target: Any, path: str) -> Any:
+        if not isinstance(value, dict):
+            _raise_mismatch(value, target, path)
+        kind, fields = class_of(target), fields_of(target)
+        arguments = self._arguments(value, fields, path)
+        instance = kind(**(_pydantic_models.rename_keys(arguments, kind) if hasattr(kind, "__pydantic_fields__") else arguments))
+        for field in fields:
+            if not field.init and field.name in value and not _has_value(instance, field.name, value[field.name]):
+                member = self._field(value[field.name], field, path)
+                with contextlib.suppress(AttributeError):  # The field may be a read-only property.
+                    object.__setattr__(instance, field.name, member)
+        return instance
+
+    def _named_tuple(self, value: Any, target: Any, path: str) -> Any:
+        fields = fields_of(target)
+        if not isinstance(value, list) or len(value) > len(fields):
+            _raise_mismatch(value, target, path)
+        self._fit.coerced += 1  # In a union with a list, an array is the list.
+        return class_of(target)(**self._arguments({field.name: item for field, item in zip(fields, value)}, fields, path))
+
+    def _arguments(self, value: dict[str, Any], fields: list[Field], path: str) -> dict[str, Any]:
+        arguments = {}
+        for field in fields:
+            if field.name not in value:
+                if field.is_required:
+                    raise _MissingField(f"{_join(path, field.name)} is missing")
+                self._fit.unmatched += 1
+            elif field.init:
+                arguments[field.name] = self._field(value[field.name], field, path)
+        self._fit.matched += len(arguments)
+        return arguments
+
+    def _field(self, value: Any, field: Field, path: str) -> Any:
+        if type(value) is field.annotation or (value is None and field.defaults_to_none):
+            return value
+        return self.convert(value, field.annotation, _join(path, field.name))
+
+    def _typed_dict(self, value: Any, target: Any, path: str) -> Any:
+        """Restores members such as bytes and times. As in Python itself, a member of another type is not an error."""
+        if not isinstance(value, dict):
+            _raise_mismatch(value, target, path)
+        members, matched = dict(value), 0
+        for field in fields_of(target):
+            try:
+                if field.name in value:
+                    matched += 1
+                    members[field.name] = self._field(value[field.name], field, path)
+                elif field.is_required:
+                    raise _MissingField(f"{_join(path, field.name)} is missing")
+            except ValueError as error:
+                if self._rejects_missing_fields and (isinstance(error, _MissingField) or value[field.name] is None):
+                    raise _MissingField(str(error)) from None
+                self._fit.coerced += 1
+        self._fit.matched += matched
+        self._fit.unmatched += len(value) - matched
+        return members
+
+    def _list(self, value: Any, target: Any, create: Callable[[Any], Any], path: str) -> Any:
+        if not isinstance(value, list):
+            _raise_mismatch(value, target, path)
+        kinds = typing.get_args(target)
+        if create is tuple and kinds and kinds[-1] is not Ellipsis:
+            if len(kinds) != len(value):
+                raise ValueError(f"{path or 'the value'} has {len(value)} items; expected {len(kinds)}")
+            return tuple(self.convert(item, kind, f"{path}[{n}]") for n, (item, kind) in enumerate(zip(value, kinds)))
+        items = [self.convert(item, kinds[0], f"{path}[{n}]") for n, item in enumerate(value)] if kinds else value
+        try:
+            collection = create(items)
+        except TypeError:  # The items of a set are not hashable.
+            _raise_mismatch(value, target, path)
+        self._fit.lost += len(items) - len(collection)
+        return collection
+
+    def _dict(self, value: Any, target: Any, path: str) -> dict[Any, Any]:
+        if not isinstance(value, dict):
+            _raise_mismatch(value, target, path)
+        key, kind, *_ = (*typing.get_args(target), Any, Any)
+        return {self._key(name, key, path): self.convert(item, kind, _join(path, name)) for name, item in value.items()}
+
+    def _key(self, name: str, target: Any, path: str) -> Any:
+        """A key is always a string in JSON, so a number or a boolean is in quotes."""
+        with contextlib.suppress(ValueError):
+            return int(name) if target is int else self.convert(name, target, path)
+        with contextlib.suppress(ValueError):
+            return self.convert(json.loads(name), target, path)
+        return _raise_mismatch(name, target, f"a key of {path or 'the value'}")
+
+    def _literal(self, value: Any, target: Any, path: str) -> Any:
+        for choice in typing.get_args(target):
+            written = choice.value if isinstance(choice, enum.Enum) else choice
+            if value == written and type(value) is type(written):
+                return choice
+        self._fit.coerced += 1
+        return value if value in typing.get_args(target) else _raise_mismatch(value, target, path)
+
+    def _scalar(self, value: Any, kind: Any, path: str) -> Any:
+        if isinstance(value, kind) and (kind is bool or not isinstance(value, bool)):
+            return value
+        with contextlib.suppress(*READER_ERRORS):
+            if issubclass(kind, enum.Enum):
+                return kind(tuple(value) if isinstance(value, list) and all(item.value != value for item in kind) else value)
+            if kind in (int, float, decimal.Decimal) and type(value) in (int, float):
+                return self._number(value, kind)
+            if kind in READERS and not isinstance(value, bool):
+                self._fit.coerced += kind is datetime.datetime and ":" not in value  # It is a date.
+                return READERS[kind](value)
+        return _raise_mismatch(value, kind, path)
+
+    def _number(self, value: float, kind: Any) -> Any:
+        """Converts between the types of numbers. Raises `ValueError` if that would change the number."""
+        exact = self._exact(value)
+        if kind is decimal.Decimal:
+            return exact
+        converted = kind(value)
+        # Go and JavaScript write a large float as its shortest digits, padded with zeros.
+        if exact not in (decimal.Decimal(converted), decimal.Decimal(repr(converted))):
+            raise ValueError
+        if kind is int:
+            self._fit.coerced += 1
+            if abs(converted) >= _EXACT_INTEGER_MAX:  # The submitter's float may already be rounded.
+                raise ValueError
+        return converted
+
+    def _exact(self, number: float) -> decimal.Decimal:
+        """Returns a number with all its written digits. Few documents need that, so only they are parsed a second time."""
+        if isinstance(number, int):
+            return decimal.Decimal(number)
+        if self._exact_numbers is None:
+            self._exact_numbers = {}
+            pairs = [(self._document, json.loads(self._data, parse_float=decimal.Decimal))]
+            while pairs:
+                rounded, exact = pairs.pop()
+                if isinstance(exact, decimal.Decimal):
+                    self._exact_numbers[id(rounded)] = exact
+                elif isinstance(exact, dict):
+                    pairs += [(rounded.get(key), item) for key, item in exact.items()]
+                elif isinstance(exact, list):
+                    pairs += zip(rounded, exact)
+        return self._exact_numbers.get(id(number), decimal.Decimal(repr(number)))
+
+
+def _has_value(instance: Any, name: str, value: Any) -> bool:
+    """Whether the constructor has already derived the submitted value of a field."""
+    try:
+        return _encoder.encode(getattr(instance, name)) == _encoder.encode(value)
+    except (AttributeError, TypeError, ValueError):
+        return False
+
+
+def _join(path: str, name: str) -> str:
+    return f"{path}.{name}" if path else name
+
+
+def _raise_mismatch(value: Any, target: Any, path: str) -> NoReturn:
+    text = json.dumps(value, ensure_ascii=False, default=repr)
+    raise ValueError(f"{path or 'the value'} is {text if len(text) < 80 else text[:80] + '...'}; expected {name_of(target)}")

@@ -1,0 +1,222 @@
+"""Maps between a job's payload and the parameters of its function.
+
+The payload is either the value of the first parameter, or a JSON object of arguments by name. `bind` marks the latter with its
+media type. Without that mark, a function that can be called with one payload gets it as a whole if it fits.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import logging
+import types
+import typing
+from collections.abc import Mapping
+from inspect import Parameter
+from typing import Any, Callable
+
+from .._encoding import _ambiguity, _serialization
+from .._encoding._decoder import Decoder
+from ..context import JobContext
+from ..errors import UnreadableValue
+
+logger = logging.getLogger("raftsman")
+
+_CONTEXT_NAMES = ("ctx", "context")
+_POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+_VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+
+
+class JobSignature:
+    """The parameters of a job's function."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._function, self._name = function, function_name(function)
+        self._all = _parameters(function)
+        self._contexts = _context_names(self._all)
+        self._signature = inspect.Signature([item for item in self._all if item.name not in self._contexts])
+        self._named = {name: item for name, item in self._signature.parameters.items() if item.kind not in _VARIADIC}
+        variadic = {item.kind: item for item in self._all if item.kind in _VARIADIC}
+        self._keywords = variadic.get(Parameter.VAR_KEYWORD)
+        # `*args, **kwargs` is usually a wrapper, whose function may not expect the keys of a payload.
+        self._takes_any_key = self._keywords is not None and Parameter.VAR_POSITIONAL not in variadic
+        # A decorator may supply keyword-only arguments itself.
+        is_decorated = hasattr(function, "__wrapped__")
+        self._required = [
+            name
+            for name, item in self._named.items()
+            if item.default is Parameter.empty and (item.kind in _POSITIONAL or not is_decorated)
+        ]
+        first = next((item for item in self._named.values() if item.kind in _POSITIONAL), None)
+        #: The parameter that takes the whole payload, unless the function needs more than that.
+        self._payload = first if first and self._required in ([], [first.name]) else None
+        self._types: dict[str, Any] = {}
+        self._union_classes: dict[str, set[Any]] = {}
+
+    def resolve(self) -> None:
+        """Resolves the types that every call needs. This is deferred because they may be defined after the function."""
+        for parameter in [self._payload] if self._payload else [self._named[name] for name in self._required]:
+            for first, second in _ambiguity.identical_classes(self._type_of(parameter)):
+                text = "parameter %s of %s cannot distinguish %s from %s, because they have the same fields; %s"
+                logger.warning(text, parameter.name, self._name, first, second, _ambiguity.FIX)
+
+    def name_arguments(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        """Returns the arguments of a call by name. Raises `TypeError` if the function does not take them."""
+        try:
+            arguments = dict(self._signature.bind_partial(*args, **kwargs).arguments)
+            extra = arguments.pop(self._keywords.name, {}) if self._keywords else {}
+            if unnamed := [name for name in arguments if name not in self._named]:
+                raise TypeError(f"*{unnamed[0]} is not supported, because arguments are sent by name; use a list")
+            if missing := [name for name in self._required if name not in arguments]:
+                raise TypeError(f"missing a required argument: {missing[0]!r}")
+            if reserved := [name for name in extra if name in self._named or name in self._contexts]:
+                raise TypeError(f"multiple values for argument {reserved[0]!r}")
+        except TypeError as error:
+            raise TypeError(f"invalid arguments for {self._name}: {error}") from None
+        for name, value in arguments.items():
+            self._check_classes(self._named[name], value)
+        return {**arguments, **extra}
+
+    def check_payload(self, payload: Any) -> None:
+        """Raises `UnreadableValue` if a member of a union in the payload would arrive as another member."""
+        if self._payload:
+            self._check_classes(self._payload, payload)
+        elif isinstance(payload, Mapping):
+            for name in self._named.keys() & payload.keys():
+                self._check_classes(self._named[name], payload[name])
+
+    def decode(self, job: JobContext, *, reject_missing_fields: bool) -> dict[str, Any]:
+        """Returns the arguments by name. Raises `ValueError` if the payload does not fit."""
+        parameter = self._payload
+        if job.content_type == _serialization.ARGUMENTS and job.payload.lstrip().startswith(b"{"):
+            return self._decode_arguments(job, reject_missing_fields)
+        if parameter is None:
+            return self._decode_arguments(job, reject_missing_fields) if self._named or self._takes_any_key else {}
+        has_default = not job.payload and parameter.default is not Parameter.empty
+        if has_default and _serialization.is_absent(job.payload, job.content_type):
+            return {parameter.name: parameter.default}
+        try:
+            target = self._type_of(parameter)
+            value = _serialization.read(job.payload, target, job.content_type, reject_missing_fields=reject_missing_fields)
+        except UnreadableValue:
+            if has_default or (parameter.default is None and job.payload == b"null"):
+                return {parameter.name: parameter.default}
+            if not self._names_parameters(job):
+                raise
+            return self._decode_arguments(job, reject_missing_fields)
+        # Any payload fits `str`, as its text.
+        if len(self._named) > 1 and isinstance(value, str) and self._names_parameters(job):
+            return self._decode_arguments(job, reject_missing_fields)
+        return {parameter.name: value}
+
+    def call(self, arguments: dict[str, Any], job: JobContext | None) -> Any:
+        """Calls the function. Leading arguments are passed by position, as decorators expect."""
+        args, kwargs = [], dict(arguments)
+        for name in self._contexts:
+            kwargs[name] = job
+        for item in self._all:
+            if item.kind not in _POSITIONAL or (item.name not in kwargs and item.kind is not Parameter.POSITIONAL_ONLY):
+                break
+            args.append(kwargs.pop(item.name, item.default))
+        return self._function(*args, **kwargs)
+
+    def _names_parameters(self, job: JobContext) -> bool:
+        document = _serialization.read(job.payload, Any, job.content_type)
+        return isinstance(document, dict) and bool(document) and set(self._required) <= document.keys() <= self._named.keys()
+
+    def _decode_arguments(self, job: JobContext, reject_missing_fields: bool) -> dict[str, Any]:
+        document = _serialization.read(job.payload, Any, job.content_type)
+        if not isinstance(document, dict):
+            if self._required:
+                raise ValueError(f"expected a JSON object with {', '.join(self._required)}; submit bind({self._name}, ...)")
+            if document is not None:
+                logger.warning("%s ignores its payload, which is not a JSON object of arguments", self._name)
+            return {}
+        if missing := [name for name in self._required if name not in document]:
+            raise ValueError(f"{missing[0]} is missing")
+        is_bound = job.content_type == _serialization.ARGUMENTS
+        keywords = self._keywords if is_bound or self._takes_any_key else None
+        decoder = Decoder(job.payload, document, reject_missing_fields=reject_missing_fields)
+        arguments: dict[str, Any] = {}
+        unknown = []
+        for name, value in document.items():
+            parameter = None if name in self._contexts else self._named.get(name, keywords)
+            if parameter is None:
+                unknown.append(name)
+            elif value is None and parameter.default is None:
+                arguments[name] = None
+            else:
+                arguments[name] = decoder.convert(value, self._type_of(parameter), name)
+        # A step inherits its workflow's payload, and a function with only optional keywords may be reading `ctx.payload`.
+        if unknown and not job.step and (is_bound or self._required or self._payload):
+            raise ValueError(f"{self._name} has no parameter {unknown[0]}")
+        if unknown and self._named:
+            logger.warning("%s ignores the payload's key %r, because it has no such parameter", self._name, unknown[0])
+        return arguments
+
+    def _check_classes(self, parameter: Parameter, value: Any) -> None:
+        if parameter.name not in self._union_classes:
+            with contextlib.suppress(TypeError):  # The type may not be defined yet.
+                self._union_classes[parameter.name] = _ambiguity.union_classes(self._type_of(parameter))
+        if classes := self._union_classes.get(parameter.name):
+            _ambiguity.check_round_trip(value, self._type_of(parameter), classes, parameter.name)
+
+    def _type_of(self, parameter: Parameter) -> Any:
+        if parameter.name not in self._types:
+            try:
+                self._types[parameter.name] = resolve_annotation(parameter.annotation, self._function)
+            except Exception as error:
+                fix = "import it at module level, outside TYPE_CHECKING"
+                raise TypeError(
+                    f"cannot resolve the type of parameter {parameter.name} of {self._name}: {error}; {fix}"
+                ) from None
+        return self._types[parameter.name]
+
+
+def resolve_annotation(annotation: Any, function: Callable[..., Any]) -> Any:
+    """Resolves only one annotation of a function, because the others may name types that exist only for type checkers."""
+    if annotation is Parameter.empty:
+        return Any
+    owner = inspect.unwrap(function)
+    while isinstance(owner, functools.partial):
+        owner = inspect.unwrap(owner.func)
+    names = getattr(owner, "__globals__", None) or getattr(inspect.getmodule(owner), "__dict__", {})
+    parameters = {item.__name__: item for item in getattr(owner, "__type_params__", ())}
+    holder = types.SimpleNamespace(__annotations__={"value": annotation})
+    try:
+        return typing.get_type_hints(holder, names, parameters, include_extras=True)["value"]
+    except Exception:
+        if isinstance(annotation, str):
+            raise
+        return annotation  # The items of `list["Unknown"]` stay parsed JSON.
+
+
+def function_name(function: Callable[..., Any]) -> str:
+    return getattr(function, "__qualname__", repr(function))
+
+
+def _parameters(function: Callable[..., Any]) -> list[Parameter]:
+    """A payload must not replace the keywords of a partial. A built-in function without a signature takes a payload."""
+    fixed = function.keywords if isinstance(function, functools.partial) else {}
+    try:
+        parameters = inspect.signature(function).parameters.values()
+    except ValueError:
+        return [Parameter("payload", Parameter.POSITIONAL_ONLY)]
+    return [item for item in parameters if item.name not in fixed and not (fixed and item.kind is Parameter.VAR_KEYWORD)]
+
+
+def _context_names(parameters: list[Parameter]) -> list[str]:
+    """An unannotated `context` after two other parameters is an ordinary argument, such as the variables of a template."""
+    names: list[str] = []
+    for index, item in enumerate(parameters):
+        if item.annotation is Parameter.empty:
+            is_early = item.kind in _POSITIONAL and index - len(names) < 2
+            is_context = item.name in _CONTEXT_NAMES if is_early else item.name == "ctx" and item.default is Parameter.empty
+        elif isinstance(item.annotation, str):
+            is_context = item.annotation.strip("'\"").rpartition(".")[2] == JobContext.__name__
+        else:
+            is_context = item.annotation is JobContext
+        if is_context and item.kind not in _VARIADIC:
+            names.append(item.name)
+    return names

@@ -1,0 +1,87 @@
+"""Binds ordinary arguments to a job's function, so that they are type-checked and cannot clash with the options of a submit."""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine
+from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar, overload
+
+from ._encoding import _serialization
+from ._runtime._job_log import current
+
+if TYPE_CHECKING:
+    from typing_extensions import Concatenate, ParamSpec
+
+    from ._runtime._job_signature import JobSignature
+    from .context import JobContext
+
+    Arguments = ParamSpec("Arguments")
+
+Returned = TypeVar("Returned", covariant=True)
+
+
+class BoundJob(Generic[Returned]):
+    """A registered function with its arguments, as `bind` returns it. Use it in place of a kind and a payload."""
+
+    def __init__(self, function: Callable[..., Returned], arguments: dict[str, Any]) -> None:
+        """@private"""
+        self.function = self.__wrapped__ = function
+        #: The arguments by name, which become the payload.
+        self.arguments = arguments
+        self.__name__: str = getattr(function, "__name__", "")
+
+    def __call__(self) -> Returned:
+        """Calls the function in this thread, without submitting a job. Its context is that of the current job, if any."""
+        returned: Returned = _signature(self.function).call(self.arguments, current.get())
+        return returned
+
+    def __repr__(self) -> str:
+        return f"BoundJob({self.__name__}({', '.join(self.arguments)}))"
+
+
+# Async functions have their own overloads, because an `Any` in the coroutine's type would hide the result's type from mypy.
+@overload
+def bind(
+    function: Callable[Concatenate[JobContext, Arguments], Coroutine[Any, Any, Returned]],
+    /,
+    *args: Arguments.args,
+    **kwargs: Arguments.kwargs,
+) -> BoundJob[Coroutine[None, None, Returned]]: ...
+@overload
+def bind(
+    function: Callable[Arguments, Coroutine[Any, Any, Returned]], /, *args: Arguments.args, **kwargs: Arguments.kwargs
+) -> BoundJob[Coroutine[None, None, Returned]]: ...
+@overload
+def bind(
+    function: Callable[Concatenate[JobContext, Arguments], Returned], /, *args: Arguments.args, **kwargs: Arguments.kwargs
+) -> BoundJob[Returned]: ...
+@overload
+def bind(function: Callable[Arguments, Returned], /, *args: Arguments.args, **kwargs: Arguments.kwargs) -> BoundJob[Returned]: ...
+def bind(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> BoundJob[Any]:
+    """Binds arguments to a registered function, for a submit, a schedule or a step.
+
+        client.submit(bind(remind, 7, priority="high"), priority=10)
+
+    Leave out the `JobContext`. The payload is a JSON object of the given arguments by name, and the worker supplies the
+    defaults of the others. Raises `TypeError` if an argument is missing or unknown.
+    """
+    return BoundJob(function, _signature(function).name_arguments(args, kwargs))
+
+
+def prepare_payload(kind: Any, payload: Any, options: Any) -> tuple[Any, Any]:
+    """@private Returns a job's function and payload, and adds the media type of bound arguments to `options`."""
+    if not isinstance(kind, BoundJob):
+        if payload is not None and (signature := getattr(kind, "__raftsman_signature__", None)):
+            signature.check_payload(payload)
+        return kind, payload
+    given = [name for name in ("content_type", "payload_from", "items_from", "each_item") if options.get(name)]
+    if payload is not None or given:
+        raise TypeError(f"the arguments of {kind!r} are its payload, so it cannot also have {given[0] if given else 'a payload'}")
+    options["content_type"] = _serialization.ARGUMENTS
+    return kind.function, dict(kind.arguments)
+
+
+def _signature(function: Callable[..., Any]) -> JobSignature:
+    signature: JobSignature | None = getattr(function, "__raftsman_signature__", None)
+    if signature is None:
+        raise TypeError(f'{function!r} is not a job; bind takes a function that is decorated with @tracker.job("kind")')
+    return signature

@@ -1,0 +1,206 @@
+"""Tests how payloads reach the parameters of a function, and which of its failures are retried."""
+
+from __future__ import annotations
+
+import asyncio
+import builtins
+import functools
+import sys
+from dataclasses import dataclass
+from datetime import date
+from typing import TYPE_CHECKING, Any, Callable, TypedDict, Union
+
+import pytest
+from typing_extensions import NotRequired
+
+from raftsman import AsyncJobClient, Failed, Job, JobClient, Later, Step, Steps, TaskTracker, UnreadableValue, bind
+from raftsman.dev import DevCluster
+from raftsman.testing import JobRun, run_job
+from workers import TIMEOUT
+
+if TYPE_CHECKING:
+    from sqlite3 import Connection
+
+    from raftsman import JobContext
+
+DAY = date(2031, 1, 2)
+tracker = TaskTracker("arguments")
+
+
+@dataclass
+class Ship:
+    order_id: int
+
+
+@dataclass
+class Cancel:
+    order_id: int
+
+
+Change = Union[Ship, Cancel]
+
+
+class Size(TypedDict):
+    width: int
+    unit: NotRequired[str]
+
+
+@tracker.job("remind")
+def remind(ctx: JobContext, user_id: int, day: date, *, priority: str = "low") -> str:
+    return f"{ctx.kind} {user_id} {day:%d} {priority}"
+
+
+@tracker.job("copy")
+async def copy(order: Ship, kind: int = 0, function: int = 0) -> Ship:
+    return Ship(order.order_id + kind + function)
+
+
+def run(function: Callable[..., Any], payload: Any = None, **settings: Any) -> JobRun:
+    own_tracker = TaskTracker()
+    own_tracker.job("k", **settings)(function)
+    return run_job(own_tracker, "k", payload)
+
+
+def test_arguments_work_in_submits_batches_steps_and_schedules(raftsman_cluster: DevCluster) -> None:
+    async def submit_async() -> Ship:
+        async with AsyncJobClient(typed_results=True) as client:
+            return await (await client.submit(bind(copy, Ship(1), function=2))).result(TIMEOUT)
+
+    client, bound = JobClient(node_group="arguments"), bind(remind, 7, DAY, priority="high")
+    tracker.every(bound, "1h", count=1)
+    tracker.start(TIMEOUT)
+    try:
+        job = client.submit(bound, priority=5)
+        spec = job.info().all["spec"]
+        assert (spec["payload"], spec["priority"]) == ({"user_id": 7, "day": "2031-01-02", "priority": "high"}, 5)
+        workflow = client.submit(Steps().then(bind(copy, Ship(1))).then(bound))
+        for handle in (job, workflow, client.task("remind"), *client.submit_many([Job(bound)])):
+            assert not isinstance(handle, Exception)
+            assert handle.result(TIMEOUT) == "remind 7 02 high"
+        assert list(workflow.steps()) == ["copy", "remind"]
+        assert asyncio.run(submit_async()) == Ship(3)
+    finally:
+        tracker.stop()
+
+
+def test_a_json_object_from_another_language_names_the_arguments() -> None:
+    def greet(name: str, greeting: str = "hello") -> str:
+        return f"{greeting} {name}"
+
+    assert run_job(tracker, "remind", {"day": "2031-01-02", "user_id": 7}).result() == "remind 7 02 low"
+    assert run_job(tracker, "copy", {"order": {"order_id": 1}, "kind": 1}).result() == Ship(2)
+    assert run(greet, {"name": "ann", "greeting": "hi"}).result() == "hi ann"
+    assert run(greet, '{"name":"ann"}').result() == 'hello {"name":"ann"}'
+    assert run(lambda to, subject, context: context, {"to": 1, "subject": 2, "context": 3}).result() == 3
+    assert run(lambda **values: values, {"a": 1}).result() == {"a": 1}
+
+
+def test_a_function_with_one_payload_still_gets_all_of_it() -> None:
+    own_tracker = TaskTracker()
+    echo = own_tracker.job("echo")(lambda data, force=False: [data, force])
+    assert run_job(own_tracker, echo, {"data": 1, "force": True}).result() == [{"data": 1, "force": True}, False]
+    assert run_job(own_tracker, bind(echo, 1, True)).result() == bind(echo, 1, True)() == [1, True]
+    assert run_job(tracker, copy, Ship(1)).result() == Ship(1)
+
+
+def test_injected_parameters_need_neither_a_value_nor_a_type() -> None:
+    def count(number: int, *, database: Connection) -> str:
+        return f"{number} {database}"
+
+    injected: Any = "db"
+    assert run(functools.wraps(count)(lambda *args: count(*args, database=injected)), 7).result() == "7 db"
+    assert run(functools.partial(count, database=injected), 7).result() == "7 db"
+    assert run(functools.partial(count, database=injected), {"number": 7, "database": 1}).outcome == "EXECUTE_FAILED"
+    with pytest.raises(TypeError, match=r"parameter database of .*count: name 'Connection'"):
+        run(count)
+
+
+def test_keyword_only_parameters_get_the_payload_or_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+    def purge(*, dry_run: bool = False) -> bool:
+        return dry_run
+
+    assert (run(purge, {"dry_run": True}).result(), run(purge).result(), caplog.text) == (True, False, "")
+    assert (run(purge, {"dryrun": True}).result(), run(purge, True).result()) == (False, False)
+    assert "ignores the payload's key 'dryrun'" in caplog.text
+    assert "ignores its payload" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("payload", "message"),
+    [
+        ({"user_id": 7}, "day is missing"),
+        ({"user_id": 1.5, "day": DAY}, "user_id is 1.5; expected int"),
+        ({"user_id": 7, "day": DAY, "ctx": 1}, "remind has no parameter ctx"),
+        (7, "expected a JSON object with user_id, day; submit bind(remind, ...)"),
+    ],
+)
+def test_invalid_arguments_fail_the_job_by_name(payload: Any, message: str) -> None:
+    ran = run_job(tracker, "remind", payload)
+    assert (ran.outcome, ran.error) == ("EXECUTE_FAILED", f"cannot decode the payload: {message}")
+
+
+def test_mistakes_are_raised_at_the_call() -> None:
+    unchecked: Any = bind
+    mistakes: dict[str, Callable[[], object]] = {
+        "missing a required argument: 'day'": lambda: unchecked(remind, 7),
+        "unexpected keyword argument 'delay'": lambda: unchecked(remind, 7, DAY, delay=1),
+        "is not a job": lambda: bind(run, print),
+        "numbers is not supported": lambda: bind(TaskTracker().job("k")(lambda *numbers: None), 1),
+        "cannot also have a payload": lambda: Job(bind(remind, 7, DAY), 8),
+        "cannot also have payload_from": lambda: Step(bind(remind, 7, DAY), payload_from="copy"),
+    }
+    for message, mistake in mistakes.items():
+        with pytest.raises(TypeError, match=message):
+            mistake()
+
+
+def test_a_union_member_that_would_arrive_as_another_is_not_submitted(caplog: pytest.LogCaptureFixture) -> None:
+    def change(requests: list[Change]) -> None: ...
+
+    assert run(change, [Ship(7)]).outcome == "EXECUTE_SUCCESS"
+    assert "cannot distinguish Ship from Cancel" in caplog.text
+    creators: list[Any] = [Job, Step, bind]
+    for create in creators:
+        create(change, [Ship(7)])
+        with pytest.raises(UnreadableValue, match=r"requests\[1\] has the class Cancel, but would arrive as Ship"):
+            create(change, [Ship(7), Cancel(7)])
+
+
+def test_decoding_options_of_a_job_override_those_of_its_tracker() -> None:
+    def resize(sizes: list[Size]) -> None: ...
+
+    strict = TaskTracker(retry_undecodable=True, reject_missing_fields=True)
+    strict.job("both", retry_on=OSError)(resize)
+    strict.job("final", retry_undecodable=False)(resize)
+    strict.job("lenient", reject_missing_fields=False)(resize)
+    runs = [run_job(strict, kind, [{"width": 1}, {}]) for kind in ("both", "final", "lenient")]
+    assert [ran.outcome for ran in runs] == ["EXECUTE_EXCEPTION", "EXECUTE_FAILED", "EXECUTE_SUCCESS"]
+    assert runs[0].error.endswith("[1].width is missing")
+    assert "width is null" in run_job(strict, "both", [{"width": None}]).error
+    assert run(resize, [{}]).outcome == "EXECUTE_SUCCESS"
+
+
+def raising(error: Exception) -> JobRun:
+    def fail() -> None:
+        raise error
+
+    return run(fail, retry_on=[OSError, KeyError])
+
+
+def test_only_the_listed_exceptions_are_retried() -> None:
+    runs = [raising(error) for error in (ConnectionError(), Later(), Failed(), ValueError("no"))]
+    assert [ran.outcome for ran in runs] == ["EXECUTE_EXCEPTION", "EXECUTE_LATER", "EXECUTE_FAILED", "EXECUTE_FAILED"]
+    assert runs[-1].error.startswith("ValueError: no\nTraceback")
+
+
+def test_a_stopped_job_is_retried_whatever_it_raises() -> None:
+    own_tracker = TaskTracker()
+    own_tracker.job("k", retry_on=[])(lambda ctx: 1 / (not ctx.cancelled))
+    assert run_job(own_tracker, "k", cancelled=True).outcome == "EXECUTE_EXCEPTION"
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="exception groups need Python 3.11")
+def test_an_exception_group_is_retried_if_all_its_exceptions_are_listed() -> None:
+    group = vars(builtins)["ExceptionGroup"]
+    assert raising(group("", [OSError(), group("", [KeyError()])])).outcome == "EXECUTE_EXCEPTION"
+    assert raising(group("", [OSError(), ValueError()])).outcome == "EXECUTE_FAILED"

@@ -1,0 +1,169 @@
+"""Tests that values arrive unchanged or fail with the name of their field."""
+
+import enum
+import sys
+import uuid
+from dataclasses import dataclass, field
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
+from typing import Any, Generic, Literal, NamedTuple, Optional, TypeVar, Union
+
+import pydantic
+import pydantic.v1
+import pytest
+
+from raftsman import UnreadableValue
+from raftsman._encoding._serialization import read, write_json
+
+T = TypeVar("T")
+DIGITS = "12345678901234567.891"
+Region = enum.Enum("Region", "A B C D E F G H")
+
+
+@dataclass
+class Full:
+    order_id: int
+
+
+@dataclass
+class Partial:
+    order_id: int
+    cents: int = 0
+
+
+@dataclass
+class Box(Generic[T]):
+    item: T
+
+
+@dataclass
+class LabelledBox(Box[Full], Generic[T]):
+    label: T
+
+
+@dataclass
+class Message:
+    to: str
+
+
+@dataclass
+class Mail(Message):
+    subject: str
+
+
+@dataclass
+class Text(Message):
+    number: int
+
+
+@dataclass
+class Fax(Message):
+    number: int
+
+
+@dataclass(frozen=True)
+class Event:
+    key: uuid.UUID = field(init=False, default_factory=uuid.uuid4)
+    derived: Any = field(init=False, default=(1, 2))
+
+
+class Point(NamedTuple):
+    x: Decimal
+    y: int = 0
+
+
+class Invoice(pydantic.BaseModel):
+    amount: Optional[Decimal] = None
+    regions: set[Region] = set()
+
+
+class Reminder(Invoice):
+    level: int
+
+
+class OldInvoice(pydantic.v1.BaseModel):
+    tags: list[str]
+    notes: Optional[list[str]]
+
+
+@pytest.mark.parametrize(
+    ("value", "kind"),
+    [
+        (Partial(7, 250), Union[Full, Partial]),
+        (Full(7), Union[Partial, Full]),
+        ([Box(Partial(7, 250))], Union[list[Box[Full]], list[Box[Partial]]]),
+        (Reminder(level=2), Union[Invoice, Reminder]),
+        (date(2031, 1, 2), Union[datetime, date]),
+        (7, Union[uuid.UUID, datetime, Literal[7]]),
+        (Region.B, Literal[Region.A, Region.B]),
+        (Box(Full(7)), Box[Full]),
+        (LabelledBox(Full(7), Decimal(1)), LabelledBox[Decimal]),
+        (Mail("ann", "hello"), Message),
+        (Reminder(level=2), Invoice),
+        (Event(), Event),
+        (Point(Decimal("1.50"), 2), Point),
+        ({1.5: {True: 1}}, dict[float, dict[bool, int]]),
+    ],
+)
+def test_value_arrives_unchanged(value: Any, kind: Any) -> None:
+    assert repr(read(write_json(value), kind)) == repr(value)
+
+
+@pytest.mark.parametrize(
+    ("text", "kind", "expected"),
+    [
+        (f"[{DIGITS},1.10,1e400]", list[Decimal], [Decimal(DIGITS), Decimal("1.10"), Decimal("1e400")]),
+        (f'{{"amount":{DIGITS}}}', Invoice, Invoice(amount=Decimal(DIGITS))),
+        (f'[{{"amount":{DIGITS}}}]', list[Invoice], [Invoice(amount=Decimal(DIGITS))]),
+        ("5.0", int, 5),
+        ("5.0", Union[int, Decimal], Decimal("5.0")),
+        ("12345678901234567000", float, 1.2345678901234567e19),
+        ("[null,null,null,null]", tuple[list[int], dict[str, int], bytes, Optional[list[int]]], ([], {}, b"", None)),
+        ('{"regions":null}', Invoice, Invoice()),
+        ('{"tags":null,"notes":null}', OldInvoice, OldInvoice(tags=[], notes=None)),
+        ('"2031-01-02T03:04:05.25+08:00"', datetime, datetime(2031, 1, 2, 3, 4, 5, 250000, timezone(timedelta(hours=8)))),
+        ('"2031-01-02T03:04:05.123456789Z"', datetime, datetime(2031, 1, 2, 3, 4, 5, 123456, timezone.utc)),
+        ('{"order_id":7,"cents":1,"new":1}', Union[Full, Partial], Partial(7, 1)),
+        ('{"order_id":7}', Union[Partial, dict[str, Any]], Partial(7)),
+        ('{"to":"ann","new":1}', Message, Message("ann")),
+    ],
+)
+def test_json_of_another_language_or_version_is_read(text: str, kind: Any, expected: Any) -> None:
+    assert repr(read(text.encode(), kind)) == repr(expected)
+
+
+@pytest.mark.parametrize(
+    ("text", "kind", "message"),
+    [
+        ('{"order_id":19.99}', Full, "order_id is 19.99; expected int"),
+        ('{"order_id":5.00000000000000000001}', Full, "order_id"),
+        ('{"order_id":null}', Full, "order_id is null"),
+        ('{"ratio":9007199254740993}', dict[str, float], "ratio is 9007199254740993; expected float"),
+        ('{"due":7}', dict[str, datetime], "due is 7; expected datetime"),
+        ('{"stock":{"x":1}}', dict[str, dict[int, int]], "a key of stock"),
+        ('{"order_id":7,"cents":2.5}', Union[Full, Partial], "cents is 2.5"),
+        ('{"to":"ann","subject":7}', Message, "subject is 7"),
+        ('{"item":{"to":"ann","number":7}}', Box[Message], "item fits the subclasses Text and Fax"),
+        ('{"item":[]}', Box[Point], "item.x is missing"),
+        ("null", tuple[int, int], "has 0 items"),
+        ("", list[int], "the value is missing"),
+    ],
+)
+def test_value_that_would_change_is_rejected(text: str, kind: Any, message: str) -> None:
+    with pytest.raises(UnreadableValue, match=message):
+        read(text.encode(), kind)
+
+
+def test_sets_have_a_stable_order() -> None:
+    assert write_json({10, 9}) == b"[9,10]"
+    assert write_json(set(Region)) == b"[1,2,3,4,5,6,7,8]"
+    assert write_json({frozenset([region]) for region in Region}) == b"[[1],[2],[3],[4],[5],[6],[7],[8]]"
+    assert write_json(Invoice(regions=set(Region))) == b'{"amount":null,"regions":[1,2,3,4,5,6,7,8]}'
+
+
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="the syntax needs Python 3.12")
+def test_type_statements_and_type_parameters() -> None:
+    names: dict[str, Any] = {"dataclass": dataclass}
+    exec("@dataclass\nclass Page[T]:\n    items: 'list[T]'\ntype Pages[T] = list[Page[T]]", names)
+    value = [names["Page"]([Full(7)])]
+    assert read(write_json(value), names["Pages"][Full]) == value
