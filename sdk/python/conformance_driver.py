@@ -13,12 +13,14 @@ import queue
 import signal
 import sys
 import threading
+from datetime import datetime
 from pathlib import Path
 from typing import Any, Callable
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).parent / "src"))
 
+import conformance_values  # noqa: E402
 from conformance_examples import submit_examples  # noqa: E402
 
 from raftsman import Failed, Feedback, Job, JobClient, JobContext, JobHandle, Later, RaftsmanError, TaskTracker  # noqa: E402
@@ -27,7 +29,7 @@ stdout_lock = threading.Lock()
 has_drained = threading.Event()
 #: Command queues for running job functions and feedback handlers, by execution id or run id.
 inboxes: dict[str, queue.SimpleQueue[dict[str, Any]]] = {}
-trackers: queue.SimpleQueue[dict[str, Any] | None] = queue.SimpleQueue()
+trackers: queue.SimpleQueue[TaskTracker | None] = queue.SimpleQueue()
 client_options: dict[str, Any] = {}
 
 
@@ -98,7 +100,9 @@ CALLS: dict[str, Callable[[JobClient, dict[str, Any]], dict[str, Any]]] = {
     "submit": submit,
     "submit_many": submit_many,
     "submit_examples": lambda client, line: submit_examples(client, line["node_group"]),
+    "submit_typed": conformance_values.submit_typed,
     "result": result,
+    "result_typed": conformance_values.result_typed,
     "cancel": cancel,
     "terminate": terminate,
 }
@@ -106,7 +110,7 @@ CALLS: dict[str, Callable[[JobClient, dict[str, Any]], dict[str, Any]]] = {
 
 def call(line: dict[str, Any]) -> None:
     """Runs a client command and writes its response."""
-    request_timeout = seconds(line.get("timeout") if line["do"] != "result" else None, 30)
+    request_timeout = seconds(line.get("timeout") if not line["do"].startswith("result") else None, 30)
     client = JobClient(request_timeout=request_timeout, **client_options)
     try:
         emit(answer=line["call"], **CALLS[line["do"]](client, line))
@@ -149,9 +153,26 @@ def work(ctx: JobContext) -> bytes | None:
             ctx.log(command.get("level", "INFO"), command["text"])
         elif command["do"] == "progress":
             ctx.progress(command["percent"] / 100)
+        elif command["do"] in ("emit", "inputs"):
+            emit(answer=command["call"], **call_in_job(ctx, command))
         else:
             emit(event="returned", execution=execution)
             return finish(command)
+
+
+def call_in_job(ctx: JobContext, command: dict[str, Any]) -> dict[str, Any]:
+    """Emits items or reads the inputs, and returns the response."""
+    try:
+        if command["do"] == "emit":
+            ctx.emit(command["items"])
+            return {}
+        return {
+            "inputs": [
+                {"step": item.step, "result_base64": base64.b64encode(item.result(bytes)).decode()} for item in ctx.inputs()
+            ]
+        }
+    except Exception as failure:
+        return {"error": {"message": str(failure)}}
 
 
 def finish(command: dict[str, Any]) -> bytes | None:
@@ -167,13 +188,31 @@ def finish(command: dict[str, Any]) -> bytes | None:
     raise RuntimeError(message)
 
 
-def run_tracker(line: dict[str, Any]) -> None:
+def create_tracker(line: dict[str, Any]) -> TaskTracker:
+    """Creates a TaskTracker with its jobs and schedules."""
+    names = ("identity", "results_dir", "retry_undecodable", "reject_missing_fields", "schedule_set", "prune_after")
+    options = {name: line[name] for name in names if name in line}
+    options.update(concurrency=line.get("slots", 4), drain_timeout=seconds(line.get("drain_timeout"), 25))
+    tracker = TaskTracker(line["node_group"], **options)
+    if line.get("typed"):
+        conformance_values.register(tracker, emit)
+    else:
+        for kind in line.get("kinds") or [None]:
+            tracker.job(kind, interrupt=False)(work)
+    for schedule in line.get("schedules", []):
+        payload = conformance_values.build(schedule["kind"], schedule["value"]) if "value" in schedule else None
+        options = {name: schedule[name] for name in ("name", "count") if name in schedule}
+        if "end_time" in schedule:
+            options["end_time"] = datetime.fromisoformat(schedule["end_time"].replace("Z", "+00:00"))
+        if "cron" in schedule:
+            tracker.cron(schedule["kind"], schedule["cron"], payload, **options)
+        else:
+            tracker.every(schedule["kind"], schedule["every"], payload, **options)
+    return tracker
+
+
+def run_tracker(tracker: TaskTracker) -> None:
     """Runs a TaskTracker until it shuts down."""
-    names = {"identity": "identity", "slots": "concurrency", "results_dir": "results_dir"}
-    options = {option: line[field] for field, option in names.items() if field in line}
-    tracker = TaskTracker(line["node_group"], drain_timeout=seconds(line.get("drain_timeout"), 25), **options)
-    for kind in line.get("kinds") or [None]:
-        tracker.job(kind, interrupt=False)(work)
 
     def report_ready() -> None:
         tracker.wait_until_ready()
@@ -199,7 +238,10 @@ def read_commands() -> None:
         elif line["do"] == "listen":
             listeners.append(JobClient(**client_options).listen(line["group"], handle_feedback))
         elif line["do"] == "tasktracker":
-            trackers.put(line)
+            tracker = create_tracker(line)
+            trackers.put(tracker)
+        elif line["do"] == "health":
+            emit(answer=line["call"], **vars(tracker.health))
         elif line["do"] in CALLS:
             threading.Thread(target=call, args=(line,), daemon=True).start()
         else:
@@ -212,8 +254,8 @@ def main() -> None:
 
     signal.signal(signal.SIGTERM, lambda *_: trackers.put(None))
     threading.Thread(target=read_commands, daemon=True).start()
-    while line := trackers.get():
-        run_tracker(line)
+    while tracker := trackers.get():
+        run_tracker(tracker)
         if has_drained.is_set():
             return
 

@@ -128,7 +128,9 @@ def jobtracker(respond: Responder) -> Iterator[JobTracker]:
 
 def error_body(reason: str, message: str = "no", **fields: str) -> dict[str, Any]:
     """Returns the body of an API error response."""
-    details: list[dict[str, Any]] = [{"@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": reason}]
+    details: list[dict[str, Any]] = [
+        {"@type": "type.googleapis.com/google.rpc.ErrorInfo", "domain": "raftsman", "reason": reason}
+    ]
     if fields:
         violations = [{"field": name, "description": problem} for name, problem in fields.items()]
         details.append({"@type": "type.googleapis.com/google.rpc.BadRequest", "field_violations": violations})
@@ -178,6 +180,8 @@ class Leader:
         with self.changed:
             if self.is_unreachable:
                 return HANG_UP
+            if "/tasks/" in request.path:
+                return 404, error_body("JOB_NOT_FOUND")
             if self.scripted.get(call):
                 return self.scripted[call].pop(0)
             response = getattr(self, f"_{call}")(request.body)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import ctypes
 import fcntl
 import logging
@@ -11,6 +12,7 @@ import os
 import resource
 import signal
 import subprocess
+import sys
 from collections.abc import Iterator
 
 from raftsman import JobContext, Middleware, Steps, TaskTracker
@@ -25,6 +27,8 @@ class Announce(Middleware):
 
 tracker = TaskTracker("processes", pool="processes", concurrency=1, middleware=[Announce()])
 retained: list[bytes] = []
+tenant = contextvars.ContextVar("tenant", default="nobody")
+background: list[asyncio.Task[None]] = []
 
 
 @tracker.job("pid")
@@ -54,6 +58,37 @@ def sleep(ctx: JobContext) -> None:
 @tracker.job("await")
 async def wait() -> None:
     await asyncio.sleep(600)
+
+
+@tracker.job("program in a thread")
+async def program_in_a_thread(ctx: JobContext, how: str) -> None:
+    program = await asyncio.to_thread(subprocess.Popen, ["sleep", "600"])
+    ctx.log("INFO", str(program.pid))
+    await asyncio.gather(asyncio.to_thread(program.wait), asyncio.to_thread(broken if how == "fail" else pid))
+
+
+@tracker.job("exit in a task")
+async def exit_in_a_task() -> None:
+    async def tool() -> None:
+        sys.exit(2)
+
+    await asyncio.gather(tool())
+
+
+@tracker.job("background")
+async def start_background_task() -> None:
+    async def keep_alive() -> None:
+        await asyncio.sleep(0.2)
+        print("the background task ran", flush=True)
+
+    background.append(asyncio.create_task(keep_alive()))
+
+
+@tracker.job("tenant")
+def swap_tenant() -> str:
+    previous = tenant.get()
+    tenant.set("acme")
+    return previous
 
 
 @tracker.job("crash")

@@ -31,7 +31,7 @@ def recording(level: list[int]) -> Iterator[tuple[JobClient, list[Any]]]:
         if request.path == "/v1/cluster":
             return {"feature_level": level[0]}
         changes.append(request.body)
-        return {"job_id": "1.0", "outcome": "ACCEPTED", "revision": 1}
+        return {"job_id": "1.0", "outcome": "ACCEPTED", "revision": 1, "changed": True, "committed": {}}
 
     with jobtracker(respond) as server, JobClient(server.address) as client:
         yield client, changes

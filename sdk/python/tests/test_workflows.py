@@ -25,7 +25,7 @@ class WorkflowLeader(Leader):
     def _emit(self, request: dict[str, Any]) -> Any:
         assert not self.results, "the result was reported before the items"
         self.emits.append(request)
-        return {}
+        return {"items": request["first"] + len(request.get("items", []))}
 
     def _inputs(self, request: dict[str, Any]) -> Any:
         self.pages += 1
@@ -102,7 +102,7 @@ def test_nothing_is_sent_until_the_feature_level_is_9(is_scoped: bool) -> None:
         if request.path == "/v1/cluster" and is_scoped:
             return 403, error_body("PERMISSION_DENIED")
         if request.path in ("/v1/cluster", "/v1/clients"):
-            return {"feature_level": level[0]}
+            return {"feature_level": level[0], "client_id": "1.0"}
         changes.append(request.body)
         return {"job_id": "1.0", "outcome": "ACCEPTED", "revision": 1}
 
@@ -142,7 +142,7 @@ def test_items_are_streamed_in_numbered_batches_before_the_steps_and_the_result(
     assert [leader.emits[0][name] for name in ("node_group", "identity", "execution")] == ["g", "w1", "7"]
 
 
-@pytest.mark.parametrize(("status", "action"), [(412, "EXECUTE_FAILED"), (500, "EXECUTE_EXCEPTION")])
+@pytest.mark.parametrize(("status", "action"), [(412, "EXECUTE_FAILED"), (400, "EXECUTE_FAILED")])
 @pytest.mark.parametrize("is_async", [False, True])
 def test_job_that_swallows_an_emit_error_does_not_succeed(status: int, action: str, is_async: bool) -> None:
     leader = WorkflowLeader()
@@ -159,6 +159,13 @@ def test_job_that_swallows_an_emit_error_does_not_succeed(status: int, action: s
     result = run(leader, asynchronous if is_async else threaded)
     assert (result["action"], leader.emits) == (action, [])
     assert "the tree is full" in result["error"]
+
+
+def test_emit_outlasts_server_errors_and_is_split_for_a_proxy() -> None:
+    leader = WorkflowLeader()
+    leader.scripted["emit"] = [(500, error_body("INTERNAL")), (413, "too large")]
+    assert run(leader, lambda ctx: ctx.emit(range(5)))["action"] == "EXECUTE_SUCCESS"
+    assert [(emit["first"], len(emit["items"])) for emit in leader.emits] == [(0, 2), (2, 3)]
 
 
 def test_stop_request_ends_the_retries_of_emit() -> None:

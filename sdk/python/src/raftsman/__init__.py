@@ -5,7 +5,10 @@ RAFTSMAN_CERT_FILE, RAFTSMAN_KEY_FILE, and RAFTSMAN_TOKEN_FILE or RAFTSMAN_TOKEN
 """
 
 from ._api._access import Access
+from ._runtime._health import Health
+from ._runtime._worker import Worker
 from .aio import AsyncJobClient, AsyncJobHandle
+from .arguments import BoundJob, bind
 from .calendars import AsyncCalendars, Calendar, Calendars
 from .client import JobClient, JobHandle, JobInfo, JobResult, LogLine
 from .context import Failed, JobContext, Killed, Later, Stopped, current_job
@@ -47,6 +50,7 @@ __all__ = [
     "AsyncJobHandle",
     "AsyncListener",
     "Backfill",
+    "BoundJob",
     "Calendar",
     "Calendars",
     "Cause",
@@ -62,6 +66,7 @@ __all__ = [
     "GateStatus",
     "GateWait",
     "Gates",
+    "Health",
     "Input",
     "Item",
     "Job",
@@ -96,6 +101,8 @@ __all__ = [
     "TaskTracker",
     "TooManyBlockedJobs",
     "UnreadableValue",
+    "Worker",
     "WorkerSetupError",
+    "bind",
     "current_job",
 ]

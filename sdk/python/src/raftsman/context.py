@@ -58,6 +58,7 @@ class JobContext:
         self._stop = threading.Event()
         self._reason = ""
         self._stop_observed = False
+        self._result_bytes_max = 64 << 10
         self._channel: StepChannel | None = None
         #: The job's string parameters.
         self.params: dict[str, str] = push.get("params", {})

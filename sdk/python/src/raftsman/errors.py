@@ -36,6 +36,9 @@ class RaftsmanError(Exception):
     invalid field to a description of its problem.
     """
 
+    #: The HTTP status of a response that did not come from the cluster, and otherwise 0.
+    _foreign_status = 0
+
     def __init__(
         self,
         message: str,
@@ -109,7 +112,7 @@ class TooManyBlockedJobs(RaftsmanError):
 
 
 class WorkerSetupError(RaftsmanError):
-    """A worker cannot load its TaskTracker, start its child processes or open its health port."""
+    """A worker cannot load its TaskTracker, start its child processes, run a start hook or open its health port."""
 
 
 def redact(text: str) -> str:

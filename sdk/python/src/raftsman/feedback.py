@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import collections
+import contextvars
 import functools
 import inspect
 import logging
@@ -14,7 +15,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Callable
 
-from ._api._transport import LONG_POLL_TIMEOUT, RequestAborted, Transport, path
+from ._api._transport import RequestAborted, Transport, Undelivered, long_poll
 from ._encoding import _serialization
 from ._encoding._time_format import parse_timestamp
 from ._runtime import _django
@@ -31,7 +32,7 @@ _HANDLED_MAX = 16_384
 _ERROR_CHARS_MAX = 1_000
 #: The number of polling threads. A poll can block for a second, and acknowledgements must not wait for it.
 _POLLERS = 3
-_AUTH_RETRY_DELAY = 1.0
+_RETRY_DELAY = 0.5
 #: How long `stop` waits for the final poll, in seconds, if the cluster does not respond.
 _LEAVE_TIMEOUT = 4.0
 
@@ -103,7 +104,7 @@ class Listener:
         self._polls_in_flight, self._stopping, self._stopped = 0, False, False
         self._closed, self._has_connected = threading.Event(), False
         self._throttled_log = ThrottledLog()
-        self._error: RaftsmanError | None = None
+        self._error: Exception | None = None
         names = [f"raftsman-listen-{group}-{number}" for number in range(_POLLERS)]
         self._threads = [threading.Thread(target=self._listen, name=name, daemon=True) for name in names]
         for thread in self._threads:
@@ -146,8 +147,8 @@ class Listener:
                 pass
         except RequestAborted:
             pass
-        except RaftsmanError as error:
-            logger.error("the feedback listener stopped: %s", error)
+        except Exception as error:
+            logger.error("the feedback listener stopped: %s", error, exc_info=not isinstance(error, RaftsmanError))
             self._error = error
             self._finish()
 
@@ -187,7 +188,7 @@ class Listener:
                 [] if self._stopping else [item for item in map(Feedback.of, response.get("feedback", [])) if self._accept(item)]
             )
         for feedback in accepted:
-            self._worker_pool.submit(functools.partial(self._handle, feedback))
+            self._worker_pool.submit(functools.partial(contextvars.Context().run, self._handle, feedback))
         if is_last:
             self._finish()
         return not is_last
@@ -196,16 +197,23 @@ class Listener:
         """Sends a poll. Once a poll has succeeded, authorization errors are retried, because the token may be rotated."""
         while True:
             try:
-                call_options: Any = {"timeout": None, "attempt_timeout": LONG_POLL_TIMEOUT, "abort": self._closed}
                 # Older servers have only this route, which is an alias of /v1/poll-feedback.
-                response: dict[str, Any] = self._transport.call("POST", path("hear"), body, **call_options).value
+                request = long_poll("hear", body, has_connected=self._has_connected)
+                request = request._replace(is_splittable=len(body["heard"]) + len(body["failed"]) > 1)
+                response: dict[str, Any] = self._transport.send(request, None, self._closed).value
                 self._has_connected = True
                 return response
+            except Undelivered as error:
+                if error.is_too_large:
+                    first, body = _split_poll(body)
+                    self._send_poll(first)  # The next response repeats its feedback.
+                elif self._closed.wait(max(error.delay, _RETRY_DELAY)):
+                    raise RequestAborted from None
             except NotAllowed as error:
                 if not self._has_connected:
                     raise
                 self._throttled_log.warn("cannot receive feedback, retrying: %s", error)
-                if self._closed.wait(_AUTH_RETRY_DELAY):
+                if self._closed.wait(_RETRY_DELAY):
                     raise RequestAborted from None
 
     def _should_poll(self) -> bool:
@@ -287,6 +295,15 @@ class AsyncListener:
 
     async def __aexit__(self, *_: object) -> None:
         await self.stop()
+
+
+def _split_poll(body: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Divides the outcomes of a poll between two consecutive polls."""
+    heard, failed = len(body["heard"]) // 2, (len(body["failed"]) + 1) // 2
+    second = {**body, "heard": body["heard"][heard:], "failed": body["failed"][failed:]}
+    handling = [*body["handling"], *second["heard"], *(failure["run_id"] for failure in second["failed"])]
+    first = {**body, "heard": body["heard"][:heard], "failed": body["failed"][:failed], "handling": handling, "leave": False}
+    return first, second
 
 
 async def _awaited(result: Any) -> Any:

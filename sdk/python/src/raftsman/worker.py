@@ -11,14 +11,15 @@ import json
 import logging
 import sys
 from pathlib import Path
+from typing import Any
 
-from ._runtime._health import serve_health
 from ._runtime._lifeline import die_with_parent
 from ._runtime._process_pool import parse_memory_limit
 from ._runtime._reload import run_with_reload
-from ._runtime._target import load_tracker, parse_target
+from ._runtime._target import load_worker, parse_target
+from ._runtime._worker import Worker
 from .errors import RaftsmanError
-from .tasktracker import LOG_FORMAT, TaskTracker
+from .tasktracker import LOG_FORMAT
 
 logger = logging.getLogger("raftsman")
 
@@ -38,7 +39,7 @@ _WORKER_OPTIONS = (*_OVERRIDES, "health_port", "health_host", "log_level", "log_
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Adds the options of the worker command, but not the target, to `parser`."""
-    add = parser.add_argument_group("worker settings", "Each defaults to the TaskTracker's own setting.").add_argument
+    add = parser.add_argument_group("worker settings", "Each defaults to the first TaskTracker's own setting.").add_argument
     add("--pool", choices=("threads", "processes"), help="where jobs run; use processes for CPU-bound jobs")
     add("--concurrency", type=_positive_integer, metavar="N", help="how many jobs run at a time")
     add("--max-jobs-per-child", type=_positive_integer, metavar="N", help="replace a child process after N jobs")
@@ -70,23 +71,24 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(target: str, options: argparse.Namespace) -> int:
     """Runs the worker with the options of `add_arguments`. Returns the exit status: 0 after a drain, and 1 after an error.
 
-    `target` is `module:attribute`. The attribute is a `TaskTracker`, or a function without arguments that returns one. Child
-    processes import it again, so the import must set up everything that the jobs need. Call this in the main thread.
+    `target` is `module:attribute`, or several of these separated by commas. The attribute is a `TaskTracker`, a list of them, a
+    `Worker`, or a function without arguments that returns one of these. Child processes import it again, so the import must
+    set up everything that the jobs need. Call this in the main thread.
     """
     directory = str(Path.cwd())
     if directory not in sys.path and "" not in sys.path:
         sys.path.insert(0, directory)
     try:
-        location = parse_target(target)
+        locations = [parse_target(text.strip()) for text in target.split(",")]
         if options.reload:
             _configure_logging(options)
             settings = json.dumps({name: getattr(options, name) for name in _WORKER_OPTIONS}, default=str)
             program = "from raftsman.worker import _run_reloaded; _run_reloaded()"
             return run_with_reload(program, [target, settings], options.reload_dir or [directory])
-        tracker = load_tracker(location)
-        tracker._target = location
+        worker = load_worker(locations)
+        worker._targets = locations
         _configure_logging(options)  # After the import, so that the application's own configuration takes precedence.
-        _run_tracker(tracker, options)
+        _run_worker(worker, options)
     except RaftsmanError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
@@ -103,20 +105,35 @@ def main() -> int:
 
 def define_command(parser: argparse.ArgumentParser) -> None:
     """@private Adds the description, the target and the options."""
-    parser.description = "Runs the jobs of a TaskTracker. RAFTSMAN_ADDR has the addresses of the cluster."
-    parser.add_argument("target", metavar="MODULE:TRACKER", help="a TaskTracker, or a function that returns one")
+    parser.description = "Runs the jobs of TaskTrackers, which share the slots. RAFTSMAN_ADDR has the addresses of the cluster."
+    parser.add_argument(
+        "target",
+        nargs="+",
+        action=_JoinTargets,
+        metavar="MODULE:TRACKER",
+        help="a TaskTracker, a list of them, a Worker, or a function that returns one",
+    )
     add_arguments(parser)
 
 
-def _run_tracker(tracker: TaskTracker, options: argparse.Namespace) -> None:
+class _JoinTargets(argparse.Action):
+    """Stores the targets in the form that `run` takes."""
+
+    def __call__(self, _: argparse.ArgumentParser, options: argparse.Namespace, values: Any, __: str | None = None) -> None:
+        options.target = ",".join(values)
+
+
+def _run_worker(worker: Worker, options: argparse.Namespace) -> None:
     for name in _OVERRIDES:
         if getattr(options, name) is not None:
-            setattr(tracker, name, getattr(options, name))
+            setattr(worker, name, getattr(options, name))
     with contextlib.ExitStack() as stack:
         if options.health_port is not None:
-            stack.enter_context(serve_health(options.health_host or "", options.health_port, lambda: tracker.healthy))
-        logger.info("starting a worker for node group %s with %d %s", tracker.node_group, tracker.concurrency, tracker.pool)
-        tracker.run()
+            stack.enter_context(worker.serve_health(options.health_port, options.health_host or ""))
+        names = ", ".join(tracker.node_group for tracker in worker.trackers)
+        groups = f"node groups {names}" if len(worker.trackers) > 1 else f"node group {names}"
+        logger.info("starting a worker for %s with %d %s", groups, worker.concurrency, worker.pool)
+        worker.run()
     logger.info("the worker has stopped")
 
 

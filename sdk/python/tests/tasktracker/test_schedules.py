@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import concurrent.futures
 import threading
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
 import pytest
@@ -46,6 +46,12 @@ def test_mistakes_are_reported_where_they_are_declared() -> None:
         tracker.every("k", 60, name="other", cron="@daily")
 
 
+@pytest.mark.parametrize("settings", [{"prune_after": 60}, {"schedule_set": ""}, {"schedule_set": "shop", "prune_after": "soon"}])
+def test_wrong_pruning_settings_are_rejected(settings: dict[str, Any]) -> None:
+    with pytest.raises(ValueError, match=list(settings)[-1]):
+        TaskTracker(**settings)
+
+
 def replica(group: str, **settings: Any) -> TaskTracker:
     """The kind `unserved` has no function, so its due runs keep waiting."""
     tracker = TaskTracker(group, **settings)
@@ -77,6 +83,21 @@ def test_restarts_and_replicas_change_nothing(raftsman_cluster: DevCluster) -> N
     assert snapshot() == before
     assert {name: values[1:3] for name, values in before.items()} == {"yearly": ("SUSPENDED", 1), "hourly": ("READY", 1)}
     assert client.task("yearly").info().all["spec"]["retry"]["retries_max"] == 4
+
+
+@pytest.mark.parametrize("limit", ["count", "end_time"])
+def test_a_finished_interval_schedule_does_not_start_again(raftsman_cluster: DevCluster, limit: str) -> None:
+    tracker, client = TaskTracker(f"finished-{limit}"), JobClient(node_group=f"finished-{limit}")
+    options: Any = {limit: 1 if limit == "count" else datetime.now(timezone.utc) + timedelta(hours=1)}
+    tracker.every(tracker.job("report")(lambda: None), "1h 30 min", **options)
+    tracker.start(TIMEOUT)
+    try:
+        first = client.task("report")
+        first.wait(TIMEOUT)
+    finally:
+        tracker.stop()
+    start_and_stop(tracker)
+    assert client.task("report").id == first.id
 
 
 def test_registration_can_be_switched_off(raftsman_cluster: DevCluster) -> None:

@@ -108,8 +108,8 @@ def test_a_blocked_slot_is_free_before_the_cluster_sends_other_work(leader: Lead
     with tracker:
         leader.push(1, "hang", run_timeout="10ms")
         wait_until_running(leader, 1)
-        session = tracker._session
-        leader.wait(lambda: session and session._running["1"].is_blocked)
+        (session,) = tracker._sessions
+        leader.wait(lambda: session._running["1"].is_blocked)
         leader.push(2, "ping")
         assert result(leader, 2)["result"] == '"pong"'
         release.release()

@@ -296,7 +296,7 @@ def test_identity_in_use_is_retried_and_then_raised(leader: Leader, monkeypatch:
 
 def test_rejected_token_is_fatal_at_startup_and_retried_afterwards(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftsman._runtime._session._SHORT_GRACE", 0.01)
-    monkeypatch.setattr("raftsman._runtime._reporter._AUTH_RETRY_DELAY", 0.01)
+    monkeypatch.setattr("raftsman._runtime._reporter._BACKOFF_MAX", 0.01)
     tracker, revoked = make_tracker(leader), (401, error_body("UNAUTHENTICATED"))
     tracker.job("k")(lambda: "done")
     with tracker:
@@ -383,8 +383,8 @@ def test_run_async_shares_the_running_event_loop(leader: Leader) -> None:
 
 def test_invalid_registrations_are_rejected_immediately() -> None:
     tracker = TaskTracker()
-    with pytest.raises(TypeError, match="has the payload parameters one and other"):
-        tracker.job("k")(lambda one, other: None)
+    with pytest.raises(TypeError, match="invalid retry_on"):
+        tracker.job("k", retry_on=["OSError"])(print)  # type: ignore[list-item]
     with pytest.raises(TypeError, match="has no jobs"):
         tracker.run()
     with pytest.raises(TypeError, match="has no jobs"):

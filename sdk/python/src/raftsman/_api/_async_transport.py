@@ -19,7 +19,8 @@ from ._connection import SLOW_AFTER
 from ._http import RECEIVE_BYTES, HttpResponse, ResponseParser, encode_request
 from ._leader_watch import Attempt, LeaderWatch, News
 from ._request import Request
-from ._transport import AttemptFailed, LeaderChanged, Retries, Router
+from ._responses import AttemptFailed
+from ._transport import LeaderChanged, Retries, Router
 
 T = TypeVar("T")
 
@@ -105,13 +106,13 @@ class _Pool:
                 raise LeaderChanged(address, was_sent=connection.was_sent) from None
             raise router.no_response(address, error, was_sent=connection.was_sent) from None
         self._idle.append(connection)
-        if response.status == 401:
+        if response.status in (401, 403):
             self.close_idle()  # The token may have been rotated. Each new connection reads it again.
-            if reused:
+            if reused and response.status == 401:
                 return await self.attempt(router, address, request, body, timeout, news=news)
         if len(self._idle) > _IDLE_MAX:
             self._idle.pop(0).close()
-        return router.parse(response)
+        return router.parse(request, response)
 
     def close_idle(self) -> None:
         while self._idle:

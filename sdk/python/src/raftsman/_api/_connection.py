@@ -6,6 +6,7 @@ import contextlib
 import select
 import socket
 import ssl
+import time
 from typing import Any, Callable, TypeVar
 
 from ._access import CONNECT_TIMEOUT, Dialer
@@ -55,11 +56,13 @@ class Connection:
         assert self._socket is not None
         return self._wait_for(self._socket.recv, RECEIVE_BYTES, timeout)
 
-    def read_response(self, timeout: float) -> tuple[HttpResponse, bool]:
+    def read_response(self, timeout: float, deadline: float) -> tuple[HttpResponse, bool]:
         """Returns the whole response, and whether the connection can carry another request."""
         parser = ResponseParser()
         while not parser.feed(self.receive(timeout)):
-            pass
+            timeout = min(timeout, deadline - time.monotonic())  # A response that trickles in must not outlast the call.
+            if timeout <= 0:
+                raise TimeoutError("timed out")
         return parser.response(), parser.can_reuse_connection
 
     def interrupt(self) -> None:

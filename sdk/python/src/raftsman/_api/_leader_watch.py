@@ -24,7 +24,7 @@ from ._http import ResponseParser
 _IDLE_AFTER = 30.0
 #: A subscription that has missed two keepalives is broken.
 _READ_TIMEOUT = 40.0
-#: The time, in seconds, until an address is subscribed to again after a failure, and after a rejection.
+#: The time, in seconds, until an address is subscribed to again after a failure, and after a rejection by the cluster.
 _RETRY_DELAY, _REJECTED_RETRY_DELAY = 5.0, 60.0
 #: After the first report of a leader, the other JobTrackers have at least this many seconds to show that they are responsive.
 _REPORT_GRACE = 0.05
@@ -149,7 +149,8 @@ class LeaderWatch:
                 return 0.0
         with self._lock:
             self._reported_terms.setdefault(address, 0)
-        return _REJECTED_RETRY_DELAY if 300 <= parser.status < 500 else _RETRY_DELAY
+        is_rejected = 400 <= parser.status < 500 and parser.status != 401 and "x-raftsman-outcome" in parser.headers
+        return _REJECTED_RETRY_DELAY if is_rejected else _RETRY_DELAY
 
     def _on_report(self, address: str, term: int, leader: str, setup_time: float | None) -> None:
         """`setup_time` is given for the first event of a subscription, which states the present rather than a change."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import json
 import re
 from typing import Any, NamedTuple
@@ -11,6 +12,15 @@ ATTEMPT_TIMEOUT = 5.0
 
 _NOT_IN_HEADER = re.compile(r"[^\x00-\xff]|[\r\n]")
 _encode_json = json.JSONEncoder(separators=(",", ":")).encode
+
+
+class Sender(enum.Enum):
+    """Who sends a request, which determines the responses that are retried."""
+
+    CLIENT = enum.auto()
+    #: A worker or listener before its first successful poll, whose address may be wrong.
+    CONNECTING = enum.auto()
+    CONNECTED = enum.auto()
 
 
 class Request(NamedTuple):
@@ -31,6 +41,11 @@ class Request(NamedTuple):
     is_shared: bool = False
     #: Whether an interrupted caller may have sent the request already.
     was_sent: bool = False
+    sender: Sender = Sender.CLIENT
+    #: Whether the retries end with `Undelivered` after a failure that the request's content may have caused.
+    is_splittable: bool = False
+    #: If false, the cluster's BUSY is raised at once.
+    waits_while_busy: bool = True
 
     def encode_body(self) -> bytes | None:
         """Returns the body as JSON. Raises `TypeError` or `ValueError` if the request cannot be sent at all."""

@@ -11,13 +11,15 @@ import weakref
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from ..errors import NotApplied, OutcomeUnknown, RaftsmanError, Rejected, rejection
+from .._support._throttled_log import ThrottledLog
+from ..errors import NotApplied, OutcomeUnknown, RaftsmanError, Rejected
 from ._access import Access, ConnectionSetupError, Dialer
 from ._batching import Batcher
 from ._connection import SLOW_AFTER, Connection
 from ._http import HttpResponse
 from ._leader_watch import Attempt, LeaderWatch, News
-from ._request import ATTEMPT_TIMEOUT, Request
+from ._request import Request, Sender
+from ._responses import AttemptFailed, is_complete, response_error
 
 #: The attempt timeout for long polls, which return within one second. It is short so that a frozen JobTracker is left quickly.
 LONG_POLL_TIMEOUT = 2.5
@@ -35,8 +37,6 @@ _IDLE_MAX = 16
 #: How long, in seconds, the connection of an interrupted long poll stays open. A JobTracker that sees its latest poll disconnect
 #: ends the session, so the retry must arrive first.
 _INTERRUPTED_POLL_LINGER = 2.0
-#: A JobTracker never returns 502, but a proxy in front of it can.
-_RETRYABLE_STATUSES = (429, 502, 503, 504)
 
 
 class Response(NamedTuple):
@@ -50,12 +50,12 @@ class RequestAborted(Exception):
     """The caller aborted the request."""
 
 
-class AttemptFailed(Exception):
-    """One attempt failed with a retryable error."""
+class Undelivered(Exception):
+    """A splittable request has failed at every address, or was too large for a proxy. It may have taken effect."""
 
-    def __init__(self, error: RaftsmanError, *, retry_after: float = 0.0) -> None:
-        super().__init__(str(error))
-        self.error, self.retry_after = error, retry_after
+    def __init__(self, failure: AttemptFailed, delay: float) -> None:
+        super().__init__(str(failure))
+        self.is_too_large, self.delay = failure.error._foreign_status == 413, delay
 
 
 class LeaderChanged(AttemptFailed):
@@ -73,6 +73,7 @@ class Router:
         self.dialer = Dialer(access)
         self.addresses = self.dialer.addresses
         self.current = 0
+        self.throttled_log = ThrottledLog()
         #: With one address, such as that of a load balancer, there is no other JobTracker to ask or to move to.
         self.watch = LeaderWatch(self.dialer) if len(set(self.addresses)) > 1 else None
         #: The latest news that `current` reflects.
@@ -99,11 +100,11 @@ class Router:
         if not self._move_to_leader(news.leader):
             self.current = self.addresses.index(news.reporter)
 
-    def parse(self, response: HttpResponse) -> dict[str, Any]:
+    def parse(self, request: Request, response: HttpResponse) -> dict[str, Any]:
         """Returns the body of a successful response. Raises `AttemptFailed` or a permanent error for any other."""
         value = response.value()
-        if response.status >= 300 or not isinstance(value, dict):
-            raise _response_error(response, value)
+        if response.status >= 300 or not isinstance(value, dict) or not is_complete(request, value):
+            raise response_error(request.sender, response, value)
         # Later requests go straight to the leader that a follower has named, if it has a configured address.
         self._move_to_leader(response.headers.get("x-raftsman-leader", ""))
         return value
@@ -115,7 +116,8 @@ class Router:
             return error
         cause = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
         text = f"no response from {address} ({cause})"
-        return AttemptFailed(NotApplied(text, reason="NO_JOBTRACKER", retryable=True, maybe_done=was_sent))
+        failure = NotApplied(text, reason="NO_JOBTRACKER", retryable=True, maybe_done=was_sent)
+        return AttemptFailed(failure, is_outage=not was_sent)
 
     def _move_to_leader(self, leader: str) -> bool:
         is_usable = leader in self.addresses and time.monotonic() >= self._unreachable_until.get(leader, 0.0)
@@ -130,8 +132,10 @@ class Retries:
     def __init__(self, router: Router, request: Request, timeout: float | None) -> None:
         self._router, self._request = router, request
         limits = [limit for limit in (timeout, request.time_left) if limit is not None]
-        self._deadline = time.monotonic() + min(limits, default=float("inf"))
-        self._index = self._attempts = self._setup_failures = 0
+        self.deadline = time.monotonic() + min(limits, default=float("inf"))
+        self._index = self._attempts = self._setup_failures = self._content_failures = 0
+        #: The latest error response. It explains a failure better than a last attempt that ran out of time.
+        self._last_response: RaftsmanError | None = None
         self._maybe_done, self._backoff = request.was_sent, _BACKOFF_MIN
         #: The news at the start of the latest attempt.
         self.news = router.news
@@ -140,7 +144,7 @@ class Retries:
         """Returns the address and the timeout of the next attempt."""
         self.news = self._router.read_news()
         self._index, self._attempts = self._router.current, self._attempts + 1
-        remaining = max(self._deadline - time.monotonic(), 0.001)
+        remaining = max(self.deadline - time.monotonic(), 0.001)
         return self._router.addresses[self._index], min(remaining, self._request.attempt_timeout)
 
     def pauses_after(self, error: ConnectionSetupError | AttemptFailed) -> Iterator[float]:
@@ -158,31 +162,49 @@ class Retries:
         yield delay
 
     def final_error(self, error: Rejected) -> RaftsmanError:
-        """Returns the error for a rejection. The jobs of a shared request must not be sent again if they may exist."""
-        return _final_error(error, True) if self._request.is_shared and self._maybe_done else error
+        """Returns the error for a rejection, which must not hide that an earlier attempt may have taken effect.
+
+        The jobs of a shared request would be sent again, and a proxy knows nothing about that attempt.
+        """
+        return _final_error(error, True) if self._maybe_done and (self._request.is_shared or error._foreign_status) else error
 
     def _delay_after(self, error: ConnectionSetupError | AttemptFailed) -> float:
         count = len(self._router.addresses)
         if isinstance(error, ConnectionSetupError):
             self._setup_failures += 1
             error = AttemptFailed(NotApplied(str(error), reason="NO_JOBTRACKER"))
-            if self._setup_failures == count:
+            if self._setup_failures == count and self._request.sender is not Sender.CONNECTED:
                 raise error.error from None
         self._maybe_done |= self._request.mutates and error.error.maybe_done
         if self._request.is_shared and error.error.reason == "BUSY" and not self._maybe_done:
             raise error.error from None  # A quota may have room for some of the jobs.
+        if error.error.reason == "BUSY" and not self._request.waits_while_busy:
+            raise _final_error(error.error, self._maybe_done) from None
+        if error.error.reason != "NO_JOBTRACKER":
+            self._last_response = error.error
         if isinstance(error, LeaderChanged):
             self._router.follow(self._router.read_news())
             self._attempts = self._setup_failures = 0
         elif self._index == self._router.current:
             self._router.current = (self._index + 1) % count
-        delay = error.retry_after
+        delay = min(error.retry_after, _RETRY_AFTER_MAX)
         if self._attempts and self._attempts % count == 0:
             delay = max(delay, self._backoff * random.uniform(0.5, 1))  # noqa: S311
             self._backoff, self._setup_failures = min(2 * self._backoff, _BACKOFF_MAX), 0
-        if time.monotonic() + delay + _ATTEMPT_TIME_MIN >= self._deadline:
-            raise _final_error(error.error, self._maybe_done) from None
+        if time.monotonic() + delay + _ATTEMPT_TIME_MIN >= self.deadline:
+            raise _final_error(self._last_response or error.error, self._maybe_done) from None
+        if self._request.sender is not Sender.CLIENT:
+            self._on_worker_failure(error, delay)
         return delay
+
+    def _on_worker_failure(self, error: AttemptFailed, delay: float) -> None:
+        """A worker has no caller who would see the error, so it logs all but the short outage of a leader change."""
+        if error.error.reason == "INTERNAL" or self._backoff == _BACKOFF_MAX:
+            self._router.throttled_log.warn("the request for %s failed, retrying: %s", self._request.target, error)
+        if self._request.is_splittable and not error.is_outage:
+            self._content_failures += 1
+            if self._content_failures >= len(self._router.addresses) or error.error._foreign_status == 413:
+                raise Undelivered(error, delay) from None
 
 
 class Transport:
@@ -191,19 +213,6 @@ class Transport:
     def __init__(self, access: Access) -> None:
         self.router = Router(access)
         self._reset()
-
-    def call(
-        self,
-        method: str,
-        path: str,
-        body: dict[str, Any] | None = None,
-        *,
-        timeout: float | None,
-        attempt_timeout: float = ATTEMPT_TIMEOUT,
-        abort: threading.Event | None = None,
-    ) -> Response:
-        """Like `send`, for the requests of a TaskTracker or listener, which need no idempotency key."""
-        return self.send(Request(method, path, body, attempt_timeout=attempt_timeout), timeout, abort)
 
     def send(self, request: Request, timeout: float | None, abort: threading.Event | None = None) -> Response:
         """Sends a request, and retries it until a JobTracker responds.
@@ -215,7 +224,7 @@ class Transport:
         while True:
             address, attempt_timeout = retries.next_attempt()
             try:
-                return self._attempt(address, request, body, attempt_timeout, retries.news)
+                return self._attempt(address, request, body, attempt_timeout, retries)
             except Rejected as error:
                 raise retries.final_error(error) from None
             except (ConnectionSetupError, AttemptFailed) as error:
@@ -241,36 +250,37 @@ class Transport:
         value: dict[str, Any] = self.send(request, timeout).value
         return value
 
-    def _attempt(self, address: str, request: Request, body: bytes | None, timeout: float, news: News) -> Response:
+    def _attempt(self, address: str, request: Request, body: bytes | None, timeout: float, retries: Retries) -> Response:
         connection = self._connection(address)
         was_open = connection.is_open
         sent_at = time.monotonic()
         try:
-            response, can_reuse = self._exchange(connection, request, body, timeout, news)
+            response, can_reuse = self._exchange(connection, request, body, timeout, retries)
         except OSError as error:
             if connection.is_interrupted:
                 _close_interrupted(connection, request)
                 raise LeaderChanged(address, was_sent=connection.was_sent) from None
             connection.close()
             raise self.router.no_response(address, error, was_sent=connection.was_sent) from None
-        if can_reuse and response.status != 401:
+        is_denied = response.status in (401, 403)
+        if can_reuse and not is_denied:
             self._release(connection)
         else:
             connection.close()
-        if response.status == 401:
+        if is_denied:
             self._close_idle()  # The token may have been rotated. Each new connection reads it again.
-            if was_open:
-                return self._attempt(address, request, body, timeout, news)
-        return Response(self.router.parse(response), sent_at)
+            if was_open and response.status == 401:
+                return self._attempt(address, request, body, timeout, retries)
+        return Response(self.router.parse(request, response), sent_at)
 
     def _exchange(
-        self, connection: Connection, request: Request, body: bytes | None, timeout: float, news: News
+        self, connection: Connection, request: Request, body: bytes | None, timeout: float, retries: Retries
     ) -> tuple[HttpResponse, bool]:
-        watch, attempt = self.router.watch, Attempt(connection.address, news.changes, connection.interrupt)
+        watch, attempt = self.router.watch, Attempt(connection.address, retries.news.changes, connection.interrupt)
         connection.on_slow = (lambda: watch.add(attempt)) if watch else None
         try:
             connection.send(request.method, request.target, request.headers(), body, timeout)
-            outcome = connection.read_response(timeout)
+            outcome = connection.read_response(timeout, retries.deadline)
         finally:
             if watch and connection.on_slow is None:
                 watch.remove(attempt)
@@ -334,26 +344,10 @@ def _final_error(last: RaftsmanError, maybe_done: bool) -> RaftsmanError:
     return error
 
 
-def _response_error(response: HttpResponse, value: Any) -> Exception:
-    """Converts an error response, or a response that is not valid for the API, to an exception."""
-    try:
-        error = value["error"]
-        details = {detail["@type"].rpartition(".")[2]: detail for detail in error.get("details", [])}
-        reason, message = details["ErrorInfo"]["reason"], error["message"]
-        violations = details.get("BadRequest", {}).get("field_violations", [])
-        fields = {item["field"]: item["description"] for item in violations}
-    except (KeyError, TypeError, AttributeError):
-        # The response came from a proxy or another intermediary.
-        reason, fields = "INTERNAL", {}
-        message = f"unexpected response with status {response.status}: {response.text.strip()[:200]}"
-    maybe_done = response.headers.get("x-raftsman-outcome") != "not-applied"
-    if response.status in _RETRYABLE_STATUSES or reason == "STREAM_REPLACED":
-        retry_after = response.headers.get("retry-after") or ""
-        retryable = NotApplied(message, reason=reason, retryable=True, maybe_done=maybe_done)
-        return AttemptFailed(retryable, retry_after=min(float(retry_after), _RETRY_AFTER_MAX) if retry_after.isdigit() else 0.0)
-    if response.status >= 500 or response.status < 300:
-        return OutcomeUnknown(message, reason=reason, maybe_done=maybe_done)
-    return rejection(reason, message, status=response.status, fields=fields)
+def long_poll(route: str, body: dict[str, Any], *, has_connected: bool) -> Request:
+    """Returns the poll of a TaskTracker or listener."""
+    sender = Sender.CONNECTED if has_connected else Sender.CONNECTING
+    return Request("POST", f"/v1/{route}", body, attempt_timeout=LONG_POLL_TIMEOUT, sender=sender)
 
 
 def path(*parts: str) -> str:

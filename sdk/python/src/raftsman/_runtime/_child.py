@@ -8,6 +8,7 @@ Items, returned steps and inputs go directly to the cluster.
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import contextlib
 import faulthandler
 import functools
@@ -22,17 +23,28 @@ import traceback
 from collections.abc import Mapping
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from .._api._transport import Transport
 from ..errors import WorkerSetupError
+from ..tasktracker import LOG_FORMAT, TaskTracker
+from ._event_loop import run_until_done
 from ._execution import Execution
+from ._hooks import process_hooks
 from ._job_function import JobFunction
-from ._job_log import LINE_BYTES_MAX, JobLogBuffer, JobLogHandler, truncate_middle
+from ._job_log import LINE_BYTES_MAX, JobLogBuffer, capture_job_logs, truncate_middle
 from ._lifeline import die_with_parent
 from ._process_pool import ChildSetup
 from ._step_channel import StepChannel
-from ._target import load_tracker
+from ._target import load_worker
+
+#: How long, in seconds, the tasks of a failed job have to end by themselves, and then after they were cancelled.
+_TASK_WAIT, _CANCEL_WAIT = 0.05, 1.0
+
+
+class _Group(NamedTuple):
+    functions: Mapping[str | None, JobFunction]
+    transport: Transport
 
 
 def main(descriptor: int) -> None:
@@ -44,29 +56,54 @@ def main(descriptor: int) -> None:
     parent = _Parent(Connection(descriptor))
     setup: ChildSetup = parent.connection.recv()
     sys.argv = setup.arguments
-    try:
-        functions, transport = _load_functions(setup), Transport(setup.access)
-    except BaseException as error:
-        parent.send("failed", str(error) if isinstance(error, WorkerSetupError) else traceback.format_exc().strip())
-        parent.connection.poll(None)  # The parent ends this process once it has read the error.
-        return
-    root = logging.getLogger()
-    root.setLevel(setup.log_level)
-    if not root.handlers:
-        root.addHandler(_ForwardingHandler(parent))
-    root.addHandler(JobLogHandler())
+    with contextlib.ExitStack() as stack:
+        try:
+            trackers = _load_trackers(setup)
+            groups = {name: _Group(tracker._functions, Transport(setup.groups[name][1])) for name, tracker in trackers.items()}
+            root = logging.getLogger()
+            root.setLevel(setup.log_level)
+            if not root.handlers:
+                root.addHandler(_ForwardingHandler(parent))
+            stack.enter_context(capture_job_logs())
+            # The loop outlives each job, so that async jobs can share connection pools.
+            loop = stack.enter_context(contextlib.closing(asyncio.new_event_loop()))
+            stack.enter_context(process_hooks(list(trackers.values()), functools.partial(run_until_done, loop)))
+        except BaseException as error:
+            parent.send("failed", str(error) if isinstance(error, WorkerSetupError) else traceback.format_exc().strip())
+            parent.connection.poll(None)  # The parent ends this process once it has read the error.
+            return
+        _serve(parent, groups, loop)
+    _flush_output()
+
+
+def _serve(parent: _Parent, groups: Mapping[str, _Group], loop: asyncio.AbstractEventLoop) -> None:
     executions: queue.SimpleQueue[Execution | None] = queue.SimpleQueue()
-    threading.Thread(
-        target=_receive, args=(parent, functions, transport, executions), name="raftsman-parent", daemon=True
-    ).start()
+    threading.Thread(target=_receive, args=(parent, groups, executions), name="raftsman-parent", daemon=True).start()
     parent.send("ready")
-    # The loop outlives each job, so that async jobs can share connection pools.
-    with contextlib.closing(asyncio.new_event_loop()) as loop:
-        while execution := executions.get():
-            if execution._job_function.is_async:
-                loop.run_until_complete(execution.run_async(parent.report_outcome))
-            else:
-                execution.run(parent.report_outcome)
+    waiter = concurrent.futures.ThreadPoolExecutor(1, "raftsman-idle")
+    tasks = asyncio.all_tasks(loop)
+    # Background tasks, such as those of a connection pool, keep running between jobs.
+    while execution := run_until_done(loop, loop.run_in_executor(waiter, executions.get)) if tasks else executions.get():
+        if execution._job_function.is_async:
+            _run_async(parent, execution, loop)
+            tasks = asyncio.all_tasks(loop)
+        else:
+            execution.run(parent.report_outcome)
+
+
+def _run_async(parent: _Parent, execution: Execution, loop: asyncio.AbstractEventLoop) -> None:
+    """Cancels the tasks that an unsuccessful job leaves behind, such as the other branches of a `gather`."""
+    earlier, result = asyncio.all_tasks(loop), dict[str, Any]()
+    run_until_done(loop, execution.run_async(lambda _, message: result.update(message)))
+    left = set() if result["action"] == "EXECUTE_SUCCESS" else asyncio.all_tasks(loop) - earlier
+    if left:
+        run_until_done(loop, asyncio.wait(left, timeout=_TASK_WAIT))
+        left = asyncio.all_tasks(loop) - earlier
+    if left:
+        for task in left:
+            task.cancel()
+        run_until_done(loop, asyncio.wait(left, timeout=_CANCEL_WAIT))
+    parent.report_outcome(execution, result, has_left_tasks=bool(left))
 
 
 class _Parent:
@@ -75,17 +112,18 @@ class _Parent:
     def __init__(self, connection: Connection) -> None:
         self.connection, self._lock, self._pid = connection, threading.RLock(), os.getpid()
 
-    def send(self, *message: Any) -> None:
+    def send(self, *message: Any) -> bool:
+        """Returns whether the message was sent."""
         if os.getpid() == self._pid:  # The messages of a process that the job has forked would interleave with these.
             with self._lock, contextlib.suppress(OSError):
                 self.connection.send(message)
+                return True
+        return False
 
-    def report_outcome(self, execution: Execution, result: dict[str, Any]) -> None:
+    def report_outcome(self, execution: Execution, result: dict[str, Any], *, has_left_tasks: bool = False) -> None:
         execution.log_buffer.close()
-        for stream in (sys.stdout, sys.stderr):  # A later kill would lose buffered output.
-            with contextlib.suppress(Exception):
-                stream.flush()
-        self.send("done", result, execution.job._stop_observed, _resident_bytes())
+        _flush_output()
+        self.send("done", result, execution.job._stop_observed, _resident_bytes(), has_left_tasks)
 
 
 class _ForwardingLog(JobLogBuffer):
@@ -119,24 +157,34 @@ class _ForwardingHandler(logging.Handler):
             source = logging.getLogger(record.name)
             while source.parent and not source.handlers:
                 source = source.parent
-            self._parent.send("record", "" if source.parent else record.name, {**fields, "msg": record.message, "args": None})
+            name = "" if source.parent else record.name
+            if not self._parent.send("record", name, {**fields, "msg": record.message, "args": None}):
+                print(logging.Formatter(LOG_FORMAT).format(record), file=sys.stderr)  # Stop hooks run without a connection.
         except Exception:
             self.handleError(record)
 
 
-def _load_functions(setup: ChildSetup) -> Mapping[str | None, JobFunction]:
-    functions = load_tracker(setup.target)._functions
-    if missing := [kind or "(all other kinds)" for kind in setup.kinds if kind not in functions]:
-        raise WorkerSetupError(f"importing it does not register {', '.join(missing)}; import all job modules in that module")
-    return functions
+def _load_trackers(setup: ChildSetup) -> dict[str, TaskTracker]:
+    loaded = load_worker(setup.targets).trackers
+    trackers = {tracker.node_group: tracker for tracker in loaded}
+    if len(loaded) == len(setup.groups) == 1:  # The main program may have changed the node group after the import.
+        trackers = dict(zip(setup.groups, loaded))
+    for name, (kinds, _) in setup.groups.items():
+        if name not in trackers:
+            raise WorkerSetupError(f"it has no TaskTracker for node group {name}; create the same trackers in every process")
+        if missing := [kind or "(all other kinds)" for kind in kinds if kind not in trackers[name]._functions]:
+            raise WorkerSetupError(f"importing it does not register {', '.join(missing)}; import all job modules in that module")
+    return {name: trackers[name] for name in setup.groups}
 
 
-def _receive(
-    parent: _Parent,
-    functions: Mapping[str | None, JobFunction],
-    transport: Transport,
-    executions: queue.SimpleQueue[Execution | None],
-) -> None:
+def _flush_output() -> None:
+    """A later kill would lose buffered output."""
+    for stream in (sys.stdout, sys.stderr):
+        with contextlib.suppress(Exception):
+            stream.flush()
+
+
+def _receive(parent: _Parent, groups: Mapping[str, _Group], executions: queue.SimpleQueue[Execution | None]) -> None:
     """Handles the parent's messages in order, so a late `stop` never reaches the next execution."""
     execution = None
     try:
@@ -144,6 +192,7 @@ def _receive(
             name, *values = parent.connection.recv()
             if name == "run":
                 push, limits, fields = values
+                functions, transport = groups[fields["node_group"]]
                 function = functions.get(push["kind"]) or functions[None]
                 open_channel = functools.partial(StepChannel, transport, fields)
                 execution = Execution(push, function, _ForwardingLog(parent), limits, open_channel)

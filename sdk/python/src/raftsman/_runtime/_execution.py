@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import ctypes
 import enum
 import logging
@@ -50,6 +51,7 @@ class Execution:
         self.id: str = push["execution"]
         self.run_id: str = push.get("run_id", "")
         self.job = JobContext(push, log_buffer)
+        self.job._result_bytes_max = limits[0]
         self._channel = self.job._channel = open_channel(self.job._stop)
         self.log_buffer = log_buffer
         self.cause: StopCause | None = None
@@ -67,9 +69,12 @@ class Execution:
         self._interrupted = False
 
     def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
-        """Runs a synchronous function in the current thread."""
+        """Runs a synchronous function in the current thread. The context variables that it sets end with it."""
+        contextvars.copy_context().run(self._run_in_context, on_finished)
+
+    def _run_in_context(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         start_time = now()
-        token = current.set(self.job)
+        current.set(self.job)
         with _django.restore_locale():
             self._thread = threading.get_ident()
             try:
@@ -81,7 +86,7 @@ class Execution:
             except (Stopped, Killed):
                 self._detach_thread()
         _django.close_stale_connections()
-        current.reset(token)
+        current.set(None)
         on_finished(self, self._result_message(outcome, start_time))
 
     async def run_async(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
@@ -182,7 +187,7 @@ class Execution:
             with contextlib.ExitStack() as stack:
                 for middleware in self._job_function.middleware:
                     stack.enter_context(middleware.around_execute(self.job))
-                value = self._job_function.call(*self._job_function.arguments(self.job))
+                value = self._job_function.invoke(self.job)
                 if self._close_channel(value):
                     self._channel.send()
                 outcome = self._success_outcome(value)
@@ -195,7 +200,7 @@ class Execution:
         async with contextlib.AsyncExitStack() as stack:
             for middleware in self._job_function.middleware:
                 await stack.enter_async_context(middleware.around_execute_async(self.job))
-            value = await self._job_function.call(*self._job_function.arguments(self.job))
+            value = await self._job_function.invoke(self.job)
             if self._close_channel(value):
                 await asyncio.to_thread(self._channel.send)
             outcome = self._success_outcome(value)
@@ -218,7 +223,7 @@ class Execution:
         if self.cause is not None and isinstance(error, (Stopped, Killed, asyncio.CancelledError)):
             outcome = self._stopped_outcome()
         else:
-            outcome = _job_function.failure_outcome(error, self._limits[1])
+            outcome = self._job_function.failure_outcome(error, self._limits[1], self.job)
         if outcome["action"] != "EXECUTE_LATER":
             self._log_failure(outcome["error"].partition("\n")[0], error)
         return outcome
@@ -247,7 +252,8 @@ class Execution:
         if self._task is not None and self._job_function.interrupt:
             loop, task = self._task
             self.job._stop_observed = True
-            loop.call_soon_threadsafe(task.cancel)
+            with contextlib.suppress(RuntimeError):  # The application may have closed its loop.
+                loop.call_soon_threadsafe(task.cancel)
 
 
 def _raise_in(thread: int, error: type[BaseException] | None) -> None:

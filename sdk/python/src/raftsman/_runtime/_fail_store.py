@@ -56,7 +56,10 @@ class FailStore:
 
     def remove(self, execution: str) -> None:
         """Deletes a result that the cluster has acknowledged."""
-        (self._directory / f"{execution}.json").unlink(missing_ok=True)
+        try:
+            (self._directory / f"{execution}.json").unlink(missing_ok=True)
+        except OSError as error:
+            logger.error("failed to delete the stored result of execution %s: %s", execution, error)
 
     def close(self) -> None:
         """Releases the directory for another process."""

@@ -8,9 +8,11 @@ bytes were dropped. Logging never blocks and never fails.
 from __future__ import annotations
 
 import collections
+import contextlib
 import contextvars
 import logging
 import threading
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Callable
 
 from .._encoding._time_format import now
@@ -89,10 +91,15 @@ class JobLogBuffer:
             self._tail.clear()
 
     def pending(self) -> tuple[list[dict[str, Any]], tuple[int, int] | None]:
-        """Returns the unacknowledged lines, and the progress if it has changed since the last call."""
+        """Returns the unacknowledged lines, and the progress if it is unacknowledged."""
         with self._lock:
-            progress, self._progress = self._progress, None
-            return list(self._lines), progress
+            return list(self._lines), self._progress
+
+    def acknowledge_progress(self, progress: tuple[int, int] | None) -> None:
+        """Discards the progress unless it has changed since it was sent."""
+        with self._lock:
+            if self._progress == progress:
+                self._progress = None
 
     def acknowledge(self, up_to: int) -> None:
         """Discards the lines up to number `up_to`, which the cluster has committed or dropped."""
@@ -116,6 +123,29 @@ class JobLogHandler(logging.Handler):
             job.log(level_name(record.levelno), self.format(record))
         except Exception:
             self.handleError(record)
+
+
+_capture_lock, _capture_users, _capture_handlers = threading.Lock(), set[object](), list[logging.Handler]()
+
+
+@contextlib.contextmanager
+def capture_job_logs() -> Iterator[None]:
+    """Copies log records to job logs during the block. Overlapping blocks share a handler, so that no line is copied twice."""
+    root, user = logging.getLogger(), object()
+    with _capture_lock:
+        if not _capture_users:
+            # `logging` writes warnings to stderr only if there is no handler. Keep that behaviour after adding this one.
+            _capture_handlers[:] = [JobLogHandler(), *([] if root.handlers or not logging.lastResort else [logging.lastResort])]
+        _capture_users.add(user)
+        for handler in _capture_handlers:
+            root.addHandler(handler)
+    try:
+        yield
+    finally:
+        with _capture_lock:
+            _capture_users.remove(user)
+            for handler in [] if _capture_users else _capture_handlers:
+                root.removeHandler(handler)
 
 
 def level_name(number: int) -> str:

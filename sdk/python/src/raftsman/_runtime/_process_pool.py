@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from multiprocessing import Pipe
 from typing import Any, Callable, NamedTuple
 
@@ -29,8 +30,8 @@ logger = logging.getLogger("raftsman")
 
 #: How often, in seconds, a relay checks for a stop request and for the death of its child.
 _TICK = 0.05
-#: How long, in seconds, a child that was asked to exit may run its `atexit` handlers.
-_EXIT_TIMEOUT = 3.0
+#: How long, in seconds, a child that was asked to exit may run its `atexit` handlers, without and with stop hooks.
+_EXIT_TIMEOUT, _EXIT_TIMEOUT_WITH_HOOKS = 3.0, 10.0
 #: No interpreter is this small, so a smaller limit is a mistake in the unit.
 _MEMORY_BYTES_MIN = 1 << 20
 _SIZE = re.compile(r"(\d+)\s*(?:([KMG])(I?))?B?")
@@ -39,9 +40,10 @@ _SIZE = re.compile(r"(\d+)\s*(?:([KMG])(I?))?B?")
 class ChildSetup(NamedTuple):
     """The first message to a child."""
 
-    target: Target
-    kinds: list[str | None]
-    access: Access
+    targets: list[Target]
+    #: The kinds and the connection settings of each node group.
+    groups: dict[str, tuple[list[str | None], Access]]
+    has_stop_hooks: bool
     arguments: list[str]
     log_level: int
 
@@ -56,7 +58,8 @@ class _Child(ChildProcess):
             super().__init__(program, [], environment, pass_fds=[theirs.fileno()], stdin=subprocess.DEVNULL)
         self.jobs = self.memory_bytes = 0
         self.is_ready = False
-        self._target = setup.target
+        self._target, self._has_stop_hooks = ", ".join(map(str, setup.targets)), setup.has_stop_hooks
+        self._exit_by = float("inf")
         self.send(setup)
 
     def send(self, message: Any) -> None:
@@ -87,10 +90,16 @@ class _Child(ChildProcess):
             if name == "record":
                 _log_record(*values)
 
-    def close(self) -> None:
-        """Ends the child. An idle one exits by itself when its connection closes."""
+    def request_exit(self) -> None:
+        """Closes the connection, which makes an idle child run its stop hooks and exit."""
         self.connection.close()
-        self.finish(_EXIT_TIMEOUT if self.is_ready else 0)
+        timeout = _EXIT_TIMEOUT_WITH_HOOKS if self._has_stop_hooks else _EXIT_TIMEOUT if self.is_ready else 0
+        self._exit_by = min(self._exit_by, time.monotonic() + timeout)
+
+    def close(self) -> None:
+        """Ends the child and the programs that it has started."""
+        self.request_exit()
+        self.finish(max(self._exit_by - time.monotonic(), 0))
 
 
 class ProcessPool:
@@ -154,7 +163,7 @@ class ProcessPool:
         for child in busy:
             child.kill()
         for child in idle:
-            child.connection.close()
+            child.request_exit()
         for child in idle:
             child.close()
         for thread in recycling:
@@ -245,8 +254,13 @@ class ProcessExecution(Execution):
             elif name == "exited":
                 return self._outcome_of_exit(child.process.pid, values[0])
             elif name == "done":
-                self.job._stop_observed, child.memory_bytes = values[1:]
+                self.job._stop_observed, child.memory_bytes, has_left_tasks = values[1:]
                 child.jobs += 1
+                if has_left_tasks or (has_sent_stop and self._job_function.interrupt):
+                    # The job's threads and programs may still run. They must end before the result allows a retry.
+                    cause = "failed and left tasks running" if has_left_tasks else "was stopped"
+                    logger.info("replacing child process %d: its job %s", child.process.pid, cause)
+                    child.close()
                 return dict(values[0])
 
     def _outcome_of_exit(self, pid: int, status: int) -> dict[str, Any]:

@@ -1,19 +1,22 @@
 """Reports executions to the cluster: their log lines, progress, results and returns.
 
-A single thread sends everything and batches the items that are pending together. Each request is retried until it gets a
-response.
+A single thread sends everything and batches the items that are pending together. A batch that cannot be delivered is
+postponed and split, so that an execution whose content a proxy rejects does not block the others.
 """
 
 from __future__ import annotations
 
+import heapq
 import logging
 import threading
+import time
 from collections.abc import Iterator
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
-from .._api._transport import RequestAborted, Transport, path
+from .._api._request import Request, Sender
+from .._api._transport import RequestAborted, Transport, Undelivered
 from .._support._throttled_log import ThrottledLog
-from ..errors import NotAllowed, RaftsmanError
+from ..errors import Rejected
 from ._fail_store import FailStore
 from ._job_log import JobLogBuffer, truncate_middle
 
@@ -27,8 +30,23 @@ _LOG_BATCH_DELAY = 0.1
 #: The API limits a request to 4 MiB. This leaves room for JSON escaping.
 _CALL_CHARS_MAX = 1 << 20
 _CALL_EXECUTIONS_MAX = 1_000
-#: The delay before retrying with a rejected token, whose file may have been updated in the meantime.
-_AUTH_RETRY_DELAY = 1.0
+#: The range, in seconds, of the exponential backoff of a postponed batch.
+_BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
+#: How long, in seconds, a result waits for log lines that cannot be delivered. The cluster drops lines after the result.
+_LOG_WAIT = 10.0
+#: The reasons with which the cluster rejects the content of a request. No other error changes or drops anything.
+_CONTENT_REASONS = ("INVALID_ARGUMENT", "REQUEST_TOO_LARGE")
+
+
+class _Batch(NamedTuple):
+    """Executions that are reported together. The times are monotonic."""
+
+    due_at: float
+    executions: list[str]
+    backoff: float = 0.0
+    failing_since: float = float("inf")
+    #: The number of log lines per execution and request. It shrinks if a proxy limits the size of requests.
+    lines_max: int | None = None
 
 
 class Reporter:
@@ -42,11 +60,18 @@ class Reporter:
         self.unacknowledged: dict[str, dict[str, Any]] = {}
         #: Returned executions that the cluster has not acknowledged, with the return reason.
         self.returning: dict[str, str] = {}
+        #: When each unacknowledged result was queued, oldest first.
+        self._queued_at: dict[str, float] = {}
+        #: Executions with a new result or return.
         self._unsent: list[str] = []
+        #: A heap of the batches that have failed, and their executions. Only the reporter's thread uses them.
+        self._retries: list[_Batch] = []
+        self._postponed: set[str] = set()
+        self._next_retry_at = 0.0
         self._log_buffers: dict[str, JobLogBuffer] = {}
         self._dirty: set[str] = set()
         self._last_rejection = ""
-        self._throttled_log = ThrottledLog()
+        self._throttled_log, self._throttled_lines_log = ThrottledLog(), ThrottledLog()
         self._closed = threading.Event()
 
     def open_log_buffer(self, execution: str, bytes_max: int) -> JobLogBuffer:
@@ -66,13 +91,20 @@ class Reporter:
             self._fail_store.save(result, self._log_buffers[execution].pending()[0])
         with self._changed:
             self.unacknowledged[execution] = result
+            self._queued_at[execution] = time.monotonic()
             self._unsent.append(execution)
             self._changed.notify_all()
 
     def queue_return(self, execution: str, reason: str) -> None:
         """Queues an execution to be returned, so that its run becomes ready again. The caller must hold `changed`."""
         self.returning[execution] = reason
+        self._unsent.append(execution)
         self._changed.notify_all()
+
+    def oldest_result_age(self) -> float:
+        """Returns for how many seconds the oldest result has been unacknowledged, or 0 if there is none."""
+        with self._changed:
+            return next((time.monotonic() - queued_at for queued_at in self._queued_at.values()), 0.0)
 
     def close(self) -> None:
         """Stops the reporter. This process does not send the items that are still queued."""
@@ -96,28 +128,66 @@ class Reporter:
 
     def _is_urgent(self) -> bool:
         """Whether there is work that must not wait for the log batching delay."""
-        return bool(self._unsent or self.returning or self._closed.is_set())
+        return bool(self._unsent or self._closed.is_set())
 
     def _flush(self) -> None:
+        """Sends what is new, and then at most one postponed batch."""
+        retry_at = max(self._retries[0].due_at, self._next_retry_at) if self._retries else None
         with self._changed:
-            self._changed.wait_for(lambda: self._dirty or self._is_urgent())
-            self._changed.wait_for(self._is_urgent, _LOG_BATCH_DELAY)
-            unsent, self._unsent = self._unsent, []
-            dirty = self._dirty.union(unsent)
-            self._dirty = set()
-            log_buffers = {execution: self._log_buffers[execution] for execution in dirty if execution in self._log_buffers}
-            returning = dict(self.returning)
-            results = [self.unacknowledged[execution] for execution in unsent]
-        self._report(log_buffers)
-        self._return(returning)
-        for batch in _batches(results):
-            self._complete(batch)
+            timeout = None if retry_at is None else retry_at - time.monotonic()
+            if self._changed.wait_for(lambda: self._dirty or self._is_urgent(), timeout):
+                self._changed.wait_for(self._is_urgent, _LOG_BATCH_DELAY)
+            executions = [item for item in dict.fromkeys([*self._unsent, *self._dirty]) if item not in self._postponed]
+            self._unsent, self._dirty = [], set()
+        self._deliver(_Batch(0.0, executions))
+        if retry_at is not None and time.monotonic() >= retry_at and not self._closed.is_set():
+            batch = heapq.heappop(self._retries)
+            self._postponed.difference_update(batch.executions)
+            self._deliver(batch)
 
-    def _report(self, log_buffers: dict[str, JobLogBuffer]) -> None:
-        """Sends all pending log lines and progress. Unacknowledged lines are resent."""
-        while True:
+    def _deliver(self, batch: _Batch) -> None:
+        with self._changed:
+            log_buffers = {item: self._log_buffers[item] for item in batch.executions if item in self._log_buffers}
+            returning = {item: self.returning[item] for item in batch.executions if item in self.returning}
+            results = [self.unacknowledged[item] for item in batch.executions if item in self.unacknowledged]
+        try:
+            try:
+                self._report(log_buffers, batch.lines_max)
+            except Undelivered as error:
+                is_overdue = len(batch.executions) == 1 and time.monotonic() >= batch.failing_since + _LOG_WAIT
+                if not is_overdue or not (results or returning):
+                    raise
+                self._throttled_lines_log.warn("cannot deliver log lines; sending the result first: %s", error)
+            if returning:
+                self._return(returning)
+            for part in _batches(results):
+                self._complete(part)
+        except (Undelivered, Rejected) as error:
+            self._throttled_log.warn("cannot report to the cluster, retrying: %s", error)
+            self._postpone(batch, error)
+
+    def _postpone(self, batch: _Batch, error: Undelivered | Rejected) -> None:
+        """Halves a batch that is too large or has failed before, which isolates the execution that is at fault."""
+        now, executions, lines_max = time.monotonic(), batch.executions, batch.lines_max
+        is_too_large, delay = (error.is_too_large, error.delay) if isinstance(error, Undelivered) else (False, 0.0)
+        backoff = min(max(2 * batch.backoff, _BACKOFF_MIN), _BACKOFF_MAX)
+        half = len(executions) // 2 if is_too_large or batch.backoff else 0
+        if is_too_large and not half and executions[0] in self._log_buffers:
+            lines_max = max(len(self._log_buffers[executions[0]].pending()[0][:lines_max]) // 2, 1)
+        if half or lines_max != batch.lines_max:
+            backoff = _BACKOFF_MIN
+        for part in filter(None, (executions[:half], executions[half:])):
+            heapq.heappush(
+                self._retries, _Batch(now + max(backoff, delay), part, backoff, min(batch.failing_since, now), lines_max)
+            )
+        self._postponed.update(executions)
+        self._next_retry_at = now + _BACKOFF_MIN  # This limits the rate of requests while many batches fail.
+
+    def _report(self, log_buffers: dict[str, JobLogBuffer], lines_max: int | None) -> None:
+        """Sends the pending log lines and progress. Unacknowledged lines are resent."""
+        while log_buffers:
             pending = {execution: log_buffer.pending() for execution, log_buffer in log_buffers.items()}
-            lines = [(execution, entries) for execution, (entries, _) in pending.items() if entries]
+            lines = [(execution, entries[:lines_max]) for execution, (entries, _) in pending.items() if entries]
             progress = [
                 {"execution": execution, "done": counts[0], "total": counts[1]}
                 for execution, (_, counts) in pending.items()
@@ -135,6 +205,10 @@ class Reporter:
                 log_buffers[execution].acknowledge(number)
             if batch and all(up_to[execution] < entries[0]["number"] for execution, entries in batch):
                 self._closed.wait(_LOG_BATCH_DELAY)
+            for execution, (_, counts) in pending.items():
+                log_buffers[execution].acknowledge_progress(counts)
+            # Newer output waits for the next flush, so that a job that reports continuously cannot delay the results.
+            log_buffers = {item: log_buffers[item] for item, _ in lines if up_to.get(item, 0) < pending[item][0][-1]["number"]}
 
     def _return(self, returning: dict[str, str]) -> None:
         for reason in sorted(set(returning.values())):
@@ -162,7 +236,7 @@ class Reporter:
                 )
         with self._changed:
             for result in results:
-                del self.unacknowledged[result["execution"]]
+                del self.unacknowledged[result["execution"]], self._queued_at[result["execution"]]
                 self._log_buffers.pop(result["execution"], None)
             self._changed.notify_all()
         if self._fail_store:
@@ -170,21 +244,19 @@ class Reporter:
                 self._fail_store.remove(result["execution"])
 
     def _send(self, route: str, **fields: Any) -> dict[str, Any] | None:
-        """Retries a request until it gets a response. Returns `None` if the request is rejected permanently."""
-        while True:
-            try:
-                response: dict[str, Any] = self._transport.call(
-                    "POST", path(route), {**self._identity_fields, **fields}, timeout=None, abort=self._closed
-                ).value
-                return response
-            except NotAllowed as error:
-                self._throttled_log.warn("cannot report to the cluster, retrying: %s", error)
-                if self._closed.wait(_AUTH_RETRY_DELAY):
-                    raise RequestAborted from None
-            except RaftsmanError as error:
-                logger.error("the cluster rejected a %s request: %s", route, error)
-                self._last_rejection = truncate_middle(f"the cluster rejected the result: {error}", 4096)
-                return None
+        """Returns `None` if the cluster rejects the content. Raises `Undelivered` or `Rejected` if it must be sent again."""
+        request = Request(
+            "POST", f"/v1/{route}", {**self._identity_fields, **fields}, sender=Sender.CONNECTED, is_splittable=True
+        )
+        try:
+            response: dict[str, Any] = self._transport.send(request, None, self._closed).value
+        except Rejected as error:
+            if error.reason not in _CONTENT_REASONS:
+                raise
+            logger.error("the cluster rejected a %s request: %s", route, error)
+            self._last_rejection = truncate_middle(f"the cluster rejected the result: {error}", 4096)
+            return None
+        return response
 
 
 def _batches(items: list[T]) -> Iterator[list[T]]:

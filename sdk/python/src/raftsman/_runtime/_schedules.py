@@ -1,68 +1,236 @@
-"""Schedules that are declared in code, and their registration at each start of a TaskTracker."""
+"""Registers the schedules of a TaskTracker at its start, and keeps declaring them so that the cluster can prune the others."""
 
 from __future__ import annotations
 
+import contextlib
 import logging
+import re
 import threading
 import time
-from collections.abc import Mapping
-from typing import Callable
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
 
+from .._api import _submit
+from .._api._levels import FeatureLevel
+from .._api._operation import get, perform
+from .._api._request import Request, Sender
+from .._api._transport import RequestAborted, Transport, path
+from .._encoding._serialization import decode_field
+from .._encoding._stored_payloads import keep_stored_payloads
+from .._encoding._time_format import Duration, format_duration, parse_duration, parse_timestamp
+from .._support._ids import new_id
 from .._support._throttled_log import ThrottledLog
-from ..client import JobClient
 from ..errors import Conflict, NotAllowed, NotApplied, NotFound, OutcomeUnknown, RaftsmanError, Rejected
+from ..middleware import Middleware
 from ..options import Job
+
+if TYPE_CHECKING:
+    from ..tasktracker import TaskTracker
+    from ._session import Session
 
 logger = logging.getLogger("raftsman")
 
-#: The timeout of one attempt, in seconds. It bounds how long an attempt can outlast its TaskTracker.
-REQUEST_TIMEOUT = 5.0
+#: How long, in seconds, one request is retried before the other schedules get their turn.
+REQUEST_TIMEOUT = 15.0
 _RETRY_DELAY = 1.0
+#: The longest time, in seconds, between two declarations.
+_RENEW_AFTER_MAX = 30.0
+#: How the cluster says that a schedule has no occurrence left, by field.
+_ENDED_TEXTS = {"end_time": "leaves no occurrence", "start_time": "leaves no occurrence", "expression": "never fires after"}
+#: The API's units of time, with their lengths in milliseconds.
+_UNITS = {
+    "ms|millis|milliseconds": 1,
+    "s|secs?|seconds?": 1000,
+    "m|mins?|minutes?": 60_000,
+    "h|hrs?|hours?": 3_600_000,
+    "d|days?": 86_400_000,
+    "w|weeks?": 604_800_000,
+}
 
 
-class ScheduleRegistration:
-    """Submits schedules in a background thread, so that an unreachable cluster only delays them."""
+class _ScheduleFinished(Exception):
+    """The stored job has had all its occurrences."""
 
-    def __init__(self, client: JobClient, schedules: Mapping[str, Job], on_failure: Callable[[Exception], None]) -> None:
-        self._client, self._schedules, self._on_failure = client, dict(schedules), on_failure
-        self._stopped, self._throttled_log = threading.Event(), ThrottledLog()
-        self._thread = threading.Thread(target=self._run, name="raftsman-schedules", daemon=True)
-        self._thread.start()
+
+class ScheduleRegistration(Middleware):
+    """Works in a background thread once the session has connected, so that an unreachable cluster only delays it.
+
+    It is the innermost middleware of its own submits, where it sees each job in its final form.
+    """
+
+    def __init__(self, tracker: TaskTracker, transport: Transport, session: Session) -> None:
+        self._tracker, self._transport, self._session = tracker, transport, session
+        self._schedules = tracker._schedules_with_defaults()
+        self._submitter = _submit.Submitter(tracker.node_group, (*tracker._middleware, self), FeatureLevel())
+        #: The node group and task id of each schedule that has not ended, by name.
+        self._tasks: dict[str, dict[str, str]] = {}
+        #: The name of the schedule that is being submitted, and those that the cluster has pruned.
+        self._current, self._pruned = "", set[str]()
+        self._stopped, self._registered, self._throttled_log = threading.Event(), threading.Event(), ThrottledLog()
+        threading.Thread(target=self._run, name="raftsman-schedules", daemon=True).start()
 
     def wait(self, timeout: float) -> None:
-        """Waits up to `timeout` seconds until every schedule is registered or rejected."""
-        self._thread.join(timeout)
+        """Waits up to `timeout` seconds until every schedule is registered, skipped or rejected."""
+        self._registered.wait(timeout)
 
     def stop(self) -> None:
-        """Ends the retries."""
+        """Ends the retries and the declarations."""
         self._stopped.set()
 
+    @contextlib.contextmanager
+    def around_submit(self, job: Job) -> Iterator[None]:
+        """Compares the job with the stored one, so that neither another encoding nor a restart runs it again."""
+        task = self._tasks[self._current] = {"node_group": job.options["node_group"], "task_id": job.options["task_id"]}
+        if (job.payload is not None or "steps" in job.options or "every" in job.options) and (stored := self._read(task)):
+            keep_stored_payloads(job, stored["spec"])
+            if self._current not in self._pruned and _has_finished(_submit.encode_job(job), stored):
+                raise _ScheduleFinished
+        yield
+
     def _run(self) -> None:
-        failures = []
-        with self._client:
-            for name, job in self._schedules.items():
-                try:
-                    self._register(name, job)
-                except Exception as error:
+        try:
+            while not self._session.connected.wait(_RETRY_DELAY):
+                self._sleep(0)
+            pending, failures = self._register_all(list(self._schedules))
+            while pending and not failures:
+                self._sleep(_RETRY_DELAY)
+                pending, failures = self._register_all(pending)
+            if failures:
+                self._session.fail(failures[0])
+            elif self._tracker.schedule_set:
+                self._registered.set()
+                self._keep_declaring(self._tracker.schedule_set)
+        except RequestAborted:
+            pass
+        finally:
+            self._registered.set()
+
+    def _register_all(self, names: Sequence[str]) -> tuple[list[str], list[Rejected]]:
+        """Returns the schedules that need another attempt, and the rejections."""
+        pending, failures = [], []
+        for name in names:
+            try:
+                if reason := self._register(name):
+                    self._tasks.pop(name, None)
+                    logger.warning("schedule %r is skipped because it has no occurrence left: %s", name, reason)
+            except RequestAborted:
+                raise
+            except Exception as error:
+                if isinstance(error, (NotApplied, OutcomeUnknown)) or getattr(error, "reason", "") == "UNAUTHENTICATED":
+                    self._throttled_log.warn("cannot register the schedules yet, retrying: %s", error)
+                    pending.append(name)
+                else:
                     failures.append(_rejection(name, error))
                     logger.error("%s", failures[-1], exc_info=not isinstance(error, RaftsmanError))
-        if failures:
-            self._on_failure(failures[0])
+        return pending, failures
 
-    def _register(self, name: str, job: Job) -> None:
+    def _register(self, name: str) -> str | None:
+        """Submits a schedule, or returns why it has ended."""
+        self._current, job = name, self._schedules[name]
         end_time = job.options.get("end_time")
         if end_time and end_time.timestamp() <= time.time():
-            logger.info("schedule %r is not registered because its end_time has passed", name)
-            return
-        while not self._stopped.is_set():
+            return "its end_time has passed"
+        try:
+            result = perform(_submit.submit(self._submitter, job, new_id()), self._send)
+        except _ScheduleFinished:
+            return "its job has finished"
+        except Rejected as error:
+            if not _has_no_occurrence(error):
+                raise
+            return str(error)
+        logger.info(
+            "schedule %r is job %s (%s)", name, result["job_id"], "unchanged" if result.get("unchanged") else result["outcome"]
+        )
+        return None
+
+    def _read(self, task: Mapping[str, str]) -> dict[str, Any] | None:
+        try:
+            return dict(self._send(get("groups", task["node_group"], "tasks", task["task_id"]))["job"])
+        except Rejected as error:
+            if error.reason == "UNAUTHENTICATED":
+                raise
+            return None  # Unless the job is just new, the submit reports the problem.
+
+    def _keep_declaring(self, schedule_set: str) -> None:
+        prune_after = self._tracker.prune_after
+        settings = {} if prune_after is None else {"prune_after": format_duration(prune_after)}
+        renew_after, backoff, throttled_log = _RENEW_AFTER_MAX, _RETRY_DELAY, ThrottledLog()
+        while True:
+            body = {"tasks": list(self._tasks.values()), **settings}
             try:
-                handle = self._client.submit(job.kind, job.payload, **job.options)
-            except (NotApplied, OutcomeUnknown) as error:
-                self._throttled_log.warn("cannot register the schedules yet, retrying: %s", error)
-                self._stopped.wait(_RETRY_DELAY)
-            else:
-                logger.info("schedule %r is job %s (%s)", name, handle.id, "unchanged" if handle.unchanged else handle.outcome)
-                return
+                response = self._send(Request("POST", path("job-sets", schedule_set, "declare"), body))
+            except RaftsmanError as error:
+                cause = "the cluster is too old; upgrade it" if error.reason == "PATH_UNKNOWN" else error
+                throttled_log.warn("cannot declare the schedules of set %r for pruning, retrying: %s", schedule_set, cause)
+                self._sleep(min(backoff, renew_after))
+                backoff = min(2 * backoff, _RENEW_AFTER_MAX)
+                continue
+            for task in response.get("pruned", []):
+                logger.info("schedule %r of node group %s was pruned", task.get("task_id"), task.get("node_group"))
+            missing = {(task.get("node_group"), task.get("task_id")) for task in response.get("missing", [])}
+            self._pruned = {name for name, task in self._tasks.items() if (task["node_group"], task["task_id"]) in missing}
+            if self._pruned:
+                logger.warning("registering schedules again that were pruned: %s", ", ".join(sorted(self._pruned)))
+                self._register_all(sorted(self._pruned))  # After a failure, the next response lists them again.
+            renew_after, backoff = parse_duration(response["renew_after"], _RENEW_AFTER_MAX), _RETRY_DELAY
+            self._sleep(renew_after)
+
+    def _send(self, request: Request) -> dict[str, Any]:
+        self._sleep(0)
+        return dict(self._transport.send(request._replace(sender=Sender.CONNECTED), REQUEST_TIMEOUT, self._stopped).value)
+
+    def _sleep(self, seconds: float) -> None:
+        if self._stopped.wait(seconds):
+            raise RequestAborted
+
+
+def check_pruning(schedule_set: str | None, prune_after: Duration | None) -> None:
+    """Reports wrong settings at once, because a rejected declaration is only logged."""
+    if schedule_set is not None and (not isinstance(schedule_set, str) or not schedule_set):
+        raise ValueError(f"invalid schedule_set {schedule_set!r}; use the name of the application")
+    if prune_after is not None and not schedule_set:
+        raise ValueError("prune_after has no effect without schedule_set; set that to the name of the application")
+    if prune_after is not None and not 1000 <= _milliseconds(format_duration(prune_after)) <= 30 * 86_400_000:
+        raise ValueError(f"invalid prune_after {prune_after!r}; use a duration from 1 second to 30 days, such as '10 min'")
+
+
+def _has_no_occurrence(error: Rejected) -> bool:
+    texts = [(_ENDED_TEXTS.get(field.rpartition(".")[2]), problem) for field, problem in error.fields.items()]
+    return bool(texts) and all(text and text in problem for text, problem in texts)
+
+
+def _has_finished(job: dict[str, Any], stored: dict[str, Any]) -> bool:
+    """Whether `stored` is this schedule after its last occurrence. A submit would then create a new job."""
+    spec = stored["spec"]
+    repeat, stored_repeat = job.get("repeat", {}), spec.get("repeat", {})
+    ended_at, end_time = parse_timestamp(stored.get("end_time")), parse_timestamp(job.get("end_time"))
+    if not ended_at or not repeat or not stored_repeat:
+        return False
+    count, interval_ms = int(repeat.get("count") or 0), _milliseconds(repeat["interval"])
+    # The counts cover only the retained runs, so the number of the last run is considered too.
+    counts = {state: int(number) for state, number in stored.get("counts", {}).items()}
+    runs = int(stored["run"]["run_id"].partition("/")[2]) + 1 if "run" in stored else 0
+    occurrences = max(sum(counts.values()), runs + counts.get("skipped", 0))
+    has_reached_count = 0 < count == int(stored_repeat.get("count", 0)) <= occurrences
+    has_reached_end = (
+        end_time is not None
+        and end_time == parse_timestamp(spec.get("end_time"))
+        and 1000 * (end_time - ended_at).total_seconds() <= interval_ms
+    )
+    return (
+        (has_reached_count or has_reached_end)
+        and interval_ms == _milliseconds(stored_repeat["interval"])
+        and parse_timestamp(repeat.get("first_time")) in (None, parse_timestamp(stored_repeat.get("first_time")))
+        and (job["kind"], decode_field(job, "payload")) == (spec["kind"], decode_field(spec, "payload"))
+    )
+
+
+def _milliseconds(duration: str) -> int:
+    """Converts a duration such as `1h 30 min`. Text that is not a duration counts as 0."""
+    parts = re.findall(r"(-?\d+(?:\.\d+)?) *([A-Za-z]+)", duration)
+    return round(
+        sum(float(number) * size for number, unit in parts for names, size in _UNITS.items() if re.fullmatch(names, unit))
+    )
 
 
 def _rejection(name: str, cause: Exception) -> Rejected:

@@ -5,27 +5,27 @@
 
 from __future__ import annotations
 
-import asyncio
 import collections
 import functools
-import itertools
 import logging
 import os
 import random
 import threading
 import time
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Callable, NamedTuple
 
-from .._api._transport import LONG_POLL_TIMEOUT, RequestAborted, Transport, path
+from .._api._transport import RequestAborted, Response, Transport, long_poll
 from .._encoding._time_format import parse_duration
 from .._support._throttled_log import ThrottledLog
-from ..errors import Conflict, NotAllowed, TooManyBlockedJobs
+from ..errors import Conflict, NotAllowed, RaftsmanError, Rejected, TooManyBlockedJobs
+from ._event_loop import JobLoop
 from ._execution import Execution, StopCause
 from ._fail_store import FailStore
 from ._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, JobFunction
 from ._process_pool import ProcessExecution, ProcessPool
 from ._reporter import Reporter
+from ._shared_slots import SharedSlots
 from ._step_channel import StepChannel
 from ._worker_pool import WorkerPool
 
@@ -45,155 +45,233 @@ _ENDED_MAX = 16_384
 _GRACES_UNTIL_FREE = 2
 #: A new leader does not watch earlier timeouts, so the run is also failed from here. Normally it is already DEAD by then.
 _GRACES_UNTIL_FAILED = 4
+#: How long, in seconds, polls omit `full` after an older JobTracker has rejected it.
+_FULL_RETRY_DELAY = 60.0
+
+
+class Resources(NamedTuple):
+    """What the sessions of one worker share. A worker for a single node group has no `slots`."""
+
+    threads: WorkerPool
+    loop: JobLoop
+    processes: ProcessPool | None
+    slots: SharedSlots | None
+    sessions: list[Session]
 
 
 class Session:
-    """Runs jobs until it is drained."""
+    """Runs the jobs of one node group until the worker is drained."""
 
     def __init__(
         self,
         transport: Transport,
         identity_fields: dict[str, Any],
         functions: Mapping[str | None, JobFunction],
-        ready: threading.Event,
+        resources: Resources,
         *,
+        on_connected: Callable[[], None],
         concurrency: int,
         labels: Mapping[str, str],
         blocked_max: int,
         fail_store: FailStore | None,
         drain_timeout: float,
-        loop: asyncio.AbstractEventLoop | None,
-        processes: ProcessPool | None,
     ) -> None:
         self._transport, self._functions, self._concurrency = transport, functions, concurrency
-        self._labels, self._blocked_max, self._processes = dict(labels), blocked_max, processes
-        #: Set by `fail`. The session then drains, and `run` raises this error.
+        self._labels, self._blocked_max = dict(labels), blocked_max
+        self._worker_pool, self._loop, self._processes, self._slots, self._sessions = resources
+        #: Set by `fail`. The worker then drains and raises this error.
         self.failure: Exception | None = None
-        self._drain_timeout, self._loop, self._has_own_loop = drain_timeout, loop, loop is None
+        self._drain_timeout, self._on_connected = drain_timeout, on_connected
         self._identity_fields = {**identity_fields, "start_number": random.randrange(1, 2**53)}  # noqa: S311
-        self._changed = threading.Condition()
+        lock = self._slots.lock if self._slots else threading.RLock()
+        self._changed, self._poll_due = threading.Condition(lock), threading.Condition(lock)
+        self._group = self._slots.add_group(self._poll_due.notify) if self._slots else None
+        #: The polls in flight by number, each with the event that ends its retries.
+        self._polls: dict[int, threading.Event] = {}
+        #: The number and the content of the newest poll.
+        self._poll_number, self._sent_offer, self._sent_draining = 0, concurrency, False
+        self._omits_full_until = 0.0
         self._reporter = Reporter(transport, self._identity_fields, fail_store, self._changed)
         self._running: dict[str, Execution] = {}
         #: Executions that are still running although the cluster no longer counts them.
         self._abandoned: list[Execution] = []
         #: Recently ended executions, each with its return reason, or `None` if it was not returned.
         self._ended: collections.OrderedDict[str, str | None] = collections.OrderedDict()
-        self._worker_pool = WorkerPool(f"raftsman-{identity_fields['node_group']}")
         self._throttled_log = ThrottledLog()
         self._closed = threading.Event()
         self._draining = False
-        self._drain_until = self._lease_until = self._idle_since = float("inf")
+        self._drain_until = self._lease = self._lease_until = self._idle_since = float("inf")
         self._grace, self._result_max, self._error_max, self._lines_max = 10.0, RESULT_BYTES_MAX, ERROR_BYTES_MAX, 64 << 10
         #: Set after the first successful poll.
-        self._ready = ready
+        self.connected = threading.Event()
         for stored in (fail_store.load() if fail_store else {}).values():
             self._reporter.queue_result({**stored["result"], "resent": True}, stored["lines"])
 
     def run(self) -> None:
-        """Polls until the session has ended. Raises the error if the cluster rejects the TaskTracker."""
-        if self._processes:
-            self._processes.start(should_stop=lambda: self._draining)
+        """Polls until the session has ended. If an error ended it, `failure` is set."""
+        loops = [("reporter", self._reporter.run), ("watch", self._enforce_deadlines)]
+        if self._slots:  # A new offer cannot wait for the long poll to end, so a second poll replaces it.
+            loops.append(("poll", self._poll_until_closed))
         threads = [
-            threading.Thread(target=target, name=f"raftsman-{name}", daemon=True)
-            for name, target in (("teller", self._reporter.run), ("watch", self._enforce_deadlines))
+            threading.Thread(target=self._run_essential, args=(loop,), name=f"raftsman-{name}", daemon=True)
+            for name, loop in loops
         ]
         for thread in threads:
             thread.start()
         try:
-            for number in itertools.count(1):
-                if self._poll(number):
-                    break
-                if self._closed.is_set():
-                    raise RequestAborted
-        except RequestAborted:
-            logger.error(
-                "shutting down without notifying the cluster; no JobTracker responded in time, so results may be unreported"
-            )
+            self._run_essential(self._poll_until_closed)
         finally:
-            self._closed.set()
-            self._reporter.close()
+            self._close()
             self._stop_remaining()
             for thread in threads:
                 thread.join(_SHORT_GRACE)
-            self._worker_pool.close()
-            if self._loop and self._has_own_loop:
-                self._loop.call_soon_threadsafe(self._loop.stop)
-        if self.failure:
-            raise self.failure
 
     @property
-    def is_healthy(self) -> bool:
-        """Whether the session is connected to the cluster and is neither draining nor failed."""
-        is_connected = self._ready.is_set() and time.monotonic() < self._lease_until
-        return is_connected and not self._draining and not self._closed.is_set()
+    def is_draining(self) -> bool:
+        """Whether the session has been asked to end."""
+        return self._draining
+
+    def readiness_problem(self) -> str | None:
+        """Returns why the session cannot run jobs, if it cannot."""
+        if self._draining or self._closed.is_set():
+            return f"shutting down: {self.failure}" if self.failure else "draining"
+        if not self.connected.is_set():
+            return "not connected to the cluster yet"
+        if time.monotonic() >= self._lease_until:
+            return f"no poll has succeeded for more than {self._lease:g} s"
+        if self._reporter.oldest_result_age() >= self._lease:
+            return f"a result has been undeliverable for more than {self._lease:g} s"
+        return None
 
     def fail(self, error: Exception) -> None:
-        """Drains the session, and makes `run` raise `error`. It does nothing once the session has failed or ended."""
+        """Drains the worker, which then raises `error`. It does nothing once the session has failed or ended."""
         if self.failure is None and not self._closed.is_set():
             self.failure = error
             logger.error("the TaskTracker is shutting down: %s", error)
             self.drain()
 
     def drain(self, timeout: float | None = None) -> None:
-        """Stops accepting executions, and ends the session once the running ones have finished.
+        """Stops accepting executions, and ends the sessions of the worker once the running ones have finished.
 
         It takes no lock, because a signal handler may call it.
         """
         timeout = self._drain_timeout if timeout is None else timeout
-        self._drain_until = min(self._drain_until, time.monotonic() + timeout)
-        self._draining = True
+        for session in self._sessions:
+            session._drain_until = min(session._drain_until, time.monotonic() + timeout)
+            session._draining = True
 
-    def _poll(self, number: int) -> bool:
-        """Sends one poll, which is also the heartbeat. Returns whether the session has ended."""
+    def _run_essential(self, loop: Callable[[], None]) -> None:
+        """Ends the worker if a loop fails, because it would otherwise accept jobs that it cannot finish."""
+        try:
+            loop()
+        except Exception as error:
+            if not isinstance(error, RaftsmanError):
+                logger.exception("thread %s has failed", threading.current_thread().name)
+            self.failure = self.failure or error
+            self.drain()
+        finally:
+            self._close()
+
+    def _close(self) -> None:
         with self._changed:
+            self._closed.set()
+            self._abort_polls()
+            self._poll_due.notify_all()
+        self._reporter.close()
+
+    def _abort_polls(self) -> None:
+        for abort in self._polls.values():
+            abort.set()
+
+    def _poll_until_closed(self) -> None:
+        """Sends polls, which are also the heartbeat."""
+        abort = threading.Event()
+        while body := self._next_poll(abort):
+            try:
+                response = self._send_poll(body, abort)
+            except RequestAborted:
+                response = None
+            if response and body["leave"]:
+                return
+            with self._changed:
+                del self._polls[body["poll_number"]]
+                if response:
+                    self._apply_response(*response, is_newest=body["poll_number"] == self._poll_number)
+            if response and not self.connected.is_set():
+                self.connected.set()
+                self._on_connected()
+            # Preparing the next poll would otherwise delay the new jobs.
+            self._worker_pool.let_tasks_start()
+
+    def _next_poll(self, abort: threading.Event) -> dict[str, Any] | None:
+        """Waits until a poll is due and returns its body, or `None` once the session is closed."""
+        with self._changed:
+            self._poll_due.wait_for(self._is_poll_due)
+            if self._closed.is_set():
+                return None
+            self._abort_polls()
             running = [*self._running, *self._reporter.returning]
             unacknowledged = list(self._reporter.unacknowledged)
-        draining = self._draining
-        leave = draining and not running and not unacknowledged
+            draining = self._sent_draining = self._draining
+            # A poll that is still in flight would open a new session after this one has left.
+            leave = draining and not running and not unacknowledged and not self._polls
+            offer = self._sent_offer = self._group.offer if self._group else self._concurrency
+            number = self._poll_number = self._poll_number + 1
+            abort.clear()
+            self._polls[number] = abort
         kinds = [] if None in self._functions else sorted(kind for kind in self._functions if kind)
-        body = {**self._identity_fields, "poll_number": number, "kinds": kinds, "capacity": self._concurrency, "running": running}
+        body = {**self._identity_fields, "poll_number": number, "kinds": kinds, "capacity": offer or 1, "running": running}
         body.update(owed=unacknowledged, draining=draining, leave=leave)
         if self._labels:  # An older JobTracker rejects the field.
             body["labels"] = self._labels
-        response, sent_at = self._send_poll(body)
-        if leave:
+        if self._group and not offer and time.monotonic() >= self._omits_full_until:
+            body["full"] = True
+        return body
+
+    def _is_poll_due(self) -> bool:
+        if self._poll_number not in self._polls or self._closed.is_set():
             return True
-        self._lease_until = sent_at + parse_duration(response.get("stop_working_after"), 7.0)
+        return self._group is not None and self._group.offer != self._sent_offer and not self._draining
+
+    def _send_poll(self, body: dict[str, Any], abort: threading.Event) -> Response:
+        """Retries the same poll until it succeeds. If the identity is in use, waits for the previous holder to go offline."""
+        retry_until = float("inf")
+        while True:
+            try:
+                return self._transport.send(long_poll("poll", body, has_connected=self.connected.is_set()), None, abort)
+            except Conflict as error:
+                retry_until = min(retry_until, time.monotonic() + _IDENTITY_WAIT)
+                if time.monotonic() >= retry_until:
+                    raise
+                self._throttled_log.warn("poll rejected, retrying: %s", error)
+            except NotAllowed as error:
+                if not self.connected.is_set():
+                    raise
+                self._throttled_log.warn("poll rejected, retrying: %s", error)
+            except Rejected:
+                if not body.pop("full", False):
+                    raise
+                self._omits_full_until = time.monotonic() + _FULL_RETRY_DELAY
+                continue
+            if abort.wait(_SHORT_GRACE):
+                raise RequestAborted
+
+    def _apply_response(self, response: dict[str, Any], sent_at: float, *, is_newest: bool) -> None:
+        self._lease = parse_duration(response["stop_working_after"], 7.0)
+        self._lease_until = sent_at + self._lease if is_newest else max(self._lease_until, sent_at + self._lease)
         self._apply_limits(response.get("limits", {}))
         if response.get("drain", {}).get("leave") and not self._draining:
             logger.info("shutting down at an operator's request")
             self.drain(float("inf"))
-        with self._changed:
-            for job in response.get("jobs", []) if time.monotonic() < self._lease_until else []:
+        # A newer poll has told the cluster that these jobs have not arrived. It delivers them again or takes them back.
+        if is_newest and time.monotonic() < self._lease_until and not self._closed.is_set():
+            for job in response.get("jobs", []):
                 self._accept(job, int(response.get("slots") or self._concurrency))
-            for stop_request in response.get("stop", []):
-                execution = self._running.get(stop_request["execution"])
-                if execution:
-                    grace = parse_duration(stop_request.get("grace"), self._grace)
-                    execution.stop(StopCause.TERMINATED, stop_request.get("reason", ""), grace)
-        self._ready.set()
-        # Preparing the next poll would otherwise delay the new jobs.
-        self._worker_pool.let_tasks_start()
-        return False
-
-    def _send_poll(self, body: dict[str, Any]) -> Any:
-        """Retries the same poll until it succeeds. If the identity is in use, waits for the previous holder to go offline."""
-        retry_until = time.monotonic() + _IDENTITY_WAIT
-        while True:
-            try:
-                return self._transport.call(
-                    "POST", path("poll"), body, timeout=None, attempt_timeout=LONG_POLL_TIMEOUT, abort=self._closed
-                )
-            except Conflict as error:
-                if time.monotonic() > retry_until:
-                    raise
-                self._throttled_log.warn("poll rejected, retrying: %s", error)
-            except NotAllowed as error:
-                if not self._ready.is_set():
-                    raise
-                self._throttled_log.warn("poll rejected, retrying: %s", error)
-            if self._closed.wait(_SHORT_GRACE):
-                raise RequestAborted
+        for stop_request in response.get("stop", []):
+            execution = self._running.get(stop_request["execution"])
+            if execution:
+                grace = parse_duration(stop_request.get("grace"), self._grace)
+                execution.stop(StopCause.TERMINATED, stop_request.get("reason", ""), grace)
 
     def _apply_limits(self, limits: dict[str, Any]) -> None:
         self._grace = parse_duration(limits.get("terminate_grace"), self._grace)
@@ -216,10 +294,20 @@ class Session:
             self._return_execution(execution, "UNKNOWN_KIND")
         elif self._draining:
             self._return_execution(execution, "DRAINING")
-        elif len(self._running) >= concurrency and sum(not other.is_blocked for other in self._running.values()) >= concurrency:
+        elif not self._acquire_slot(execution, concurrency):
             self._return_execution(execution, "NO_SLOT")
         else:
             self._start(push, function)
+
+    def _acquire_slot(self, execution: str, concurrency: int) -> bool:
+        if self._slots and self._group:
+            return self._slots.acquire(self._group, execution, time.monotonic())
+        return len(self._running) < concurrency or sum(not other.is_blocked for other in self._running.values()) < concurrency
+
+    def _release_slot(self, execution: Execution) -> None:
+        if self._slots and self._group:
+            with self._changed:
+                self._slots.release(self._group, execution.id, time.monotonic())
 
     def _start(self, push: dict[str, Any], function: JobFunction) -> None:
         log_buffer = self._reporter.open_log_buffer(push["execution"], self._lines_max)
@@ -231,7 +319,7 @@ class Session:
             execution.timeout_at = time.monotonic() + parse_duration(push["run_timeout"], float("inf"))
         self._running[execution.id] = execution
         if function.is_async and not self._processes:
-            asyncio.run_coroutine_threadsafe(execution.run_async(self._on_finished), self._own_loop())
+            self._loop.submit(execution.run_async(self._on_finished))
         else:
             self._worker_pool.submit(functools.partial(execution.run, self._on_finished))
 
@@ -241,6 +329,7 @@ class Session:
         interrupted = execution.was_interrupted and result["action"] == "EXECUTE_EXCEPTION"
         with self._changed:
             execution.has_ended = True
+            self._release_slot(execution)
             if execution.is_abandoned:
                 return
         if not interrupted:
@@ -266,14 +355,20 @@ class Session:
         now = time.monotonic()
         while not self._closed.wait(_TICK):
             previous, now = now, time.monotonic()
-            if now - previous > _STALL and not self._processes:
+            if now - previous > _STALL and not self._processes and self is self._sessions[0]:
                 logger.warning(
                     "the worker stalled for %.1f s, which can make the cluster run its jobs again;"
                     ' if a CPU-bound job held the GIL, use pool="processes"',
                     now - previous,
                 )
+            if self._loop.has_ended:
+                raise RaftsmanError("the event loop for async jobs has ended; stop the TaskTracker before closing its loop")
             with self._changed:
                 running = list(self._running.values())
+                if self._draining and not self._sent_draining:
+                    self._abort_polls()
+                if self._slots and self._group:
+                    self._slots.expire(self._group, now)
             for execution in running:
                 if now >= self._lease_until:
                     execution.stop(StopCause.CUT_OFF, "", min(self._grace, _SHORT_GRACE))
@@ -287,14 +382,18 @@ class Session:
             if now >= self._drain_until + 2 * _SHORT_GRACE:
                 self._abandon(running)
             if now >= self._shutdown_deadline(now):
-                self._closed.set()
-                self._reporter.close()
+                logger.error(
+                    "shutting down without notifying the cluster; no JobTracker responded in time, so results may be unreported"
+                )
+                return
 
     def _replace_blocked(self, running: list[Execution], now: float) -> None:
         """Frees the slots of jobs that ignore their timeout, and fails the session if there are too many."""
         for execution in running:
             overdue = now - execution.timeout_at
             execution.is_blocked |= overdue >= _GRACES_UNTIL_FREE * self._grace
+            if execution.is_blocked:
+                self._release_slot(execution)
             if overdue >= _GRACES_UNTIL_FAILED * self._grace + _SHORT_GRACE:
                 self._fail_blocked(execution)
         with self._changed:
@@ -302,9 +401,10 @@ class Session:
         for execution in blocked:
             if now >= execution.kill_at:
                 execution.kill()
-        if len(blocked) > self._blocked_max and not self._draining:
+        count = sum(len(session._abandoned) for session in self._sessions)
+        if count > self._blocked_max and not self._draining:
             text = (
-                f"{len(blocked)} jobs are blocked past their run timeout (blocked_max = {self._blocked_max});"
+                f"{count} jobs are blocked past their run timeout (blocked_max = {self._blocked_max});"
                 " restart the process, and give blocking calls a timeout"
             )
             self.fail(TooManyBlockedJobs(text, reason="TOO_MANY_BLOCKED_JOBS"))
@@ -349,13 +449,6 @@ class Session:
                     self._abandoned.append(execution)
                     del self._running[execution.id]
                     self._return_execution(execution.id, "INTERRUPTED")
-
-    def _own_loop(self) -> asyncio.AbstractEventLoop:
-        """Returns the event loop for async jobs. Starts one in a background thread if the application provided none."""
-        if self._loop is None:
-            self._loop = asyncio.new_event_loop()
-            threading.Thread(target=self._loop.run_forever, name="raftsman-async", daemon=True).start()
-        return self._loop
 
 
 def _kill_until_ended(executions: list[Execution]) -> None:

@@ -9,17 +9,17 @@ from typing import Any
 
 from .._api._levels import COMPOSITION_LEVEL, GATES_LEVEL, level_error, read_level, uses_composition_fields, uses_gate_fields
 from .._api._operation import perform
-from .._api._request import Request
-from .._api._transport import RequestAborted, Transport, path
+from .._api._request import Request, Sender
+from .._api._transport import RequestAborted, Transport, Undelivered, path
 from .._encoding import _serialization
-from ..errors import NotAllowed, NotApplied, RaftsmanError, UnreadableValue
+from ..errors import NotAllowed, RaftsmanError, UnreadableValue
 from ..items import Input, Item
 
 #: The cluster's limits for one `Emit` call. The size counts payloads and keys.
 _BATCH_ITEMS_MAX, _BATCH_BYTES_MAX = 1_000, 1 << 20
 _PAGE_SIZE = 1_000
-#: The delay, in seconds, after no connection could be set up.
-_RETRY_DELAY = 1.0
+#: The range, in seconds, of the exponential backoff after a rejected token or a failure at every address.
+_BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
 
 
 class StepChannel:
@@ -91,7 +91,13 @@ class StepChannel:
             self._batch, self._batch_bytes, self._first = [], 0, self._first + len(self._batch)
 
     def _emit(self, fields: dict[str, Any]) -> None:
-        response = self._call("emit", fields)
+        try:
+            response = self._call("emit", fields)
+        except Undelivered:
+            items, half = fields["items"], len(fields["items"]) // 2
+            self._emit({"first": fields["first"], "items": items[:half]})
+            self._emit({"first": fields["first"] + half, "items": items[half:]})
+            return
         # An older leader ignores these options. Failing the execution discards the steps.
         if uses_composition_fields(fields) and response.get("feature_level", 0) < COMPOSITION_LEVEL:
             raise level_error("steps with only_if, optional or secrets")
@@ -106,12 +112,18 @@ class StepChannel:
             raise level_error("steps with gates")
 
     def _call(self, route: str, fields: dict[str, Any]) -> Any:
-        return self._request(Request("POST", path(route), {**self.execution_fields, **fields}))
-
-    def _request(self, request: Request) -> Any:
+        """Raises `Undelivered` if several items are too large for a proxy. A rejected token is no fault of the job."""
+        body, backoff = {**self.execution_fields, **fields}, _BACKOFF_MIN
         while True:
             try:
-                return self._transport.send(request, None, self._stop).value
-            except NotApplied:
-                if self._stop.wait(_RETRY_DELAY):
-                    raise RequestAborted from None
+                return self._request(Request("POST", path(route), body, is_splittable=len(fields.get("items", ())) > 1))
+            except (Undelivered, NotAllowed) as error:
+                if isinstance(error, Undelivered) and error.is_too_large:
+                    raise
+                self._transport.router.throttled_log.warn("the request for %s failed, retrying: %s", path(route), error)
+            if self._stop.wait(backoff):
+                raise RequestAborted
+            backoff = min(2 * backoff, _BACKOFF_MAX)
+
+    def _request(self, request: Request) -> Any:
+        return self._transport.send(request._replace(sender=Sender.CONNECTED), None, self._stop).value

@@ -1,4 +1,4 @@
-"""Loads a TaskTracker from a target such as `shop.jobs:tracker`, and finds the target of a TaskTracker."""
+"""Loads a worker from targets such as `shop.jobs:tracker`, and finds the targets of a worker."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ import contextlib
 import importlib
 import importlib.machinery
 import sys
-from collections.abc import Iterable
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Callable, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..errors import WorkerSetupError
 
 if TYPE_CHECKING:
-    from ..tasktracker import TaskTracker
+    from ._worker import Worker
 
 #: The name of the main program in a child process. It differs from `__main__`, so that guarded code does not run again.
 _MAIN_IN_CHILD = "__raftsman_main__"
@@ -43,22 +43,43 @@ def parse_target(text: str) -> Target:
     return Target(module, attribute)
 
 
-def load_tracker(target: Target) -> TaskTracker:
-    """Imports the target. An exception in the application's own code propagates with its traceback."""
+def load_worker(targets: Sequence[Target]) -> Worker:
+    """Imports the targets, and combines their TaskTrackers. An exception in the application's own code propagates."""
+    from ._worker import Worker  # noqa: PLC0415 (that module imports this one)
+
+    workers: list[Worker] = []
+    for target in targets:
+        try:
+            value = _load_attribute(target)
+            value = value() if callable(value) and not isinstance(value, Worker) else value
+        except SystemExit as error:  # Its status may be 0, which a supervisor would take for a drain.
+            fix = 'put code that must not run on import under `if __name__ == "__main__":`'
+            raise WorkerSetupError(f"cannot load {target}: it called sys.exit({error.code!r}); {fix}") from None
+        for item in value if isinstance(value, (list, tuple)) else [value]:
+            if not isinstance(item, Worker):
+                fix = "name a TaskTracker, a list of them, a Worker, or a function without arguments that returns one of these"
+                raise WorkerSetupError(f"cannot load {target}: its type is {type(item).__name__}; {fix}")
+            workers.append(item)
     try:
-        return _load_tracker(target)
-    except SystemExit as error:  # Its status may be 0, which a supervisor would take for a drain.
-        fix = 'put code that must not run on import under `if __name__ == "__main__":`'
-        raise WorkerSetupError(f"cannot load {target}: it called sys.exit({error.code!r}); {fix}") from None
+        return workers[0] if len(workers) == 1 else Worker(tracker for worker in workers for tracker in worker.trackers)
+    except ValueError as error:
+        raise WorkerSetupError(f"cannot load {', '.join(map(str, targets))}: {error}") from None
 
 
-def find_target(tracker: TaskTracker, functions: Iterable[Callable[..., Any]]) -> Target:
-    """Returns a global variable through which a child process can load the tracker with all its jobs."""
+def find_targets(worker: Worker) -> list[Target]:
+    """Returns global variables through which a child process can load the worker's trackers with all their jobs."""
+    with contextlib.suppress(WorkerSetupError):
+        return [_find_target(worker)]
+    return [_find_target(tracker) for tracker in worker.trackers]
+
+
+def _find_target(worker: Worker) -> Target:
+    functions = [function.call for tracker in worker.trackers for function in tracker._functions.values()]
     modules = list(dict.fromkeys(getattr(function, "__module__", "") for function in functions))
     # Jobs from several modules are complete only if something imports them all, as the main program has done.
     for name in [*modules, "__main__"] if len(modules) == 1 else ["__main__", *modules]:
         module = sys.modules.get(name)
-        attribute = next((key for key, value in getattr(module, "__dict__", {}).items() if value is tracker), None)
+        attribute = next((key for key, value in getattr(module, "__dict__", {}).items() if value is worker), None)
         if attribute and name != "__main__":
             return Target(name, attribute)
         file = getattr(module, "__file__", None)
@@ -76,20 +97,13 @@ def stop_if_loading_program() -> None:
         raise _ReachedStart
 
 
-def _load_tracker(target: Target) -> TaskTracker:
-    from ..tasktracker import TaskTracker  # noqa: PLC0415 (that module imports this one)
-
+def _load_attribute(target: Target) -> Any:
     value: Any = _import_program(target.module, target.program) if target.program else _import_module(target.module)
     for name in target.attribute.split("."):
         if not hasattr(value, name):
             fix = 'define the TaskTracker at module level, outside `if __name__ == "__main__":`'
             raise WorkerSetupError(f"cannot load {target}: there is no attribute {name!r}; {fix}")
         value = getattr(value, name)
-    if not isinstance(value, TaskTracker) and callable(value):
-        value = value()
-    if not isinstance(value, TaskTracker):
-        fix = "name a TaskTracker, or a function without arguments that returns one"
-        raise WorkerSetupError(f"cannot load {target}: its type is {type(value).__name__}; {fix}")
     return value
 
 
@@ -104,6 +118,8 @@ def _import_module(name: str) -> Any:
 
 def _import_program(package: str, file: str) -> Any:
     global _is_loading_program  # noqa: PLW0603
+    if _MAIN_IN_CHILD in sys.modules:
+        return sys.modules[_MAIN_IN_CHILD]
     loader = importlib.machinery.SourceFileLoader(_MAIN_IN_CHILD, file)
     module = type(sys)(_MAIN_IN_CHILD)
     module.__file__, module.__package__, module.__loader__ = file, package, loader

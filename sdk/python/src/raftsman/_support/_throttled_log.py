@@ -5,8 +5,6 @@ from __future__ import annotations
 import logging
 import time
 
-from ..errors import RaftsmanError
-
 logger = logging.getLogger("raftsman")
 
 _INTERVAL = 60.0
@@ -18,9 +16,9 @@ class ThrottledLog:
     def __init__(self) -> None:
         self._next_warning_at = 0.0
 
-    def warn(self, message: str, error: RaftsmanError) -> None:
+    def warn(self, message: str, *arguments: object) -> None:
         """Logs a warning unless another one was logged within the last minute."""
         now = time.monotonic()
         if now >= self._next_warning_at:
             self._next_warning_at = now + _INTERVAL
-            logger.warning(message, error)
+            logger.warning(message, *arguments)

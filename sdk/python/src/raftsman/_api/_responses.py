@@ -1,0 +1,122 @@
+"""Distinguishes the cluster's responses from foreign ones, such as a proxy's pages, and decides which are retried.
+
+`sdk/conformance/rules/responses.json` specifies these rules for all SDKs.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ..errors import NotAllowed, NotApplied, OutcomeUnknown, RaftsmanError, Rejected, rejection
+from ._http import HttpResponse
+from ._request import Request, Sender
+
+#: The statuses with which the cluster asks for a retry.
+_RETRYABLE_STATUSES = (408, 429, 502, 503, 504)
+#: A field that the cluster always returns, by method and route. `*` stands for a name or an id. A run has its job's routes.
+_REQUIRED_FIELDS = {
+    "POST poll": "stop_working_after",
+    "POST report": "logs",
+    "POST emit": "items",
+    "POST inputs": "inputs",
+    "POST hear": "feedback",
+    "POST job-sets/*/declare": "renew_after",
+    "POST jobs": "outcome",
+    "POST jobs/*": "results",
+    "POST jobs/*/backfill": "exists",
+    "POST clients": "client_id",
+    "POST calendars/*": "changed",
+    "POST groups/*/gates/*": "changed",
+    "GET cluster": "feature_level",
+    "GET jobs": "jobs",
+    "GET jobs/*": "job",
+    "GET jobs/*/result": "done",
+    "GET jobs/*/logs": "entries",
+    "GET jobs/*/runs": "runs",
+    "GET jobs/*/steps": "steps",
+    "GET jobs/*/children": "children",
+    "GET jobs/*/explain": "causes",
+    "GET calendars": "calendars",
+    "GET calendars/*": "calendar",
+    "GET groups/*/tasks/*": "job",
+    "GET groups/*/gates": "gates",
+    "GET groups/*/gates/*": "gate",
+}
+
+
+class AttemptFailed(Exception):
+    """One attempt failed with a retryable error. With `is_outage`, a request with other content would have failed too."""
+
+    def __init__(self, error: RaftsmanError, *, retry_after: float = 0.0, is_outage: bool = True) -> None:
+        super().__init__(str(error))
+        self.error, self.retry_after, self.is_outage = error, retry_after, is_outage
+
+
+def is_complete(request: Request, value: dict[str, Any]) -> bool:
+    """Whether the body of a successful response has what the cluster returns for this request."""
+    route = request.target[len("/v1/") :]
+    if route == "complete":
+        return _has_one_outcome_each(value.get("answers"), (request.body or {})["results"])
+    if route == "jobs/batch" and request.body:
+        return _has_one_outcome_each(value.get("results"), request.body["jobs"])
+    if route == "return":  # Its response has no fields. The cluster delivers an execution again if its return was lost.
+        return "error" not in value
+    return value.get(_REQUIRED_FIELDS.get(f"{request.method} {route}") or _required_field(request.method, route)) is not None
+
+
+def response_error(sender: Sender, response: HttpResponse, value: Any) -> Exception:
+    """Returns `AttemptFailed` if an unsuccessful response is retried, and otherwise the error for the caller."""
+    try:
+        error = value["error"]
+        details = {detail["@type"].rpartition(".")[2]: detail for detail in error.get("details", [])}
+        reason, message = details["ErrorInfo"]["reason"], error["message"]
+        violations = details.get("BadRequest", {}).get("field_violations", [])
+        fields = {item["field"]: item["description"] for item in violations}
+    except (KeyError, TypeError, AttributeError):
+        return _foreign_error(sender, response)
+    if details["ErrorInfo"].get("domain") != "raftsman" or response.status < 400:
+        return _foreign_error(sender, response)
+    maybe_done = response.headers.get("x-raftsman-outcome") != "not-applied"
+    is_outage = response.status in _RETRYABLE_STATUSES or reason == "STREAM_REPLACED"
+    if is_outage or (response.status >= 500 and sender is not Sender.CLIENT):
+        retryable = NotApplied(message, reason=reason, retryable=True, maybe_done=maybe_done)
+        return AttemptFailed(retryable, retry_after=_retry_after(response), is_outage=is_outage)
+    if response.status >= 500:
+        return OutcomeUnknown(message, reason=reason, maybe_done=maybe_done)
+    return rejection(reason, message, status=response.status, fields=fields)
+
+
+def _foreign_error(sender: Sender, response: HttpResponse) -> Exception:
+    status, excerpt = response.status, " ".join(response.text[:1000].split())[:200] or "(empty)"
+    message = f"unexpected response with status {status}, which is not from a JobTracker: {excerpt}"
+    # A whole page suggests a wrong address, unlike JSON that was cut off.
+    is_temporary = status < 300 and (sender is Sender.CLIENT or (excerpt.startswith("{") and response.value() is None))
+    error: RaftsmanError
+    if sender is Sender.CONNECTED or status in (408, 429) or status >= 500 or is_temporary:
+        error = NotApplied(message, retryable=True, maybe_done=True)
+    else:
+        # A proxy's 404 or 409 says nothing about a job, so it is neither `NotFound` nor `Conflict`.
+        kind = OutcomeUnknown if status < 300 else NotAllowed if status in (401, 403) else Rejected
+        error = kind(f"{message}; check RAFTSMAN_ADDR and any proxy", maybe_done=status < 300)
+    error._foreign_status = status
+    return AttemptFailed(error, retry_after=_retry_after(response), is_outage=False) if error.retryable else error
+
+
+def _retry_after(response: HttpResponse) -> float:
+    seconds = response.headers.get("retry-after", "")
+    return float(seconds) if seconds.isdecimal() else 0.0
+
+
+def _has_one_outcome_each(outcomes: Any, sent: list[Any]) -> bool:
+    if not isinstance(outcomes, list) or len(outcomes) != len(sent):
+        return False
+    return all(isinstance(item, dict) and "outcome" in item for item in outcomes)
+
+
+def _required_field(method: str, route: str) -> str:
+    """Without an entry in the table, the field is the one that reads, actions on jobs or other changes have in common."""
+    parts = route.partition("?")[0].split("/")
+    pattern = "/".join("*" if index % 2 else part for index, part in enumerate(parts)).replace("/runs/*/", "/")
+    return _REQUIRED_FIELDS.get(
+        f"{method} {pattern}", "read" if method == "GET" else "outcome" if parts[0] == "jobs" else "committed"
+    )

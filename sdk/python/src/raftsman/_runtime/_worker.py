@@ -1,0 +1,340 @@
+"""The life cycle of a worker: it runs one session for each of its TaskTrackers, and owns what they share."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import logging
+import os
+import signal
+import socket
+import sys
+import threading
+import time
+import urllib.parse
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar
+
+from .._api._access import Access
+from .._api._transport import Transport
+from .._support._signals import is_handled_by_application, on_shutdown_signal
+from ..errors import NotApplied
+from ._event_loop import JobLoop
+from ._fail_store import FailStore
+from ._health import Health, serve_health
+from ._hooks import process_hooks
+from ._job_log import capture_job_logs
+from ._process_pool import ChildSetup, ProcessPool, parse_memory_limit
+from ._schedules import ScheduleRegistration
+from ._session import Resources, Session, generate_identity
+from ._shared_slots import SharedSlots
+from ._target import Target, find_targets, stop_if_loading_program
+from ._worker_pool import WorkerPool
+
+if TYPE_CHECKING:
+    from ..tasktracker import TaskTracker
+
+logger = logging.getLogger("raftsman")
+
+T = TypeVar("T")
+Number = TypeVar("Number", int, float)
+
+#: The format that applies if the application has not configured logging.
+DEFAULT_LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
+#: Each node group takes four threads and up to three connections.
+_GROUPS_MAX = 100
+
+#: Background tasks of `run_async` that hold back a signal until they have drained.
+_draining_tasks: set[asyncio.Task[Any]] = set()
+
+
+class Worker:
+    """Runs the TaskTrackers of several node groups with shared slots and one pool of threads or processes.
+
+        Worker([mail, reports], concurrency=4, pool="processes").run()
+
+    Any group can use all slots, and busy groups share them equally. `TaskTracker` describes the settings. `identity` and
+    `results_dir` default to those of each tracker, and the others to those of the first. Jobs, middleware, labels, schedules
+    and connection settings stay with each tracker. If one tracker fails or is told to exit, the whole worker drains.
+    """
+
+    def __init__(
+        self,
+        trackers: Iterable[TaskTracker],
+        *,
+        identity: str | None = None,
+        concurrency: int | None = None,
+        results_dir: str | os.PathLike[str] | None = None,
+        drain_timeout: float | None = None,
+        blocked_max: int | None = None,
+        pool: Literal["threads", "processes"] | None = None,
+        max_jobs_per_child: int | None = None,
+        max_memory_per_child: int | str | None = None,
+        register_schedules: bool = True,
+    ) -> None:
+        self.trackers = _check_trackers(trackers)
+        """The TaskTrackers, one for each node group."""
+        first = self.trackers[0]
+
+        def inherit(name: str, value: T | None) -> T:
+            inherited: Any = getattr(first, name, None)  # A TaskTracker is its own first tracker, and has nothing to inherit.
+            return inherited if value is None else value
+
+        self.pool: Literal["threads", "processes"] = inherit("pool", pool)
+        if self.pool not in ("threads", "processes"):
+            raise ValueError(f"invalid pool {pool!r}; use 'threads' or 'processes'")
+        if max_jobs_per_child is not None and max_jobs_per_child < 1:
+            raise ValueError(f"invalid max_jobs_per_child {max_jobs_per_child!r}; use at least 1, or None for no limit")
+        self.max_jobs_per_child: int | None = inherit("max_jobs_per_child", max_jobs_per_child)
+        memory_bytes_max = None if max_memory_per_child is None else parse_memory_limit(max_memory_per_child)
+        self.max_memory_per_child: int | None = inherit("max_memory_per_child", memory_bytes_max)
+        self.concurrency: int = _parse_number("concurrency", inherit("concurrency", concurrency), int)
+        if first is not self and self.concurrency < 1:
+            raise ValueError(f"invalid concurrency {self.concurrency!r}; use at least 1")
+        self.drain_timeout: float = _parse_number("drain_timeout", inherit("drain_timeout", drain_timeout), float)
+        self._blocked_max: int | None = inherit("_blocked_max", blocked_max)
+        self.identity, self.results_dir, self.register_schedules = identity, results_dir, register_schedules
+        #: Where child processes load the trackers from. The worker command sets it; otherwise it is searched for.
+        self._targets: list[Target] | None = None
+        #: The worker that has last run this tracker, if that was another one.
+        self._owner: Worker | None = None
+        self._sessions: list[Session] = []
+        self._registrations: list[ScheduleRegistration] = []
+        self._thread: threading.Thread | None = None
+        self._error: Exception | None = None
+        self._ready = threading.Event()
+
+    def run(self) -> None:
+        """Runs jobs until SIGTERM, SIGINT or an operator's request to exit, and then waits for running jobs to finish.
+
+        If `logging` has not been configured, messages of level INFO and above are written to stderr.
+        """
+        if not logging.getLogger().handlers:
+            logging.basicConfig(level=logging.INFO, format=DEFAULT_LOG_FORMAT)
+        with self._open(None) as resources, on_shutdown_signal(lambda _: self._drain()):
+            self._serve(resources)
+
+    async def run_async(self) -> None:
+        """Like `run`, but async jobs share the caller's event loop. Cancelling the task drains the TaskTracker.
+
+        The application's own signal handlers are still called immediately. If the application has none and does not await
+        this task, the signal takes its default effect after the drain.
+        """
+        task = asyncio.current_task()
+
+        def on_signal(number: int) -> None:
+            self._drain()
+            # asyncio has no public way to ask whether a task is awaited; an awaited task has a done callback.
+            if task and not getattr(task, "_callbacks", True) and not is_handled_by_application(number):
+                _draining_tasks.add(task)
+                task.add_done_callback(functools.partial(_raise_after_last_drain, number))
+
+        with self._open(asyncio.get_running_loop()) as resources, on_shutdown_signal(on_signal, forward=True):
+            running = asyncio.ensure_future(asyncio.to_thread(self._serve, resources))
+            try:
+                await asyncio.shield(running)
+            except asyncio.CancelledError:
+                self._drain()
+                await running
+                raise
+
+    def start(self, timeout: float = 10.0) -> None:
+        """Starts running jobs in the background, and waits up to `timeout` seconds for the connection to the cluster.
+
+        Call `stop` to shut down. `with tracker:` calls both methods. Within the same time, it waits for the registration of
+        the schedules, and raises `Rejected` if one is invalid.
+        """
+        stop_if_loading_program()
+        deadline = time.monotonic() + timeout
+        self._error = None
+        self._ready.clear()
+
+        def run() -> None:
+            try:
+                with self._open(None) as resources:
+                    self._serve(resources)
+            except Exception as error:
+                logger.error("the TaskTracker stopped: %s", error)
+                self._ready.set()
+
+        self._thread = threading.Thread(target=run, name="raftsman-tasktracker", daemon=True)
+        self._thread.start()
+        if not self.wait_until_ready(timeout):
+            self.stop(0)
+            raise NotApplied(f"the TaskTracker could not connect within {timeout} s", reason="NO_JOBTRACKER", retryable=True)
+        sessions = self._sessions
+        for registration in self._registrations:
+            registration.wait(max(deadline - time.monotonic(), 0))
+        if not sessions or any(session.failure for session in sessions):
+            self.stop()
+        if self._error:
+            raise self._error
+
+    def stop(self, drain_timeout: float | None = None) -> None:
+        """Waits for running jobs to finish, and then disconnects from the cluster."""
+        (self._owner or self)._drain(drain_timeout)
+        if self._thread:
+            self._thread.join()
+        self._thread = None
+
+    def wait_until_ready(self, timeout: float | None = None) -> bool:
+        """Waits up to `timeout` seconds for the connection to the cluster, and returns whether it was established."""
+        return self._ready.wait(timeout)
+
+    @property
+    def health(self) -> Health:
+        """Whether the worker is live and ready, and why not. A tracker that is part of a `Worker` reports that worker."""
+        if self._owner:
+            return self._owner.health
+        if self._error:
+            return Health(live=False, ready=False, reason=f"stopped with an error: {self._error}")
+        sessions = self._sessions
+        for tracker, session in zip(self.trackers, sessions):
+            if problem := session.readiness_problem():
+                return Health(live=True, ready=False, reason=f"node group {tracker.node_group}: {problem}")
+        return Health(live=True, ready=bool(sessions), reason="" if sessions else "not running")
+
+    @property
+    def healthy(self) -> bool:
+        """The same as `health.ready`."""
+        return self.health.ready
+
+    def serve_health(self, port: int, host: str = "") -> contextlib.AbstractContextManager[int]:
+        """Serves `/livez` and `/readyz` during a `with` block, which receives the port. An empty `host` means all interfaces."""
+        return serve_health(host, port, lambda: self.health)
+
+    def __enter__(self) -> Worker:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    def _drain(self, timeout: float | None = None) -> None:
+        if sessions := self._sessions:
+            sessions[0].drain(timeout)
+
+    def _on_connected(self) -> None:
+        if all(session.connected.is_set() for session in self._sessions):
+            for worker in (self, *self.trackers):
+                worker._ready.set()
+
+    @contextlib.contextmanager
+    def _open(self, loop: asyncio.AbstractEventLoop | None) -> Iterator[Resources]:
+        """Creates the sessions, and releases their resources afterwards."""
+        stop_if_loading_program()
+        self._error, self._registrations = None, []
+        self._ready.clear()
+        try:
+            with contextlib.ExitStack() as stack:
+                for tracker in self.trackers:
+                    tracker._resolve_functions()
+                    tracker._owner = None if tracker is self else self
+                    tracker._ready.clear()
+                is_shared = len(self.trackers) > 1
+                threads = WorkerPool(f"raftsman-{'job' if is_shared else self.trackers[0].node_group}")
+                slots = SharedSlots(self.concurrency) if is_shared else None
+                resources = Resources(threads, JobLoop(loop), self._process_pool(), slots, [])
+                stack.enter_context(capture_job_logs())
+                for resource in (resources.threads, resources.loop, resources.processes):
+                    if resource:
+                        stack.callback(resource.close)
+                self._add_sessions(stack, resources)
+                self._sessions = resources.sessions
+                yield resources
+        except Exception as error:
+            self._error = error
+            raise
+        finally:
+            self._sessions = []
+
+    def _add_sessions(self, stack: contextlib.ExitStack[bool | None], resources: Resources) -> None:
+        transports: dict[Access, Transport] = {}
+        generated = generate_identity(socket.gethostname())
+        for tracker in self.trackers:
+            access, directory = tracker._access or Access(), self._results_dir_of(tracker)
+            if access not in transports:
+                transports[access] = stack.enter_context(contextlib.closing(Transport(access)))
+            fail_store = stack.enter_context(contextlib.closing(FailStore(directory))) if directory else None
+            tracker.identity = self.identity or tracker.identity or (fail_store.identity(generated) if fail_store else generated)
+            session = Session(
+                transports[access],
+                {"node_group": tracker.node_group, "identity": tracker.identity},
+                tracker._functions,
+                resources,
+                on_connected=self._on_connected,
+                concurrency=self.concurrency,
+                labels=tracker.labels,
+                blocked_max=self.concurrency if self._blocked_max is None else self._blocked_max,
+                fail_store=fail_store,
+                drain_timeout=self.drain_timeout,
+            )
+            resources.sessions.append(session)
+            if self.register_schedules and tracker.register_schedules and (tracker._schedules or tracker.schedule_set):
+                self._registrations.append(ScheduleRegistration(tracker, transports[access], session))
+                stack.callback(self._registrations[-1].stop)
+
+    def _results_dir_of(self, tracker: TaskTracker) -> str | os.PathLike[str] | None:
+        """A stored result does not name its node group, so groups that share a directory each get a subdirectory."""
+        directory = self.results_dir or tracker.results_dir
+        if directory and sum((self.results_dir or other.results_dir) == directory for other in self.trackers) > 1:
+            return Path(directory, f"group-{urllib.parse.quote(tracker.node_group, safe='')}.d")
+        return directory
+
+    def _process_pool(self) -> ProcessPool | None:
+        if self.pool != "processes":
+            if self.max_jobs_per_child or self.max_memory_per_child:
+                logger.warning('max_jobs_per_child and max_memory_per_child have no effect without pool="processes"')
+            return None
+        groups = {tracker.node_group: (list(tracker._functions), tracker._access or Access()) for tracker in self.trackers}
+        has_stop_hooks = any(tracker._stop_hooks for tracker in self.trackers)
+        setup = ChildSetup(self._targets or find_targets(self), groups, has_stop_hooks, sys.argv, logging.getLogger().level)
+        return ProcessPool(setup, self.concurrency, self.max_jobs_per_child, self.max_memory_per_child)
+
+    def _serve(self, resources: Resources) -> None:
+        """Runs the sessions until all have ended, and raises the error that ended one."""
+        first, *others = resources.sessions
+        if resources.processes:
+            resources.processes.start(should_stop=lambda: first.is_draining)
+        threads = [threading.Thread(target=session.run, name="raftsman-session", daemon=True) for session in others]
+        with process_hooks([] if resources.processes else self.trackers, lambda hook: resources.loop.submit(hook).result()):
+            try:
+                for thread in threads:
+                    thread.start()
+                first.run()
+                for thread in threads:
+                    thread.join()
+            finally:
+                first.drain(0)  # A second SIGINT interrupts only this thread.
+        for session in resources.sessions:
+            if session.failure:
+                raise session.failure
+
+
+def _check_trackers(given: Iterable[TaskTracker]) -> list[TaskTracker]:
+    trackers = list(given) if isinstance(given, Iterable) else [None]
+    if not all(isinstance(tracker, Worker) and hasattr(tracker, "node_group") for tracker in trackers):
+        raise TypeError(f"invalid trackers {given!r}; use a list of TaskTrackers")
+    if not 1 <= len(trackers) <= _GROUPS_MAX:
+        raise ValueError(f"the worker has {len(trackers)} TaskTrackers; give it 1 to {_GROUPS_MAX}")
+    names = [tracker.node_group for tracker in trackers]
+    for name in names:
+        if names.count(name) > 1:
+            raise ValueError(f"two TaskTrackers serve node group {name!r}; register the jobs of a group on one tracker")
+    return trackers
+
+
+def _parse_number(name: str, value: Number | str, convert: Callable[[str], Number]) -> Number:
+    """A string from an environment variable would otherwise fail only later, in the thread that enforces timeouts."""
+    try:
+        return convert(value) if isinstance(value, str) else value
+    except ValueError:
+        raise ValueError(f"invalid {name} {value!r}; use a number") from None
+
+
+def _raise_after_last_drain(number: int, task: asyncio.Task[Any]) -> None:
+    _draining_tasks.discard(task)
+    if not _draining_tasks:
+        signal.raise_signal(number)
