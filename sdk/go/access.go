@@ -178,7 +178,9 @@ func (a *access) httpClient() *http.Client {
 
 func (a *access) checkRedirect(request *http.Request, previous []*http.Request) error {
 	const redirectsMax = 10
-	if len(previous) >= redirectsMax || request.URL.Scheme == "http" && previous[0].URL.Scheme == "https" {
+	// Other redirects drop the request's body, and typically lead to a login page.
+	keepsRequest := request.Response.StatusCode == http.StatusTemporaryRedirect || request.Response.StatusCode == http.StatusPermanentRedirect
+	if !keepsRequest || len(previous) >= redirectsMax || request.URL.Scheme == "http" && previous[0].URL.Scheme == "https" {
 		return http.ErrUseLastResponse
 	}
 	return nil

@@ -45,7 +45,7 @@ func (c Calendars) List(ctx context.Context) ([]Calendar, error) {
 // Get returns one calendar with its days.
 func (c Calendars) Get(ctx context.Context, name string) (Calendar, error) {
 	var response struct{ Calendar Calendar }
-	err := c.client.request(ctx, get(apiPath("calendars", name)), &response)
+	err := c.client.request(ctx, get(apiPath("calendars", name), "calendar"), &response)
 	return response.Calendar.withGoWeekdays(), err
 }
 
@@ -57,12 +57,12 @@ func (c Calendars) Set(ctx context.Context, calendar Calendar) error {
 	}
 	body := object{}.set("weekend", weekend).set("no_weekend", calendar.Weekend != nil && len(weekend) == 0).
 		set("days", calendar.Days).set("covered_until", calendar.CoveredUntil)
-	return c.client.request(ctx, post(apiPath("calendars", calendar.Name), body), &None{})
+	return c.client.request(ctx, post(apiPath("calendars", calendar.Name), body, "changed"), &None{})
 }
 
 // Delete deletes a calendar that no active job uses.
 func (c Calendars) Delete(ctx context.Context, name string) error {
-	return c.client.request(ctx, call{method: http.MethodDelete, path: apiPath("calendars", name)}, &None{})
+	return c.client.request(ctx, call{method: http.MethodDelete, path: apiPath("calendars", name), field: "committed"}, &None{})
 }
 
 // withGoWeekdays converts Sunday from the API's 7 to Go's 0.

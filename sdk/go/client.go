@@ -118,10 +118,19 @@ func (c *Client) request(ctx context.Context, request call, response any) error 
 
 // persist sends a call until it has a final response or ctx ends. It also repeats the call after the errors that shouldRetry accepts.
 func (c *Client) persist(ctx context.Context, request call, response any, shouldRetry func(error) bool) (time.Time, error) {
-	for {
-		sent, err := c.transport.send(ctx, request, response)
-		if err == nil || !shouldRetry(err) || !sleep(ctx, retryDelay) {
-			return sent, err
+	var sent time.Time
+	err := retry(ctx, shouldRetry, func() (err error) {
+		sent, err = c.transport.send(ctx, request, response)
+		return err
+	})
+	return sent, err
+}
+
+// retry repeats attempt with exponential backoff while shouldRetry accepts its error and ctx has not ended.
+func retry(ctx context.Context, shouldRetry func(error) bool, attempt func() error) error {
+	for backoff := backoffMin; ; backoff = min(2*backoff, backoffMax) {
+		if err := attempt(); err == nil || ctx.Err() != nil || !shouldRetry(err) || !sleep(ctx, jittered(backoff)) {
+			return err
 		}
 	}
 }

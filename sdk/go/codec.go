@@ -5,6 +5,7 @@ package raftsman
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -19,11 +20,41 @@ const (
 // None is the payload or result type of a job that has none.
 type None = struct{}
 
+// Decoding holds the options for payloads that do not match a job function's type.
+type Decoding struct {
+	// RetryUndecodable fails only the attempt, so that a newer worker can take the job. The job needs [Options.MaxRetries].
+	RetryUndecodable bool
+	// RejectMissingFields fails a payload in which a field is missing or null, instead of leaving that field zero. A pointer, or a
+	// field tagged omitempty or omitzero, is optional. Null is valid for slices and maps.
+	RejectMissingFields bool
+}
+
 // Decode converts a result to T. A []byte receives it unchanged, a string receives a JSON string or plain text, and any other type is
 // decoded from JSON. An empty result is valid for [None] and for types that can be nil.
-func Decode[T any](data []byte) (T, error) { return decode[T](data, "") }
+func Decode[T any](data []byte) (T, error) {
+	var zero T
+	switch any(zero).(type) {
+	case None, []byte:
+	default:
+		// A cut inside a string leaves valid JSON. Plain text, such as a command's output, is still useful with its marker.
+		if isTruncated(data) && json.Valid(data) {
+			return zero, errTruncated
+		}
+	}
+	return decode[T](data, "", Decoding{})
+}
 
-func decode[T any](data []byte, contentType string) (T, error) {
+var errTruncated = errors.New("the result was truncated at 64 KiB; return a reference to the data instead")
+
+// isTruncated applies the cluster's rule: the result nearly fills the limit, and has a marker in its middle or at its end.
+func isTruncated(result []byte) bool {
+	const marker, toleranceBytes = " bytes cut ...]", 64
+	limit := defaultLimits.ResultBytes
+	return len(result) >= limit-toleranceBytes &&
+		(bytes.HasSuffix(result, []byte(marker)) || bytes.Contains(result[limit/2-toleranceBytes:limit/2+toleranceBytes], []byte(marker)))
+}
+
+func decode[T any](data []byte, contentType string, options Decoding) (T, error) {
 	var value T
 	switch target := any(&value).(type) {
 	case *None:
@@ -37,16 +68,34 @@ func decode[T any](data []byte, contentType string) (T, error) {
 		}
 		return value, nil
 	case *any:
-		if len(data) > 0 && (strings.HasPrefix(contentType, textType) || json.Unmarshal(data, target) != nil) {
-			*target = string(data)
+		if len(data) == 0 {
+			return value, nil
 		}
-		return value, nil
+		if strings.HasPrefix(contentType, textType) || !json.Valid(data) {
+			*target = string(data)
+			return value, nil
+		}
 	}
 	target := reflect.TypeOf(&value).Elem()
 	if kind := target.Kind(); len(data) == 0 && (kind == reflect.Pointer || kind == reflect.Map || kind == reflect.Slice) {
 		return value, nil
 	}
-	if err := json.Unmarshal(data, &value); err != nil {
+	err := json.Unmarshal(data, &value)
+	if err != nil && target.Kind() == reflect.String && (contentType == "" || strings.HasPrefix(contentType, textType)) {
+		// A named string type also receives plain text. Quoting it keeps the type's own validation.
+		data, _ = json.Marshal(string(data))
+		if json.Unmarshal(data, &value) == nil {
+			return value, nil
+		}
+	}
+	if err != nil || options.RejectMissingFields || mayRound(data, target) {
+		if parsed, ok := parseExactly(data); ok {
+			if problem := (valueCheck{options.RejectMissingFields, err != nil}).check(parsed, target, ""); problem != nil {
+				err = problem
+			}
+		}
+	}
+	if err != nil {
 		return value, fmt.Errorf("invalid JSON for %v: %w", target, err)
 	}
 	return value, nil

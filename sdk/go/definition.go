@@ -58,12 +58,16 @@ func (d Definition[P, R]) Job(client *Client, jobID string) *Handle[R] {
 // it comes from [Permanent] or [Failed].
 type WorkFunc[P, R any] func(ctx context.Context, job *Execution, payload P) (R, error)
 
-// Handler adapts a typed job function. A payload that cannot be decoded or a result that cannot be encoded fails without a retry.
+// Handler adapts a typed job function. A result that cannot be encoded fails without a retry. So does a payload that cannot be
+// decoded, unless [Decoding.RetryUndecodable] is set.
 func (d Definition[P, R]) Handler(work WorkFunc[P, R]) Handler {
 	return func(ctx context.Context, job *Execution) ([]byte, error) {
-		payload, err := decode[P](job.Payload(), job.ContentType)
+		payload, err := decode[P](job.Payload(), job.ContentType, job.decoding)
 		if err != nil {
-			return nil, Permanent(fmt.Errorf("cannot decode the payload: %w", err))
+			if err = fmt.Errorf("cannot decode the payload: %w", err); job.decoding.RetryUndecodable {
+				return nil, err
+			}
+			return nil, Permanent(err)
 		}
 		result, err := work(ctx, job, payload)
 		if err != nil {

@@ -46,6 +46,7 @@ type Error struct {
 	MaybeDone bool     // Whether the request may have taken effect despite the error.
 
 	status     int
+	isForeign  bool // The response did not come from the cluster.
 	retryAfter time.Duration
 	cause      error
 }
@@ -64,9 +65,9 @@ func (e *Error) Is(target error) bool {
 	case ErrNotAllowed:
 		return e.status == http.StatusUnauthorized || e.status == http.StatusForbidden
 	case ErrNotFound:
-		return e.status == http.StatusNotFound
+		return !e.isForeign && e.status == http.StatusNotFound
 	case ErrConflict:
-		return e.status == http.StatusConflict || e.status == http.StatusPreconditionFailed
+		return !e.isForeign && (e.status == http.StatusConflict || e.status == http.StatusPreconditionFailed)
 	case ErrUnavailable:
 		return e.Retryable
 	}

@@ -75,6 +75,7 @@ func ExampleTaskTracker_Run() {
 	tracker.Slots = 50
 	raftsman.AddWorker(tracker, ship, shipOrder)
 	http.Handle("/readyz", tracker.HealthHandler())
+	http.Handle("/livez", tracker.LivenessHandler())
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

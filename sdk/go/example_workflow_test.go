@@ -26,7 +26,7 @@ func splitNumbers(ctx context.Context, job *raftsman.Execution, numbers []int) (
 func addSquares(ctx context.Context, job *raftsman.Execution, _ raftsman.None) (int, error) {
 	sum, inputs := 0, job.Inputs("square")
 	for inputs.Next(ctx) {
-		value, err := raftsman.Decode[int](inputs.Value().Result)
+		value, err := raftsman.DecodeInput[int](inputs.Value())
 		if err != nil {
 			return 0, raftsman.Permanent(err)
 		}

@@ -45,6 +45,7 @@ type Execution struct {
 	ctx       context.Context
 	cancel    context.CancelCauseFunc
 	startTime time.Time
+	decoding  Decoding
 	appLogger *slog.Logger
 	log       logBuffer
 	steps     stepChannel

@@ -71,28 +71,28 @@ func (g Gates) List(ctx context.Context) ([]GateInfo, error) {
 // Get returns one gate.
 func (g Gates) Get(ctx context.Context, name string) (GateInfo, error) {
 	var response struct{ Gate GateInfo }
-	err := g.client.request(ctx, get(g.path(name)), &response)
+	err := g.client.request(ctx, get(g.path(name), "gate"), &response)
 	return response.Gate, err
 }
 
 // Set creates a gate or replaces all its limits. From then on, the limits that jobs declare are ignored.
 func (g Gates) Set(ctx context.Context, name string, limits GateLimits) error {
-	return g.client.request(ctx, post(g.path(name), object{"limits": limits}), &None{})
+	return g.client.request(ctx, post(g.path(name), object{"limits": limits}, "changed"), &None{})
 }
 
 // Override replaces the limits of one key. Nil limits remove the override.
 func (g Gates) Override(ctx context.Context, name, key string, limits *KeyLimits) error {
-	return g.client.request(ctx, post(g.path(name, "override"), object{"key": key}.set("limits", limits)), &None{})
+	return g.client.request(ctx, post(g.path(name, "override"), object{"key": key}.set("limits", limits), "changed"), &None{})
 }
 
 // Release reopens a key that a failure has halted.
 func (g Gates) Release(ctx context.Context, name, key string) error {
-	return g.client.request(ctx, post(g.path(name, "release"), object{"key": key}), &None{})
+	return g.client.request(ctx, post(g.path(name, "release"), object{"key": key}, "changed"), &None{})
 }
 
 // Delete deletes a gate that has no active runs and no halted keys.
 func (g Gates) Delete(ctx context.Context, name string) error {
-	return g.client.request(ctx, call{method: http.MethodDelete, path: g.path(name)}, &None{})
+	return g.client.request(ctx, call{method: http.MethodDelete, path: g.path(name), field: "committed"}, &None{})
 }
 
 func (g Gates) path(parts ...string) string {

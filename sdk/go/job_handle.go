@@ -27,7 +27,7 @@ func (c *Client) Job(jobID string) *JobHandle { return &JobHandle{ID: jobID, cli
 // Task returns the active job with this task id or, if there is none, the most recent job that had it.
 func (c *Client) Task(ctx context.Context, nodeGroup, taskID string) (*JobHandle, error) {
 	var response struct{ Job JobInfo }
-	if err := c.request(ctx, get(apiPath("groups", nodeGroup, "tasks", taskID)), &response); err != nil {
+	if err := c.request(ctx, get(apiPath("groups", nodeGroup, "tasks", taskID), "job"), &response); err != nil {
 		return nil, err
 	}
 	return c.Job(response.Job.ID), nil
@@ -41,10 +41,11 @@ func (j *JobHandle) Wait(ctx context.Context) (Ended, error) {
 			State string
 			Run   RunInfo
 		}
-		request := get(withQuery(j.path("result"), object{}.set("timeout", waitPollTimeout)))
+		request := get(withQuery(j.path("result"), object{}.set("timeout", waitPollTimeout)), "done")
 		err := j.client.request(ctx, request, &response)
 		var failure *Error
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.As(err, &failure) && failure.Reason == "DEADLINE_EXCEEDED" {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.As(err, &failure) && failure.Retryable {
+			failure.Reason = "DEADLINE_EXCEEDED"
 			failure.Message = "job " + j.ID + " did not finish before the context's deadline; it was not cancelled, so wait again"
 		}
 		if j.runID != "" {
@@ -184,6 +185,6 @@ func (j *JobHandle) path(resource string) string {
 
 func (j *JobHandle) perform(ctx context.Context, path string, body object) (string, error) {
 	var response struct{ Outcome string }
-	err := j.client.request(ctx, post(path, body), &response)
+	err := j.client.request(ctx, post(path, body, "outcome"), &response)
 	return response.Outcome, err
 }

@@ -132,7 +132,7 @@ func (c *Client) Jobs(filter JobFilter) *Pager[JobInfo] {
 // Get returns the job's current state.
 func (j *JobHandle) Get(ctx context.Context) (JobInfo, error) {
 	var response struct{ Job JobInfo }
-	err := j.client.request(ctx, get(apiPath("jobs", j.ID)), &response)
+	err := j.client.request(ctx, get(apiPath("jobs", j.ID), "job"), &response)
 	return response.Job, err
 }
 

@@ -58,10 +58,10 @@ func (c *Client) require(ctx context.Context, needed feature) error {
 	var response struct {
 		Level int32 `json:"feature_level"`
 	}
-	err := c.request(ctx, get(apiPath("cluster")), &response)
+	err := c.request(ctx, get(apiPath("cluster"), "nodes"), &response)
 	if errors.Is(err, ErrNotAllowed) {
 		// A scoped token may not read the cluster, but it learns the level when it opens a client session.
-		err = c.request(ctx, post(apiPath("clients"), object{"identity": "go-sdk"}), &response)
+		err = c.request(ctx, post(apiPath("clients"), object{"identity": "go-sdk"}, "client_id"), &response)
 	}
 	var failure *Error
 	if errors.As(err, &failure) {

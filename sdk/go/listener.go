@@ -174,18 +174,17 @@ func (l *feedbackLoop) startPoll() {
 	request := post(apiPath("hear"), object{
 		"node_group": l.who.NodeGroup, "identity": l.who.Identity, "start_number": l.who.Start,
 		"window": max(window, 1), "handling": handling, "heard": heard, "failed": failed, "leave": poll.isLast,
-	})
-	request.attemptTimeout = longPollTimeout
-	hasConnected := l.hasConnected
+	}, "feedback")
+	request.attemptTimeout, request.isFirstPoll = longPollTimeout, !l.hasConnected
 	l.polls++
 	go func() {
 		var response struct{ Feedback []Feedback }
 		_, poll.err = l.Client.persist(l.ctx, request, &response, func(err error) bool {
-			mayBeRotation := hasConnected && l.Client.mayBeRotation(err)
-			if mayBeRotation {
-				l.warnings.warn(l.logger, "the cluster rejected the listener; retrying", err)
+			isTemporary := !request.isFirstPoll && (isOutage(err) || l.Client.mayBeRotation(err))
+			if isTemporary {
+				l.warnings.warn(l.logger, "cannot receive feedback; retrying", err)
 			}
-			return mayBeRotation
+			return isTemporary
 		})
 		poll.received = response.Feedback
 		l.polled <- poll

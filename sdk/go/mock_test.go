@@ -63,7 +63,7 @@ func TestGeneratedTaskIDsAndKeysAscend(t *testing.T) {
 		check(json.NewDecoder(request.Body).Decode(&job))
 		ids <- job.TaskID
 		ids <- request.Header.Get("Idempotency-Key")
-		fmt.Fprint(response, `{}`)
+		fmt.Fprint(response, `{"job_id":"1.0","outcome":"ACCEPTED"}`)
 	}))
 	layout := regexp.MustCompile(`^[0-9a-f]{12}7[0-9a-f]{3}[89ab][0-9a-f]{15}$`)
 	previous := fmt.Sprintf("%012x", time.Now().UnixMilli())
@@ -113,6 +113,23 @@ func TestWaitingRequestMovesToTheNewLeader(t *testing.T) {
 	equal(t, receive(t, keys), receive(t, keys))
 }
 
+func TestProxyPageIsNeitherAMissingJobNorAnEmptyList(t *testing.T) {
+	t.Parallel()
+	var lists atomic.Int32
+	client := raftsman.New(serve(t, func(response http.ResponseWriter, request *http.Request) {
+		if request.URL.Path != "/v1/jobs" {
+			http.NotFound(response, request)
+		} else if lists.Add(1) == 1 {
+			fmt.Fprint(response, `{"status":{"jobs":"ok"}}`)
+		} else {
+			fmt.Fprint(response, `{"jobs":[{"job_id":"1.0"}]}`)
+		}
+	}))
+	_, err := client.Job("1.0").Terminate(testContext(t), "")
+	contains(t, err, "status 404")
+	equal(t, len(must(client.Jobs(raftsman.JobFilter{}).All(testContext(t)))), 1)
+}
+
 func TestRequestTimeoutEndsTheRetries(t *testing.T) {
 	t.Parallel()
 	address := serve(t, func(response http.ResponseWriter, _ *http.Request) { response.WriteHeader(http.StatusBadGateway) })
@@ -129,10 +146,10 @@ func TestNewerFieldsWaitForTheFeatureLevel(t *testing.T) {
 		case "/v1/cluster":
 			response.WriteHeader(http.StatusForbidden)
 		case "/v1/clients":
-			fmt.Fprintf(response, `{"feature_level":%d}`, level.Load())
+			fmt.Fprintf(response, `{"client_id":"1","feature_level":%d}`, level.Load())
 		default:
 			changes.Add(1)
-			fmt.Fprint(response, `{}`)
+			fmt.Fprint(response, `{"job_id":"1.0","outcome":"ACCEPTED"}`)
 		}
 	})), testContext(t)
 	submit := func(options raftsman.Options) func() error {
@@ -174,7 +191,7 @@ func serveJobs(t *testing.T, jobs string) (*raftsman.TaskTracker, <-chan string)
 			pushed = ""
 			time.Sleep(20 * time.Millisecond)
 		}
-		fmt.Fprintf(response, `{"stop_working_after":"3600s","limits":{"terminate_grace":"10ms"},"jobs":[%s]}`, pushed)
+		fmt.Fprintf(response, `{"stop_working_after":"3600s","limits":{"terminate_grace":"10ms"},"answers":[{}],"jobs":[%s]}`, pushed)
 	})), "g")
 	raftsman.AddWorker(tracker, echo, func(context.Context, *raftsman.Execution, string) (string, error) {
 		reports <- "started"
@@ -221,14 +238,19 @@ func TestRunEndsWithItsContextDuringAnOutage(t *testing.T) {
 	equal(t, errors.Join(receive(t, done), receive(t, done)), nil)
 }
 
+func rejectToken(response http.ResponseWriter) {
+	http.Error(response, `{"error":{"details":[{"domain":"raftsman","reason":"UNAUTHENTICATED"}]}}`, http.StatusUnauthorized)
+}
+
 // serveRevocation accepts the first request, and rejects the token of all later ones.
 func serveRevocation(t *testing.T) string {
 	var requests atomic.Int32
 	return serve(t, func(response http.ResponseWriter, _ *http.Request) {
 		if requests.Add(1) > 1 {
-			response.WriteHeader(http.StatusUnauthorized)
+			rejectToken(response)
+			return
 		}
-		fmt.Fprint(response, `{"stop_working_after":"5s","error":{"details":[{"reason":"UNAUTHENTICATED"}]}}`)
+		fmt.Fprint(response, `{"stop_working_after":"5s","feedback":[]}`)
 	})
 }
 
@@ -256,9 +278,10 @@ func TestLiteralTaskTrackerEndsTheContextsOfRunningJobs(t *testing.T) {
 				fmt.Fprint(response, `{"stop_working_after":"3600s"}`)
 				return
 			}
-			response.WriteHeader(http.StatusUnauthorized)
+			rejectToken(response)
+			return
 		}
-		fmt.Fprint(response, `{"stop_working_after":"3600s",
+		fmt.Fprint(response, `{"stop_working_after":"3600s","answers":[{}],
 			"jobs":[{"execution":"1","kind":"k","run_timeout":"1ms"},{"execution":"2","kind":"k"}]}`)
 	})
 	tracker := raftsman.TaskTracker{Client: raftsman.New(address), NodeGroup: "g", Slots: 2}

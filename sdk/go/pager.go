@@ -63,7 +63,7 @@ func (p *Pager[T]) PageToken() string { return p.token }
 func list[T any](client *Client, path, name string, parameters object) *Pager[T] {
 	return &Pager[T]{fetch: func(ctx context.Context, token string) (items []T, next string, err error) {
 		var response map[string]json.RawMessage
-		err = client.request(ctx, get(withQuery(path, maps.Clone(parameters).set("page_token", token))), &response)
+		err = client.request(ctx, get(withQuery(path, maps.Clone(parameters).set("page_token", token)), name), &response)
 		if data, ok := response[name]; ok && err == nil {
 			err = json.Unmarshal(data, &items)
 		}

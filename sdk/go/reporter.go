@@ -1,5 +1,5 @@
 // Reports an execution to the cluster: first its log lines and progress, and then its result or its return. Each request is retried
-// until it has a response or the session ends.
+// until the cluster accepts it or rejects its content, or the session ends. Executions do not share requests, so none blocks another.
 
 package raftsman
 
@@ -37,7 +37,7 @@ func (s *session) resendStoredResults() error {
 	defer s.mutex.Unlock()
 	for _, stored := range results {
 		result, log := stored.Result, &logBuffer{lines: stored.Lines}
-		result.Resent, s.owed[result.Execution] = true, true
+		result.Resent, s.owed[result.Execution] = true, time.Now()
 		s.spawn(func() { s.deliver(result.Execution, log, verdict{result: result}) })
 	}
 	return err
@@ -51,7 +51,7 @@ func (s *session) deliver(execution string, log *logBuffer, end verdict) {
 	if end.returnReason == "" {
 		err = s.complete(end.result)
 	} else {
-		err = s.send("return", object{"executions": []string{execution}, "reason": end.returnReason}, &None{})
+		err = s.send(s.request("return", object{"executions": []string{execution}, "reason": end.returnReason}, ""), &None{}, 1)
 	}
 	if err != nil && s.ctx.Err() != nil {
 		return
@@ -70,11 +70,15 @@ func (s *session) deliver(execution string, log *logBuffer, end verdict) {
 
 // sendLog reports whether the cluster has acknowledged all the lines that were pending.
 func (s *session) sendLog(execution string, log *logBuffer) bool {
-	lines, body := log.pendingLines(), object{}
+	return s.sendLines(execution, log, log.pendingLines(), log.takeProgress())
+}
+
+func (s *session) sendLines(execution string, log *logBuffer, lines []logLine, progress *Progress) bool {
+	body := object{}
 	if len(lines) > 0 {
 		body["logs"] = []object{{"execution": execution, "lines": lines}}
 	}
-	if progress := log.takeProgress(); progress != nil {
+	if progress != nil {
 		body["progress"] = []object{{"execution": execution, "done": progress.Done, "total": progress.Total}}
 	}
 	if len(body) == 0 {
@@ -85,8 +89,12 @@ func (s *session) sendLog(execution string, log *logBuffer) bool {
 			UpTo int `json:"up_to"`
 		}
 	}
-	if err := s.send("report", body, &response); len(lines) == 0 || err != nil && s.ctx.Err() != nil {
+	err := s.send(s.request("report", body, "logs"), &response, len(lines))
+	if len(lines) == 0 || err != nil && s.ctx.Err() != nil {
 		return true
+	}
+	if half := len(lines) / 2; exceedsProxyLimit(err) {
+		return s.sendLines(execution, log, lines[:half], progress) && s.sendLines(execution, log, lines[half:], nil)
 	}
 	// Lines that the response does not mention were rejected, and a retry would be rejected too.
 	last := lines[len(lines)-1].Number
@@ -100,11 +108,16 @@ func (s *session) sendLog(execution string, log *logBuffer) bool {
 
 func (s *session) complete(result executionResult) error {
 	var response struct{ Answers []struct{ Outcome string } }
-	err := s.send("complete", object{"results": []executionResult{result}}, &response)
-	if err != nil && s.ctx.Err() == nil {
+	send := func() error {
+		request := s.request("complete", object{"results": []executionResult{result}}, "answers")
+		request.count = 1
+		return s.send(request, &response, 1)
+	}
+	err := send()
+	if rejectsContent(err) {
 		result.Action, result.Result, result.RetryAfter = ActionFailed, nil, ""
 		result.Error = truncateMiddle("the cluster rejected the result: "+err.Error(), defaultLimits.ErrorBytes)
-		err = s.send("complete", object{"results": []executionResult{result}}, &response)
+		err = send()
 	}
 	if len(response.Answers) > 0 && response.Answers[0].Outcome == "STALE" {
 		s.logger.Warn("the result was ignored because its execution is no longer current", "run_id", result.RunID)
@@ -112,13 +125,19 @@ func (s *session) complete(result executionResult) error {
 	return err
 }
 
-func (s *session) send(route string, body object, response any) error {
+func (s *session) request(route string, body object, field string) call {
 	body["node_group"], body["identity"], body["start_number"] = s.who.NodeGroup, s.who.Identity, s.who.Start
-	_, err := s.tracker.Client.persist(s.ctx, post(apiPath(route), body), response, func(err error) bool {
-		return s.retryIf(hasReason(err, "IDENTITY_IN_USE") || s.tracker.Client.mayBeRotation(err), err)
+	return post(apiPath(route), body, field)
+}
+
+// send also returns if a request with several items is too large for a proxy, so that the caller can split it. It retries a rejected
+// token, because the poll decides whether that ends the session.
+func (s *session) send(request call, response any, items int) error {
+	_, err := s.tracker.Client.persist(s.ctx, request, response, func(err error) bool {
+		return s.retryIf(!rejectsContent(err) && (items <= 1 || !exceedsProxyLimit(err)), err)
 	})
-	if err != nil && s.ctx.Err() == nil {
-		s.logger.Error("the cluster rejected a request", "route", route, "error", err)
+	if rejectsContent(err) {
+		s.logger.Error("the cluster rejected a request", "route", request.path, "error", err)
 	}
 	return err
 }

@@ -24,7 +24,7 @@ func (j *JobHandle) StartRun(ctx context.Context, params TriggerParams) (*RunHan
 		return nil, err
 	}
 	var run RunInfo
-	if err := j.client.request(ctx, post(j.path("trigger"), body), &run); err != nil {
+	if err := j.client.request(ctx, post(j.path("trigger"), body, "outcome"), &run); err != nil {
 		return nil, err
 	}
 	if run.ID == "" {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 )
 
 // Schedule is a periodic job that is declared in code. [Definition.Schedule] creates one.
@@ -14,30 +16,117 @@ type Schedule struct {
 
 // RegisterSchedules creates or replaces periodic jobs. An identical job is left unchanged and a suspended one stays suspended, so
 // several processes may call it at every start. It retries until ctx ends, and returns the errors of all rejected schedules.
-// [TaskTracker.Run] calls it for [TaskTracker.Schedules].
+// A schedule that has no occurrence left is logged and skipped. [TaskTracker.Run] does the same for [TaskTracker.Schedules].
 func (c *Client) RegisterSchedules(ctx context.Context, schedules ...Schedule) error {
 	if err := validateSchedules(schedules); err != nil {
 		return err
 	}
+	if len(schedules) == 0 {
+		return nil
+	}
+	if err := c.check(); err != nil {
+		return err
+	}
+	r := &registrar{client: c, logger: firstOf(c.logger, slog.Default())}
+	r.shouldRetry = func(err error) bool { return errors.Is(err, ErrUnavailable) }
+	_, err := r.registerAll(ctx, schedules)
+	return err
+}
+
+type taskKey struct {
+	NodeGroup string `json:"node_group"`
+	TaskID    string `json:"task_id"`
+}
+
+type registrar struct {
+	client      *Client
+	logger      *slog.Logger
+	warnings    throttledLog
+	nodeGroup   string
+	shouldRetry func(error) bool
+}
+
+var errScheduleFinished = errors.New("it has reached its count or end time")
+
+// registerAll returns the schedules that it did not skip, by the key that they have after the client's middleware.
+func (r *registrar) registerAll(ctx context.Context, schedules []Schedule) (map[taskKey]Schedule, error) {
+	registered := map[taskKey]Schedule{}
 	var failures []error
 	for _, schedule := range schedules {
-		request := schedule.Request
-		request.TaskID, request.OnConflict, request.IdempotencyKey = schedule.Name, ConflictReplace, ""
-		for {
-			_, err := c.SubmitRequest(WithTrace(ctx, TraceContext{}), request)
-			if errors.Is(err, ErrUnavailable) {
-				if sleep(ctx, retryDelay) {
-					continue
-				}
-				err = errors.Join(err, ctx.Err())
+		var task taskKey
+		err := retry(ctx, r.shouldRetry, func() (err error) {
+			if task, err = r.register(ctx, schedule); ctx.Err() == nil && r.shouldRetry(err) {
+				r.warnings.warn(r.logger, "schedule registration failed; retrying", schedule.describeFailure(err))
 			}
-			if err != nil {
-				failures = append(failures, fmt.Errorf("cannot register the schedule %q: %w", schedule.Name, err))
-			}
-			break
+			return err
+		})
+		if hasNoOccurrence(err) {
+			r.logger.Warn("schedule skipped because it has no occurrence left", "schedule", schedule.Name, "reason", err)
+		} else if err != nil {
+			failures = append(failures, schedule.describeFailure(errors.Join(err, ctx.Err())))
+		} else if task != (taskKey{}) {
+			registered[task] = schedule
 		}
 	}
-	return errors.Join(failures...)
+	return registered, errors.Join(failures...)
+}
+
+func (r *registrar) register(ctx context.Context, schedule Schedule) (task taskKey, err error) {
+	batch := Batch{Requests: []Request{r.request(schedule)}}
+	if err := r.client.applyDefaults(&batch); err != nil {
+		return task, err
+	}
+	results, err := r.client.submit(WithTrace(ctx, TraceContext{}), batch, func(ctx context.Context, batch *Batch) ([]SubmitResult, error) {
+		if len(batch.Requests) > 0 {
+			request := &batch.Requests[0]
+			task = taskKey{request.NodeGroup, request.TaskID}
+			if err := r.reconcile(ctx, request); err != nil {
+				return nil, err
+			}
+		}
+		return r.client.sendOne(ctx, batch)
+	})
+	if err != nil {
+		return task, err
+	}
+	return task, results[0].Err
+}
+
+// reconcile prevents a submit from running an unchanged schedule again.
+func (r *registrar) reconcile(ctx context.Context, request *Request) error {
+	isLimited := request.Repeat != nil && (request.Repeat.Count > 0 || !request.EndTime.IsZero())
+	if !isLimited && request.ContentType != jsonType {
+		return nil
+	}
+	var stored struct{ Job storedSchedule }
+	err := r.client.request(ctx, get(apiPath("groups", request.NodeGroup, "tasks", request.TaskID), "job"), &stored)
+	switch {
+	case err != nil && !errors.Is(err, ErrNotFound):
+		return err
+	case stored.Job.hasFinished(*request):
+		return errScheduleFinished
+	case stored.Job.hasPayloadOf(*request):
+		request.Payload = stored.Job.Spec.Payload
+	}
+	return nil
+}
+
+func (r *registrar) request(schedule Schedule) Request {
+	request := schedule.Request
+	request.NodeGroup = firstOf(request.NodeGroup, r.nodeGroup)
+	request.TaskID, request.OnConflict, request.IdempotencyKey = schedule.Name, ConflictReplace, ""
+	return request
+}
+
+func (s Schedule) describeFailure(err error) error {
+	return fmt.Errorf("cannot register the schedule %q: %w", s.Name, err)
+}
+
+// hasNoOccurrence matches the cluster's texts, because they have no reason of their own. Any further violation is still an error.
+func hasNoOccurrence(err error) bool {
+	failure := failureOf(err)
+	matches := strings.Count(failure.Message, "leaves no occurrence") + strings.Count(failure.Message, "never fires after")
+	return errors.Is(err, errScheduleFinished) || failure.Reason == "INVALID_ARGUMENT" && matches > 0 && matches == len(failure.Fields)
 }
 
 func validateSchedules(schedules []Schedule) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"sync/atomic"
@@ -43,6 +44,21 @@ func TestRegisteringAgainChangesNothing(t *testing.T) {
 	equal(t, []any{after.State, string(after.Spec.Payload)}, []any{"SUSPENDED", "other text"})
 }
 
+func TestFinishedRepeatStartsAgainOnlyWithALaterEndTime(t *testing.T) {
+	f := setUp(t)
+	raftsman.AddWorker(f.tracker, echo, echoWork)
+	raftsmantest.Start(t, f.tracker)
+	register := func(end time.Time) *raftsman.JobHandle {
+		check(f.client.RegisterSchedules(f.ctx, echo.Schedule("campaign", "", hourly, raftsman.Options{EndTime: end})))
+		return must(f.client.Task(f.ctx, f.group, "campaign"))
+	}
+	end := time.Now().Add(30 * time.Minute)
+	job := register(end)
+	eventually(t, "the schedule has ended", func() bool { return !must(job.Get(f.ctx)).EndTime.IsZero() })
+	equal(t, register(end).ID, job.ID)
+	equal(t, register(end.Add(time.Hour)).ID == job.ID, false)
+}
+
 func TestInvalidSchedulesStopTheTaskTracker(t *testing.T) {
 	f := setUp(t)
 	raftsman.AddWorker(f.tracker, echo, echoWork)
@@ -55,6 +71,10 @@ func TestInvalidSchedulesStopTheTaskTracker(t *testing.T) {
 		err := f.tracker.Run(f.ctx)
 		equal(t, errors.Is(err, raftsman.ErrInvalid), true)
 		contains(t, err, want)
+		probe := httptest.NewRecorder()
+		f.tracker.LivenessHandler().ServeHTTP(probe, nil)
+		equal(t, probe.Code, http.StatusServiceUnavailable)
+		contains(t, probe.Body, want)
 	}
 }
 

@@ -29,12 +29,15 @@ type session struct {
 	// ctx outlives the context of Run, because the drain needs the cluster. It is the parent of the jobs' contexts.
 	ctx   context.Context
 	abort context.CancelCauseFunc
+	// connecting is the context of the first poll, which a drain does not wait for.
+	connecting     context.Context
+	stopConnecting context.CancelFunc
 	// background counts the SDK's goroutines, but not those of jobs, which may never end.
 	background sync.WaitGroup
 
 	mutex     sync.Mutex
 	running   map[string]*runningJob
-	owed      map[string]bool
+	owed      map[string]time.Time // When each unacknowledged result was produced.
 	returning map[string]bool
 	// ended has the return reason of recent executions, or "" if they were completed.
 	ended recent[string]
@@ -42,6 +45,7 @@ type session struct {
 	blocked                           int
 	limits                            limits
 	isDraining                        bool
+	lease                             time.Duration
 	leaseUntil, drainUntil, idleSince time.Time
 	failure                           error
 }
@@ -87,9 +91,10 @@ type push struct {
 func newSession(ctx context.Context, tracker *TaskTracker) *session {
 	s := &session{
 		tracker: tracker, logger: tracker.logger(), limits: defaultLimits,
-		running: map[string]*runningJob{}, owed: map[string]bool{}, returning: map[string]bool{},
+		running: map[string]*runningJob{}, owed: map[string]time.Time{}, returning: map[string]bool{},
 	}
 	s.ctx, s.abort = context.WithCancelCause(context.WithoutCancel(ctx))
+	s.connecting, s.stopConnecting = context.WithCancel(s.ctx)
 	return s
 }
 
@@ -107,7 +112,7 @@ func (s *session) run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() { s.drain(s.tracker.DrainTimeout, nil) })()
 	s.spawn(s.watch)
 	if !s.tracker.SkipSchedules {
-		s.spawn(s.registerSchedules)
+		s.spawn(s.maintainSchedules)
 	}
 	err := s.pollUntilLeft()
 	if s.ctx.Err() != nil {
@@ -135,12 +140,6 @@ func (s *session) spawn(function func()) {
 	}()
 }
 
-func (s *session) registerSchedules() {
-	if err := s.tracker.registerSchedules(s.ctx); err != nil && s.ctx.Err() == nil {
-		s.drain(s.tracker.DrainTimeout, err)
-	}
-}
-
 // drain stops accepting executions. A timeout of 0 sets no deadline. A failure becomes the error of Run.
 func (s *session) drain(timeout time.Duration, failure error) {
 	if failure != nil {
@@ -149,26 +148,27 @@ func (s *session) drain(timeout time.Duration, failure error) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	s.isDraining, s.failure = true, errors.Join(s.failure, failure)
+	s.stopConnecting()
 	if timeout > 0 && s.drainUntil.IsZero() {
 		s.drainUntil = time.Now().Add(timeout)
 	}
 }
 
-func (s *session) isHealthy() bool {
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	return time.Now().Before(s.leaseUntil) && !s.isDraining && s.ctx.Err() == nil
-}
-
 func (s *session) pollUntilLeft() error {
-	for number := 1; ; number++ {
+	for number, hasConnected := 1, false; ; number++ {
 		body, response := s.describe(number), pollResponse{Limits: defaultLimits}
-		request := post(apiPath("poll"), body)
-		request.attemptTimeout = longPollTimeout
-		sent, err := s.tracker.Client.persist(s.ctx, request, &response, func(err error) bool {
+		ctx, request := s.ctx, post(apiPath("poll"), body, "stop_working_after")
+		request.attemptTimeout, request.isFirstPoll = longPollTimeout, !hasConnected
+		if !hasConnected && !body.Draining {
+			ctx = s.connecting
+		}
+		sent, err := s.tracker.Client.persist(ctx, request, &response, func(err error) bool {
 			// A killed predecessor stays online for some seconds. A token that once worked may be in the middle of a rotation.
-			return s.retryIf(hasReason(err, "IDENTITY_IN_USE") || number > 1 && s.tracker.Client.mayBeRotation(err), err)
+			return s.retryIf(hasReason(err, "IDENTITY_IN_USE") || hasConnected && (isOutage(err) || s.tracker.Client.mayBeRotation(err)), err)
 		})
+		if err != nil && ctx.Err() != nil && s.ctx.Err() == nil {
+			continue // The interrupted poll may have opened a session, which the next one leaves.
+		}
 		if err != nil || body.Leave {
 			return err
 		}
@@ -176,16 +176,17 @@ func (s *session) pollUntilLeft() error {
 			s.drain(0, nil)
 		}
 		s.apply(response, sent)
-		if number == 1 && s.tracker.Ready != nil {
+		if !hasConnected && s.tracker.Ready != nil {
 			s.tracker.Ready()
 		}
+		hasConnected = true
 		s.acceptAll(response)
 	}
 }
 
 func (s *session) retryIf(isTemporary bool, err error) bool {
 	if isTemporary {
-		s.warnings.warn(s.logger, "the cluster rejected the TaskTracker; retrying", err)
+		s.warnings.warn(s.logger, "a request of the TaskTracker failed; retrying", err)
 	}
 	return isTemporary
 }
@@ -218,7 +219,8 @@ func (s *session) isIdle() bool { return len(s.running)+len(s.owed)+len(s.return
 func (s *session) apply(response pollResponse, sent time.Time) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	s.leaseUntil, s.limits = sent.Add(time.Duration(response.Lease)), response.Limits
+	s.lease = time.Duration(response.Lease)
+	s.leaseUntil, s.limits = sent.Add(s.lease), response.Limits
 }
 
 func (s *session) acceptAll(response pollResponse) {
@@ -238,7 +240,7 @@ func (s *session) acceptAll(response pollResponse) {
 
 // accept starts an execution or returns it. A redelivered execution is not started again. It requires the mutex.
 func (s *session) accept(job *push, slots int) {
-	if s.running[job.ID] != nil || s.owed[job.ID] || s.returning[job.ID] {
+	if s.running[job.ID] != nil || !s.owed[job.ID].IsZero() || s.returning[job.ID] {
 		return
 	}
 	handler := s.tracker.handlerFor(job.Kind)
@@ -264,7 +266,7 @@ func (s *session) accept(job *push, slots int) {
 // start requires the mutex.
 func (s *session) start(pushed *push, handler Handler) {
 	job, limits := &runningJob{Execution: &pushed.Execution, verdict: make(chan verdict, 1)}, s.limits
-	job.steps.backend = clusterSteps{s.tracker.Client, s.who, job.ID}
+	job.steps.backend = clusterSteps{s, job.ID}
 	release := s.begin(job.Execution, time.Duration(pushed.RunTimeout))
 	s.running[job.ID] = job
 	s.spawn(func() { s.report(job) })
@@ -304,7 +306,7 @@ func (s *session) settle(job *runningJob, end verdict) bool {
 	}
 	delete(s.running, job.ID)
 	if end.returnReason == "" {
-		s.owed[job.ID] = true
+		s.owed[job.ID] = time.Now()
 	} else {
 		s.returning[job.ID] = true
 	}

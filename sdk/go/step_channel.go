@@ -35,6 +35,16 @@ func (i *Input) UnmarshalJSON(data []byte) error {
 	return unmarshalWithResult(data, (*plain)(i), &i.Result)
 }
 
+// DecodeInput is like [Decode] for the result of an input. It also rejects text and bytes that were truncated at the size limit.
+func DecodeInput[T any](input Input) (value T, err error) {
+	if isTruncated(input.Result) {
+		err = errTruncated
+	} else if value, err = Decode[T](input.Result); err == nil {
+		return value, nil
+	}
+	return value, fmt.Errorf("cannot decode the result of child %d of step %q: %w", input.Index, input.Step, err)
+}
+
 // Emit adds an item for a step with [Step.ItemsFrom] or [Step.EachItem]. Items are encoded like results and sent in batches. They take
 // effect only if the execution succeeds.
 func (e *Execution) Emit(ctx context.Context, value any) error { return e.EmitKeyed(ctx, "", value) }
@@ -131,8 +141,7 @@ func (s *stepChannel) send(ctx context.Context, fields object) {
 }
 
 type clusterSteps struct {
-	client    *Client
-	who       Who
+	session   *session
 	execution string
 }
 
@@ -140,14 +149,23 @@ func (c clusterSteps) emit(ctx context.Context, fields object) error {
 	needed := requiredFeature(fields)
 	if needed.level > workflowsFeature.level {
 		// A TaskTracker's token may not read the level. The JobTracker still rejects a gate that it does not support.
-		if err := c.client.require(ctx, needed); err != nil && !errors.Is(err, ErrNotAllowed) {
+		shouldRetry := func(err error) bool { return c.session.retryIf(isOutage(err), err) }
+		err := retry(ctx, shouldRetry, func() error { return c.session.tracker.Client.require(ctx, needed) })
+		if err != nil && !errors.Is(err, ErrNotAllowed) {
 			return err
 		}
 	}
 	var response struct {
 		Level int32 `json:"feature_level"`
 	}
-	err := c.send(ctx, "emit", fields, &response)
+	err := c.send(ctx, "emit", fields, "items", &response)
+	if items, _ := fields["items"].([]Item); len(items) > 1 && exceedsProxyLimit(err) {
+		first, half := fields["first"].(int), len(items)/2
+		if err := c.emit(ctx, object{"first": first, "items": items[:half]}); err != nil {
+			return err
+		}
+		return c.emit(ctx, object{"first": first + half, "items": items[half:]})
+	}
 	// An older leader ignores the options of a step. Failing the execution discards the steps.
 	if err == nil && needed.level >= compositionFeature.level && response.Level < needed.level {
 		return needed.unsupportedAt(response.Level)
@@ -160,15 +178,18 @@ func (c clusterSteps) readInputs(ctx context.Context, step, token string) ([]Inp
 		Inputs []Input
 		Token  string `json:"next_page_token"`
 	}
-	err := c.send(ctx, "inputs", object{"step": step, "page_size": itemsPerRequestMax, "page_token": token}, &response)
+	err := c.send(ctx, "inputs", object{"step": step, "page_size": itemsPerRequestMax, "page_token": token}, "inputs", &response)
 	return response.Inputs, response.Token, err
 }
 
-func (c clusterSteps) send(ctx context.Context, route string, fields object, response any) error {
-	fields["node_group"], fields["identity"], fields["execution"] = c.who.NodeGroup, c.who.Identity, c.execution
-	// The token may be in the middle of a rotation. The job's context ends with the session if the problem persists.
-	_, err := c.client.persist(ctx, post(apiPath(route), fields), response, func(err error) bool {
-		return hasReason(err, "UNAUTHENTICATED") || errors.As(err, new(setupError))
+func (c clusterSteps) send(ctx context.Context, route string, body object, field string, response any) error {
+	s := c.session
+	body["node_group"], body["identity"], body["execution"] = s.who.NodeGroup, s.who.Identity, c.execution
+	items, _ := body["items"].([]Item)
+	_, err := s.tracker.Client.persist(ctx, post(apiPath(route), body, field), response, func(err error) bool {
+		// The token may be in the middle of a rotation. The job's context ends with the session if the problem persists.
+		isTemporary := isOutage(err) || errors.Is(err, ErrNotAllowed) || errors.As(err, new(setupError))
+		return s.ctx.Err() == nil && s.retryIf(isTemporary && (len(items) <= 1 || !exceedsProxyLimit(err)), err)
 	})
 	return err
 }

@@ -159,7 +159,8 @@ func (c *Client) sendOne(ctx context.Context, batch *Batch) ([]SubmitResult, err
 		return nil, err
 	}
 	var result SubmitResult
-	request := call{method: http.MethodPost, path: apiPath("jobs"), body: jobs[0], key: batch.IdempotencyKey}
+	request := post(apiPath("jobs"), jobs[0], "job_id")
+	request.key = batch.IdempotencyKey
 	if err := c.request(ctx, request, &result); err != nil {
 		return nil, err
 	}
@@ -177,7 +178,8 @@ func (c *Client) sendBatch(ctx context.Context, batch *Batch) ([]SubmitResult, e
 			Refusal refusal
 		}
 	}
-	request := call{method: http.MethodPost, path: apiPath("jobs", "batch"), body: object{"jobs": jobs}, key: batch.IdempotencyKey}
+	request := post(apiPath("jobs", "batch"), object{"jobs": jobs}, "results")
+	request.key, request.count = batch.IdempotencyKey, len(jobs)
 	if err := c.request(ctx, request, &response); err != nil {
 		return nil, err
 	}

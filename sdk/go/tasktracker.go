@@ -3,9 +3,7 @@ package raftsman
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
-	"net/http"
 	"sync/atomic"
 	"time"
 )
@@ -57,8 +55,16 @@ type TaskTracker struct {
 	Schedules []Schedule
 	// ScheduleClient registers the schedules if the token of Client may not submit jobs.
 	ScheduleClient *Client
-	// SkipSchedules switches the registration off.
+	// SkipSchedules switches the registration and the pruning off.
 	SkipSchedules bool
+	// ScheduleSet is the application's name. If it is set, the cluster prunes the application's schedules that no process declares any more.
+	ScheduleSet string
+	// PruneAfter is how long a schedule must be undeclared before it is pruned. Default: 10 minutes.
+	PruneAfter time.Duration
+	// Decoding determines how typed job functions receive their payloads.
+	Decoding Decoding
+	// DecodingByKind replaces Decoding for some kinds.
+	DecodingByKind map[string]Decoding
 	// Logger receives failed executions and connection problems. Default: [Config.Logger].
 	Logger *slog.Logger
 
@@ -66,6 +72,7 @@ type TaskTracker struct {
 	// of a job does not end when its function returns.
 	isConstructed bool
 	session       atomic.Pointer[session]
+	runError      atomic.Pointer[error]
 }
 
 // Who identifies a TaskTracker or Listener in each of its requests.
@@ -88,21 +95,21 @@ func NewTaskTracker(client *Client, nodeGroup string) *TaskTracker {
 //
 // The contexts of jobs have the values of ctx, but do not end with it.
 func (t *TaskTracker) Run(ctx context.Context) error {
-	if err := t.Client.check(); err != nil {
-		return err
-	}
-	if t.isConstructed && len(t.Handlers) == 0 && t.Fallback == nil {
-		return invalid("handlers", "the TaskTracker has no job functions; register one with AddWorker")
-	}
-	if err := validateSchedules(t.Schedules); err != nil {
-		return err
-	}
 	s := newSession(ctx, t)
 	defer s.close()
 	if !t.session.CompareAndSwap(nil, s) {
 		return errors.New("the TaskTracker is already running; create another one to run two")
 	}
 	defer t.session.Store(nil)
+	err := t.run(ctx, s)
+	t.runError.Store(&err)
+	return err
+}
+
+func (t *TaskTracker) run(ctx context.Context, s *session) error {
+	if err := t.validate(); err != nil {
+		return err
+	}
 	if t.ResultsDir != "" {
 		store, err := openResultStore(t.ResultsDir)
 		if err != nil {
@@ -121,21 +128,18 @@ func (t *TaskTracker) Run(ctx context.Context) error {
 	return s.run(ctx)
 }
 
-// Healthy reports whether the TaskTracker has a session with the cluster and is neither draining nor failed.
-func (t *TaskTracker) Healthy() bool {
-	s := t.session.Load()
-	return s != nil && s.isHealthy()
-}
-
-// HealthHandler returns a readiness probe that responds with 200 while [TaskTracker.Healthy] is true, and otherwise with 503.
-func (t *TaskTracker) HealthHandler() http.Handler {
-	return http.HandlerFunc(func(response http.ResponseWriter, _ *http.Request) {
-		if !t.Healthy() {
-			http.Error(response, "the TaskTracker is disconnected, draining or stopped", http.StatusServiceUnavailable)
-			return
-		}
-		_, _ = io.WriteString(response, "ok\n")
-	})
+func (t *TaskTracker) validate() error {
+	switch err := t.Client.check(); {
+	case err != nil:
+		return err
+	case t.isConstructed && len(t.Handlers) == 0 && t.Fallback == nil:
+		return invalid("handlers", "the TaskTracker has no job functions; register one with AddWorker")
+	case t.PruneAfter != 0 && t.ScheduleSet == "":
+		return invalid("prune_after", "PruneAfter has no effect without ScheduleSet; set that to the application's name")
+	case t.PruneAfter != 0 && (t.PruneAfter < time.Second || t.PruneAfter > 30*24*time.Hour):
+		return invalid("prune_after", "PruneAfter is %v; use between one second and 30 days", t.PruneAfter)
+	}
+	return validateSchedules(t.Schedules)
 }
 
 func (t *TaskTracker) handlerFor(kind string) Handler {
@@ -150,13 +154,4 @@ func (t *TaskTracker) logger() *slog.Logger {
 		return firstOf(t.Logger, slog.Default())
 	}
 	return firstOf(t.Logger, t.Client.logger, slog.Default())
-}
-
-func (t *TaskTracker) registerSchedules(ctx context.Context) error {
-	schedules := make([]Schedule, len(t.Schedules))
-	for i, schedule := range t.Schedules {
-		schedule.Request.NodeGroup = firstOf(schedule.Request.NodeGroup, t.NodeGroup)
-		schedules[i] = schedule
-	}
-	return firstOf(t.ScheduleClient, t.Client).RegisterSchedules(ctx, schedules...)
 }

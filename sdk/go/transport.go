@@ -13,8 +13,6 @@ import (
 	"math/rand"
 	"net/http"
 	"net/http/httptrace"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -28,7 +26,6 @@ const (
 	longPollTimeout = 2500 * time.Millisecond
 	// The exponential backoff applies after every JobTracker has been tried.
 	backoffMin, backoffMax = 50 * time.Millisecond, time.Second
-	retryAfterMax          = 5 * time.Second
 	// A leader that gave no response is not preferred for this long, because only its peers may be able to reach it.
 	unreachableFor = 5 * time.Minute
 	// The largest responses hold 4 MiB of protobuf, which JSON escapes and base64 make several times as long.
@@ -63,11 +60,18 @@ type call struct {
 	body           any
 	key            string        // The idempotency key. Default: a generated one.
 	attemptTimeout time.Duration // Default: attemptTimeout.
+	// field is in every success of this call. If count is not 0, it is a list of that length.
+	field string
+	count int
+	// isFirstPoll makes a web page a final error, because it probably means that the address is wrong.
+	isFirstPoll bool
 }
 
-func get(path string) call { return call{method: http.MethodGet, path: path} }
+func get(path, field string) call { return call{method: http.MethodGet, path: path, field: field} }
 
-func post(path string, body any) call { return call{method: http.MethodPost, path: path, body: body} }
+func post(path string, body any, field string) call {
+	return call{method: http.MethodPost, path: path, body: body, field: field}
+}
 
 // send retries until a JobTracker responds or ctx ends. It returns the time at which the last attempt was sent.
 func (t *transport) send(ctx context.Context, request call, response any) (time.Time, error) {
@@ -81,6 +85,7 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 	request.key = firstOf(request.key, orderedID())
 	count := len(t.access.addresses)
 	maybeDone, backoff, setupFailures := false, backoffMin, 0
+	var lastResponse *Error
 	for attempts := 1; ; attempts++ {
 		attemptCtx, abandon := context.WithCancelCause(ctx)
 		index, end := t.elections.Begin(func() { abandon(errAbandoned) })
@@ -92,6 +97,12 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 			return sent, nil
 		}
 		maybeDone = request.method != http.MethodGet && (maybeDone || failure.MaybeDone)
+		if failure.status != 0 {
+			lastResponse = failure
+		} else if lastResponse != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			// That response explains the failure better than an attempt that the deadline cut short.
+			failure, lastResponse.cause = lastResponse, ctx.Err()
+		}
 		failure.MaybeDone = maybeDone
 		if failure.Retryable && context.Cause(attemptCtx) == errAbandoned {
 			attempts--
@@ -101,16 +112,19 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 			setupFailures++
 			failure.Retryable = setupFailures < count
 		}
+		// Even if this call ends here, the next one should not start at an address that has failed.
+		if isOutage(failure) && !errors.Is(ctx.Err(), context.Canceled) {
+			t.current.CompareAndSwap(int32(index), int32((index+1)%count))
+		}
 		if !failure.Retryable || ctx.Err() != nil {
 			return sent, failure
 		}
-		t.current.CompareAndSwap(int32(index), int32((index+1)%count))
 		wait := failure.retryAfter
 		if attempts%count == 0 {
 			if backoff == backoffMax {
 				t.warnings.warn(t.logger, "no JobTracker completed the request; retrying", failure)
 			}
-			wait = max(wait, backoff/2+time.Duration(rand.Int63n(int64(backoff/2))))
+			wait = max(wait, jittered(backoff))
 			backoff, setupFailures = min(2*backoff, backoffMax), 0
 		}
 		// An attempt that the deadline cuts short would turn a certain outcome into an unknown one.
@@ -123,6 +137,10 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 			return sent, failure
 		}
 	}
+}
+
+func jittered(backoff time.Duration) time.Duration {
+	return backoff/2 + time.Duration(rand.Int63n(int64(backoff/2)))
 }
 
 func (t *transport) attempt(parent context.Context, index int, request call, body []byte, result any) *Error {
@@ -161,13 +179,9 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 		}
 		return failure
 	}
-	if response.StatusCode != http.StatusOK {
-		failure := rejection(response, text)
+	if failure := readResponse(request, response, text, result); failure != nil {
 		failure.MaybeDone = failure.MaybeDone || connections.Load() > 1
 		return failure
-	}
-	if err := json.Unmarshal(text, result); err != nil {
-		return &Error{Reason: "INTERNAL", Message: fmt.Sprintf("invalid response from %s: %v", address.Host, err), MaybeDone: true}
 	}
 	// Going to the leader saves the forwarding of later requests.
 	if leader, ok := t.findLeader(response.Header.Get(election.LeaderHeader)); ok && parent.Err() == nil {
@@ -199,44 +213,4 @@ func (t *transport) findLeader(leader string) (int, bool) {
 		}
 	}
 	return 0, false
-}
-
-func rejection(response *http.Response, text []byte) *Error {
-	var body struct {
-		Error struct {
-			Message string
-			Details []struct {
-				Reason          string
-				FieldViolations []struct{ Field string } `json:"field_violations"`
-			}
-		}
-	}
-	_ = json.Unmarshal(text, &body) // A proxy's response is not JSON, and gets the defaults below.
-	failure := &Error{
-		Reason:    "INTERNAL",
-		Message:   redact(firstOf(body.Error.Message, response.Status+": "+truncateMiddle(strings.TrimSpace(string(text)), 200))),
-		MaybeDone: response.Header.Get("x-raftsman-outcome") != "not-applied",
-		status:    response.StatusCode,
-	}
-	for _, detail := range body.Error.Details {
-		failure.Reason = firstOf(detail.Reason, failure.Reason)
-		for _, violation := range detail.FieldViolations {
-			failure.Fields = append(failure.Fields, violation.Field)
-		}
-	}
-	switch response.StatusCode {
-	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable,
-		http.StatusGatewayTimeout:
-		failure.Retryable = true
-	default:
-		failure.Retryable = failure.Reason == "STREAM_REPLACED"
-	}
-	seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
-	failure.retryAfter = min(time.Duration(seconds)*time.Second, retryAfterMax)
-	return failure
-}
-
-func hasReason(err error, reason string) bool {
-	var failure *Error
-	return errors.As(err, &failure) && failure.Reason == reason
 }

@@ -14,8 +14,6 @@ import (
 )
 
 const (
-	// retryDelay separates attempts that an operator must help, for example with a new token.
-	retryDelay = time.Second
 	// warningInterval limits repeated warnings during an outage.
 	warningInterval = 30 * time.Second
 	// recentMax is the number of finished executions or feedback items that are remembered to recognize a redelivery.

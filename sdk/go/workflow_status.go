@@ -68,7 +68,7 @@ func (c *Client) Children(runID, step string) *Pager[Child] {
 // Explain explains the state of the job's newest run.
 func (j *JobHandle) Explain(ctx context.Context) (Explanation, error) {
 	var explanation Explanation
-	err := j.client.request(ctx, get(j.path("explain")), &explanation)
+	err := j.client.request(ctx, get(j.path("explain"), "causes"), &explanation)
 	return explanation, err
 }
 
@@ -99,7 +99,7 @@ func (j *JobHandle) Backfill(ctx context.Context, params BackfillParams) (*JobHa
 	body := object{"parallel": firstOf(params.Parallel, 1)}.set("from_time", params.From).set("to_time", params.To).
 		set("missing", params.OnlyMissing)
 	var response SubmitResult
-	if err := j.client.request(ctx, post(j.path("backfill"), body), &response); err != nil || response.JobID == "" {
+	if err := j.client.request(ctx, post(j.path("backfill"), body, "planned_times"), &response); err != nil || response.JobID == "" {
 		return nil, err
 	}
 	return j.client.Job(response.JobID), nil
@@ -113,7 +113,7 @@ func (j *JobHandle) readSteps(ctx context.Context) (runID string, steps []StepSt
 			Step struct{ Name string }
 		}
 	}
-	err = j.client.request(ctx, get(j.path("steps")), &response)
+	err = j.client.request(ctx, get(j.path("steps"), "steps"), &response)
 	for _, status := range response.Steps {
 		status.Name = status.Step.Name
 		steps = append(steps, status.StepStatus)

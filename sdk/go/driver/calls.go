@@ -44,6 +44,10 @@ func (d *driver) respond(line command) {
 		defer cancel()
 	}
 	response, err := d.call(ctx, line)
+	d.reply(line, response, err)
+}
+
+func (d *driver) reply(line command, response object, err error) {
 	if err != nil {
 		response = object{"error": describe(err)}
 	}
@@ -53,8 +57,12 @@ func (d *driver) respond(line command) {
 
 func (d *driver) call(ctx context.Context, line command) (object, error) {
 	switch line.Do {
-	case "submit":
-		handle, err := d.client.SubmitRequest(ctx, line.Job.request())
+	case "submit", "submit_typed":
+		request := line.Job.request()
+		if line.Do == "submit_typed" {
+			request = typedJobs[line.Kind].request(line.Kind, line.Value, raftsman.Options{NodeGroup: line.NodeGroup, TaskID: line.TaskID})
+		}
+		handle, err := d.client.SubmitRequest(ctx, request)
 		if err != nil {
 			return nil, err
 		}
@@ -75,6 +83,9 @@ func (d *driver) call(ctx context.Context, line command) (object, error) {
 	case "result":
 		ended, err := d.client.Job(line.JobID).Wait(ctx)
 		return object{"state": ended.State, "result_base64": ended.Result, "failure": ended.Error}, err
+	case "result_typed":
+		value, err := typedJobs[line.Kind].result(ctx, d.client, line.JobID)
+		return object{"value": value}, err
 	case "cancel":
 		outcome, err := d.client.Job(line.JobID).Cancel(ctx, line.Reason)
 		return object{"job_id": line.JobID, "outcome": outcome}, err

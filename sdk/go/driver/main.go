@@ -35,7 +35,11 @@ type command struct {
 
 	Call, Percent, Slots int
 	Timeout              duration
-	Kinds                []string
+	Kinds, Items         []string
+	Kind                 string
+	Value                json.RawMessage
+	Typed                bool
+	Schedules            []schedule
 	Job                  job
 	Jobs                 []job
 	JobID                string   `json:"job_id"`
@@ -45,6 +49,11 @@ type command struct {
 	Result               []byte   `json:"result_base64"`
 	RetryAfter           duration `json:"retry_after"`
 	DrainTimeout         duration `json:"drain_timeout"`
+	TaskID               string   `json:"task_id"`
+	ScheduleSet          string   `json:"schedule_set"`
+	PruneAfter           duration `json:"prune_after"`
+	RetryUndecodable     bool     `json:"retry_undecodable"`
+	RejectMissingFields  bool     `json:"reject_missing_fields"`
 }
 
 type driver struct {
@@ -53,6 +62,7 @@ type driver struct {
 	inboxes  sync.Map // The commands for job functions and feedback handlers, by execution id or run id.
 	ctx      context.Context
 	trackers atomic.Int32
+	latest   *raftsman.TaskTracker
 }
 
 func main() {
@@ -76,11 +86,15 @@ func main() {
 func (d *driver) dispatch(line command) {
 	switch line.Do {
 	case "client": // An HTTP client has no identity.
-	case "submit", "submit_many", "submit_examples", "result", "cancel", "terminate":
+	case "submit", "submit_many", "submit_examples", "submit_typed", "result", "result_typed", "cancel", "terminate":
 		go d.respond(line)
 	case "tasktracker":
 		d.trackers.Add(1)
-		go d.runTracker(line)
+		d.latest = d.newTracker(line)
+		go d.runTracker(d.latest)
+	case "health":
+		health := d.latest.Health()
+		d.emit(object{"answer": line.Call, "live": health.Live, "ready": health.Ready, "reason": health.Reason})
 	case "listen":
 		go d.listen(line.Group)
 	default:
@@ -125,12 +139,21 @@ func (d *driver) listen(group string) {
 	}
 }
 
-func (d *driver) runTracker(line command) {
+func (d *driver) newTracker(line command) *raftsman.TaskTracker {
 	tracker := raftsman.NewTaskTracker(d.client, line.NodeGroup)
 	tracker.Identity, tracker.Slots, tracker.ResultsDir = line.Identity, line.Slots, line.ResultsDir
 	tracker.Ready = func() { d.emit(object{"event": "ready"}) }
 	if line.DrainTimeout != 0 {
 		tracker.DrainTimeout = time.Duration(line.DrainTimeout)
+	}
+	tracker.ScheduleSet, tracker.PruneAfter = line.ScheduleSet, time.Duration(line.PruneAfter)
+	tracker.Decoding = raftsman.Decoding{RetryUndecodable: line.RetryUndecodable, RejectMissingFields: line.RejectMissingFields}
+	for _, schedule := range line.Schedules {
+		tracker.Schedules = append(tracker.Schedules, schedule.build())
+	}
+	if line.Typed {
+		serveTypedJobs(tracker, d.emit)
+		return tracker
 	}
 	for _, kind := range line.Kinds {
 		raftsman.AddWorker(tracker, raftsman.Define[[]byte, []byte](kind), d.work)
@@ -138,6 +161,10 @@ func (d *driver) runTracker(line command) {
 	if len(line.Kinds) == 0 {
 		tracker.Fallback = raftsman.Define[[]byte, []byte]("").Handler(d.work)
 	}
+	return tracker
+}
+
+func (d *driver) runTracker(tracker *raftsman.TaskTracker) {
 	left := object{"event": "left"}
 	if err := tracker.Run(d.ctx); err != nil {
 		left["error"] = describe(err)
@@ -168,6 +195,9 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 				job.Log(line.Level, line.Text)
 			case "progress":
 				job.Progress(line.Percent, 100)
+			case "emit", "inputs":
+				response, err := callStep(ctx, job, line)
+				d.reply(line, response, err)
 			case "throw":
 				panic(line.Error)
 			case "end":
@@ -175,6 +205,24 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 			}
 		}
 	}
+}
+
+func callStep(ctx context.Context, job *raftsman.Execution, line command) (_ object, err error) {
+	if line.Do == "emit" {
+		for _, item := range line.Items {
+			err = errors.Join(err, job.Emit(ctx, item))
+		}
+		return object{}, err
+	}
+	described, inputs := []object{}, job.Inputs("")
+	for inputs.Next(ctx) {
+		result, err := raftsman.DecodeInput[[]byte](inputs.Value())
+		if err != nil {
+			return nil, err
+		}
+		described = append(described, object{"step": inputs.Value().Step, "result_base64": result})
+	}
+	return object{"inputs": described}, inputs.Err()
 }
 
 func outcome(line command) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 
 	raftsman "github.com/raftsman/raftsman/sdk/go"
 )
@@ -13,22 +14,25 @@ import (
 const OutboxSchema = `CREATE TABLE outbox (
 	id uuid PRIMARY KEY DEFAULT gen_random_uuid(),
 	created timestamptz NOT NULL DEFAULT clock_timestamp(),
+	kind text NOT NULL,
 	payload json NOT NULL,
 	traceparent text NOT NULL,
 	tracestate text NOT NULL,
+	busy_until timestamptz,
 	error text
 );
-CREATE INDEX ON outbox (created) WHERE error IS NULL`
+CREATE INDEX ON outbox (kind, created) WHERE error IS NULL;
+CREATE INDEX ON outbox (kind) WHERE busy_until IS NOT NULL`
 
 // Enqueue records a job in the business transaction. The payload is JSON.
-func Enqueue(ctx context.Context, tx *sql.Tx, payload []byte) error {
+func Enqueue(ctx context.Context, tx *sql.Tx, kind string, payload []byte) error {
 	trace := raftsman.TraceFrom(ctx)
-	_, err := tx.ExecContext(ctx, `INSERT INTO outbox (payload, traceparent, tracestate) VALUES ($1, $2, $3)`,
-		string(payload), trace.Traceparent, trace.Tracestate)
+	_, err := tx.ExecContext(ctx, `INSERT INTO outbox (kind, payload, traceparent, tracestate) VALUES ($1, $2, $3, $4)`,
+		kind, string(payload), trace.Traceparent, trace.Tracestate)
 	return err
 }
 
-// RelayOne submits and deletes the oldest row, and reports whether there was one. Several relays may run at once.
+// RelayOne submits and deletes the oldest row of a kind, and reports whether there was one. Several relays may run at once.
 // The defaults must name the node group.
 func RelayOne(ctx context.Context, db *sql.DB, client *raftsman.Client, kind string, defaults raftsman.Options) (bool, error) {
 	tx, err := db.BeginTx(ctx, nil)
@@ -38,8 +42,9 @@ func RelayOne(ctx context.Context, db *sql.DB, client *raftsman.Client, kind str
 	defer tx.Rollback()
 	var payload []byte
 	row := raftsman.Options{ContentType: "application/json"}
-	err = tx.QueryRowContext(ctx, `SELECT id, payload, traceparent, tracestate FROM outbox WHERE error IS NULL
-		ORDER BY created LIMIT 1 FOR UPDATE SKIP LOCKED`).Scan(&row.IdempotencyKey, &payload, &row.Trace.Traceparent, &row.Trace.Tracestate)
+	err = tx.QueryRowContext(ctx, `SELECT id, payload, traceparent, tracestate FROM outbox WHERE kind = $1 AND error IS NULL
+		AND NOT EXISTS (SELECT FROM outbox WHERE kind = $1 AND busy_until > now())
+		ORDER BY created LIMIT 1 FOR UPDATE SKIP LOCKED`, kind).Scan(&row.IdempotencyKey, &payload, &row.Trace.Traceparent, &row.Trace.Tracestate)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	} else if err != nil {
@@ -47,7 +52,9 @@ func RelayOne(ctx context.Context, db *sql.DB, client *raftsman.Client, kind str
 	}
 	row.TaskID = row.IdempotencyKey
 	// A row without a trace context must not inherit that of the relay.
-	_, err = client.SubmitRequest(raftsman.WithTrace(ctx, raftsman.TraceContext{}), raftsman.NewRequest(kind, payload, defaults, row))
+	submitCtx, cancel := context.WithTimeout(raftsman.WithTrace(ctx, raftsman.TraceContext{}), 10*time.Second)
+	defer cancel()
+	_, err = client.SubmitRequest(submitCtx, raftsman.NewRequest(kind, payload, defaults, row))
 	failure := &raftsman.Error{}
 	errors.As(err, &failure)
 	// An earlier relay submitted this row with other defaults, but that submit may have been rejected.
@@ -57,6 +64,9 @@ func RelayOne(ctx context.Context, db *sql.DB, client *raftsman.Client, kind str
 	switch {
 	case err == nil:
 		_, err = tx.ExecContext(ctx, `DELETE FROM outbox WHERE id = $1`, row.IdempotencyKey)
+	// A full node group pauses this kind, so that the relay has time for the others. The row keeps its key and its position.
+	case failure.Reason == "BUSY":
+		_, err = tx.ExecContext(ctx, `UPDATE outbox SET busy_until = clock_timestamp() + '1 minute' WHERE id = $1`, row.IdempotencyKey)
 	// A rejected row must not block the later ones. It keeps its key, in case an earlier submit was accepted.
 	case errors.Is(err, raftsman.ErrInvalid), failure.Reason == "PERMISSION_DENIED":
 		_, err = tx.ExecContext(ctx, `UPDATE outbox SET error = $2 WHERE id = $1`, row.IdempotencyKey, err.Error())

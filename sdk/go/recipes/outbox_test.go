@@ -44,7 +44,7 @@ func testOutbox(t *testing.T, cluster *raftsmantest.Cluster) {
 	defer db.Exec(`DROP TABLE outbox`)
 	enqueue := func(payload string, end func(*sql.Tx) error) {
 		tx := must(db.BeginTx(ctx, nil))
-		if err := errors.Join(Enqueue(ctx, tx, []byte(payload)), end(tx)); err != nil {
+		if err := errors.Join(Enqueue(ctx, tx, "echo", []byte(payload)), end(tx)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -153,6 +153,25 @@ func testOutbox(t *testing.T, cluster *raftsmantest.Cluster) {
 		t.Fatal(response)
 	}
 	expect("after a repeat with another trace context", 8, 0)
+
+	// A full node group pauses all rows of its kind, and no others.
+	full := cluster.Client(t, func(raftsman.SubmitFunc) raftsman.SubmitFunc {
+		return func(context.Context, *raftsman.Batch) ([]raftsman.SubmitResult, error) {
+			return nil, &raftsman.Error{Reason: "BUSY", Retryable: true}
+		}
+	})
+	for _, payload := range []string{"1", "2", "3"} {
+		enqueue(payload, (*sql.Tx).Commit)
+	}
+	must(db.Exec(`UPDATE outbox SET kind = 'mail' WHERE payload::text <> '3'`))
+	if !must(RelayOne(ctx, db, full, "mail", raftsman.Options{})) || must(RelayOne(ctx, db, full, "mail", raftsman.Options{})) {
+		t.Fatal("the full node group did not pause its kind")
+	}
+	drain(raftsman.Options{})
+	expect("while another node group is full", 9, 2)
+	must(db.Exec(`UPDATE outbox SET busy_until = now()`))
+	must(RelayOne(ctx, db, client, "mail", raftsman.Options{}))
+	expect("after the pause", 10, 1)
 }
 
 func traceOf(digit string) raftsman.TraceContext {

@@ -1,0 +1,227 @@
+// Finds the problems that encoding/json accepts silently or reports without a field name. A value is examined only if it failed to
+// decode, if it may have been rounded, or if the application asks for missing fields.
+
+package raftsman
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+// A float64 holds every decimal number that has at most this many digits.
+const exactDigitsMax = 15
+
+// valueCheck compares parsed JSON with the type into which it is decoded. It always rejects a number that an `any` would round.
+type valueCheck struct {
+	rejectsMissing bool
+	// decodesLeaves decodes each value on its own, to find the one that made the whole fail.
+	decodesLeaves bool
+}
+
+// parseExactly keeps numbers as their text.
+func parseExactly(data []byte) (value any, ok bool) {
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	ok = json.Valid(data) && decoder.Decode(&value) == nil
+	return value, ok
+}
+
+func (c valueCheck) check(value any, target reflect.Type, path string) error {
+	if value == nil {
+		if c.rejectsMissing && !isNullable(target) {
+			return fmt.Errorf("%s is null; send a value, or use a pointer", describePath(path))
+		}
+		return nil
+	}
+	kind := target.Kind()
+	members, isObject := value.(map[string]any)
+	items, isArray := value.([]any)
+	number, isNumber := value.(json.Number)
+	switch {
+	case kind == reflect.Pointer:
+		return c.check(value, target.Elem(), path)
+	case decodesItself(target):
+	case isObject && kind == reflect.Struct:
+		return c.checkStruct(members, target, path)
+	case isObject && (kind == reflect.Map || kind == reflect.Interface):
+		for _, key := range sortedKeys(members) {
+			if err := c.check(members[key], elementType(target), path+"."+key); err != nil {
+				return err
+			}
+		}
+		return nil
+	case isArray && (kind == reflect.Slice || kind == reflect.Array || kind == reflect.Interface):
+		for i, item := range items {
+			if err := c.check(item, elementType(target), fmt.Sprintf("%s[%d]", path, i)); err != nil {
+				return err
+			}
+		}
+		return nil
+	case isNumber && kind == reflect.Interface && !fitsFloat(string(number)):
+		return fmt.Errorf("%s is %s, which `any` would round; use int64 or json.Number", describePath(path), number)
+	}
+	if c.decodesLeaves && path != "" {
+		data, _ := json.Marshal(value) // The value was parsed from JSON.
+		if err := json.Unmarshal(data, reflect.New(target).Interface()); err != nil {
+			return fmt.Errorf("%s: %w", describePath(path), err)
+		}
+	}
+	return nil
+}
+
+func (c valueCheck) checkStruct(members map[string]any, target reflect.Type, path string) error {
+	for _, field := range jsonFields(target) {
+		value, isPresent := findMember(members, field.name)
+		switch {
+		case value == nil && field.isOptional, value != nil && field.isQuoted:
+		case isPresent:
+			if err := c.check(value, field.target, path+"."+field.name); err != nil {
+				return err
+			}
+		case c.rejectsMissing:
+			return fmt.Errorf("%s is missing; send it, or make it optional with a pointer or omitempty", describePath(path+"."+field.name))
+		}
+	}
+	return nil
+}
+
+// findMember ignores case if there is no exact match, as encoding/json does.
+func findMember(members map[string]any, name string) (any, bool) {
+	if value, ok := members[name]; ok {
+		return value, true
+	}
+	for key, value := range members {
+		if strings.EqualFold(key, name) {
+			return value, true
+		}
+	}
+	return nil, false
+}
+
+func describePath(path string) string {
+	if path == "" {
+		return "the value"
+	}
+	return fmt.Sprintf("the field %q", strings.TrimPrefix(path, "."))
+}
+
+type jsonField struct {
+	name                 string
+	target               reflect.Type
+	isOptional, isQuoted bool
+}
+
+// jsonFields lists a struct's fields breadth first, because an outer field hides an embedded one with the same name.
+func jsonFields(target reflect.Type) (fields []jsonField) {
+	structs := []jsonField{{target: target}}
+	for next := 0; next < len(structs); next++ {
+		for owner, i := structs[next], 0; i < owner.target.NumField(); i++ {
+			member := owner.target.Field(i)
+			tag := strings.Split(member.Tag.Get("json"), ",")
+			field := jsonField{name: firstOf(tag[0], member.Name), target: member.Type, isQuoted: slices.Contains(tag[1:], "string")}
+			field.isOptional = owner.isOptional || slices.Contains(tag[1:], "omitempty") || slices.Contains(tag[1:], "omitzero")
+			if member.Type.Kind() == reflect.Pointer {
+				field.target, field.isOptional = member.Type.Elem(), true
+			}
+			switch {
+			case member.Tag.Get("json") == "-":
+			case member.Anonymous && tag[0] == "" && field.target.Kind() == reflect.Struct:
+				if !slices.ContainsFunc(structs, func(other jsonField) bool { return other.target == field.target }) {
+					structs = append(structs, field)
+				}
+			case member.IsExported() && !slices.ContainsFunc(fields, func(other jsonField) bool { return other.name == field.name }):
+				fields = append(fields, field)
+			}
+		}
+	}
+	return fields
+}
+
+func elementType(collection reflect.Type) reflect.Type {
+	if collection.Kind() == reflect.Interface {
+		return collection
+	}
+	return collection.Elem()
+}
+
+func decodesItself(target reflect.Type) bool {
+	switch reflect.New(target).Interface().(type) {
+	case json.Unmarshaler, encoding.TextUnmarshaler:
+		return true
+	}
+	return false
+}
+
+// isNullable trusts a type that reads null itself, except for time.Time, which is known to ignore it.
+func isNullable(target reflect.Type) bool {
+	switch reflect.New(target).Interface().(type) {
+	case *time.Time:
+		return false
+	case json.Unmarshaler:
+		return true
+	}
+	return slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Map, reflect.Slice}, target.Kind())
+}
+
+// typesWithAny caches holdsAny by type.
+var typesWithAny sync.Map
+
+// mayRound reports whether data has a long number that could end up in an `any`.
+func mayRound(data []byte, target reflect.Type) bool {
+	hasAny, isKnown := typesWithAny.Load(target)
+	if !isKnown {
+		hasAny = holdsAny(target, map[reflect.Type]bool{})
+		typesWithAny.Store(target, hasAny)
+	}
+	if !hasAny.(bool) {
+		return false
+	}
+	digits := 0
+	for _, character := range data {
+		if '0' <= character && character <= '9' {
+			if digits++; digits > exactDigitsMax {
+				return true
+			}
+		} else if character != '.' {
+			digits = 0
+		}
+	}
+	return false
+}
+
+func holdsAny(target reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[target] {
+		return false
+	}
+	seen[target] = true
+	switch target.Kind() {
+	case reflect.Pointer, reflect.Map, reflect.Slice, reflect.Array:
+		return holdsAny(target.Elem(), seen)
+	case reflect.Struct:
+		return slices.ContainsFunc(jsonFields(target), func(field jsonField) bool { return holdsAny(field.target, seen) })
+	}
+	return target.Kind() == reflect.Interface
+}
+
+// fitsFloat reports whether a number is a spelling of a float64: the shortest one, or a longer one such as 0.10000000000000001.
+func fitsFloat(number string) bool {
+	parsed, err := strconv.ParseFloat(number, 64)
+	digits := significantDigits(number)
+	isSpelling := func(precision int) bool {
+		return significantDigits(strconv.FormatFloat(parsed, 'e', precision, 64)) == digits
+	}
+	return err == nil && (isSpelling(-1) || isSpelling(len(digits)-1))
+}
+
+func significantDigits(number string) string {
+	mantissa, _, _ := strings.Cut(strings.ToLower(number), "e")
+	return strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")
+}
