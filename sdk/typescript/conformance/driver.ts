@@ -12,9 +12,11 @@ import {
   Later,
   prepareJob,
   type SubmittedJob,
+  step,
   Worker,
 } from "../src/index.js";
 import { submitExamples } from "./examples.js";
+import { addSchedule, serveTypedJobs, typedJob } from "./typed.js";
 
 // biome-ignore lint/suspicious/noExplicitAny: The members of a command depend on its name.
 type Command = any;
@@ -23,7 +25,9 @@ const client = new JobClient();
 const shutdown = new AbortController();
 /** The receivers of commands for running jobs and feedback handlers, by execution id or run id. */
 const inboxes = new Map<string, (command: Command) => void>();
+const runningJobs = new Map<string, JobContext<Uint8Array>>();
 let identity: string | undefined;
+let latestWorker: Worker;
 
 const write = (line: object) => process.stdout.write(`${JSON.stringify(line)}\n`);
 const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64");
@@ -61,8 +65,9 @@ const calls: Record<string, (command: Command) => Promise<object>> = {
     const [definition, payload, options] = toArguments(job);
     return submitted(await client.submit(definition, payload, { ...options, requestTimeout: timeout }));
   },
-  async submit_many({ jobs }) {
-    return { jobs: (await client.submitMany(jobs.map((job: Command) => prepareJob(...toArguments(job))))).map(submitted) };
+  async submit_many({ jobs, timeout }) {
+    const prepared = jobs.map((job: Command) => prepareJob(...toArguments(job)));
+    return { jobs: (await client.submitMany(prepared, { requestTimeout: timeout })).map(submitted) };
   },
   async submit_examples({ node_group }) {
     await submitExamples(client, node_group);
@@ -72,13 +77,37 @@ const calls: Record<string, (command: Command) => Promise<object>> = {
     const { state, result, error } = await client.job(job_id).wait({ timeout });
     return { state, result_base64: base64(result), failure: error };
   },
-  cancel: async ({ job_id }) => ({ outcome: await client.job(job_id).cancel() }),
-  terminate: async ({ job_id, run_id, reason }) => ({ outcome: await client.job(job_id).terminate({ runId: run_id, reason }) }),
+  async submit_typed({ node_group: nodeGroup, task_id: taskId, kind, value }) {
+    const { definition, build } = typedJob(kind);
+    return submitted(await client.submit(definition, build(value), { nodeGroup, taskId }));
+  },
+  async result_typed({ job_id, kind, timeout }) {
+    const { definition, describe } = typedJob(kind);
+    return { value: describe(await client.job(job_id, definition).result({ timeout })) };
+  },
+  async emit({ execution, items }) {
+    await runningJobs.get(execution)?.emit(items);
+    return {};
+  },
+  async inputs({ execution }) {
+    // The empty name selects all predecessors, and the step makes their results bytes.
+    const all = { ...step("all", rawJob("input")), name: "" };
+    const inputs = [];
+    for await (const input of runningJobs.get(execution)?.inputs(all) ?? [])
+      inputs.push({ step: input.step, result_base64: base64(await input.result()) });
+    return { inputs };
+  },
+  health: async () => latestWorker.health,
+  cancel: async ({ job_id, timeout }) => ({ outcome: await client.job(job_id).cancel({ requestTimeout: timeout }) }),
+  terminate: async ({ job_id, run_id, reason, timeout }) => ({
+    outcome: await client.job(job_id).terminate({ runId: run_id, reason, requestTimeout: timeout }),
+  }),
 };
 
 /** A job function that follows the suite's commands, even after it has been asked to stop. */
 function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
   const execution = String(job.fencingToken);
+  runningJobs.set(execution, job);
   const details = { run_id: job.runId, task_id: job.taskId, kind: job.kind, params: job.params, attempt: job.attempt };
   write({
     event: "began",
@@ -112,9 +141,14 @@ function handleFeedback({ runId, success, attempt, result }: Feedback): Promise<
 
 async function runWorker(command: Command): Promise<void> {
   const { node_group: nodeGroup, identity, slots: concurrency, results_dir: resultsDir, drain_timeout: drainTimeout } = command;
-  const worker = new Worker({ nodeGroup, identity, concurrency, resultsDir, drainTimeout });
-  for (const kind of command.kinds) worker.handle(rawJob(kind), work);
-  const ready = worker.start().then(() => write({ event: "ready" }));
+  // The validators of the typed jobs always reject missing fields.
+  const { schedule_set: scheduleSet, prune_after: pruneAfter, retry_undecodable: retryUndecodable } = command;
+  const worker = new Worker({ nodeGroup, identity, concurrency, resultsDir, drainTimeout, scheduleSet, pruneAfter, retryUndecodable });
+  latestWorker = worker;
+  for (const schedule of command.schedules ?? []) addSchedule(worker, schedule);
+  if (command.typed) serveTypedJobs(worker, write);
+  else for (const kind of command.kinds) worker.handle(rawJob(kind), work);
+  const ready = worker.start().then(() => shutdown.signal.aborted || write({ event: "ready" }));
   try {
     await Promise.all([ready, worker.run({ signal: shutdown.signal, processSignals: [] })]);
     write({ event: "left" });

@@ -2,6 +2,8 @@
 import { types } from "node:util";
 import { classOf, hasMethods, summarize } from "./checks/values.js";
 import { InvalidValueError, messageOf } from "./errors.js";
+import { rejectRoundedNumbers } from "./numbers.js";
+import { DEFAULT_LIMITS } from "./worker/protocol.js";
 
 /** Converts values to bytes and back. */
 export interface Codec<T> {
@@ -64,7 +66,7 @@ export const jsonCodec: Codec<unknown> = {
     if (contentType.startsWith("text/plain")) return text;
     if (!text) return undefined;
     const value = JSON.parse(text);
-    rejectRoundedIntegers(text);
+    rejectRoundedNumbers(text);
     return value;
   },
 };
@@ -75,6 +77,7 @@ export class ValueType<Input, Output> {
     private readonly subject: string,
     private readonly codec: Codec<Input> = jsonCodec as Codec<Input>,
     private readonly validator?: Validator<Output, Input>,
+    private readonly requiredFields?: readonly string[],
   ) {}
 
   get contentType(): string {
@@ -92,30 +95,99 @@ export class ValueType<Input, Output> {
   /** Encodes a value, and validates the form in which its reader will see it. */
   async encodeValid(value: Input): Promise<Buffer> {
     const bytes = this.encode(value);
-    if (this.validator) await this.decode(bytes, this.contentType);
+    if (!this.validator && !this.requiredFields) return bytes;
+    try {
+      await this.#check(this.codec.decode(bytes, this.contentType));
+    } catch (cause) {
+      throw this.#invalid(cause);
+    }
     return bytes;
   }
 
+  /** Decodes and validates a value. Only a result has no content type. */
   async decode(bytes: Buffer, contentType = ""): Promise<Output> {
+    const isDefaultCodec = this.codec === jsonCodec;
+    if (isDefaultCodec && !contentType && isTruncated(bytes)) throw this.#invalid(new Error(TRUNCATED));
     try {
-      const value = this.codec.decode(bytes, contentType);
-      return this.validator ? await validate(this.validator, value) : (value as unknown as Output);
+      return await this.#check(this.codec.decode(bytes, contentType));
     } catch (cause) {
-      throw new InvalidValueError(`invalid ${this.subject}: ${messageOf(cause)}`, { cause });
+      const alternative = isDefaultCodec ? this.#reinterpret(bytes, contentType, cause) : Promise.reject(cause);
+      return alternative.catch(() => Promise.reject(this.#invalid(cause)));
     }
+  }
+
+  /** Reads a rejected value as another SDK may have meant it: Go writes an empty collection as null, and Java a string as plain text. */
+  async #reinterpret(bytes: Buffer, contentType: string, cause: unknown): Promise<Output> {
+    if (cause instanceof SchemaError) {
+      const root = { value: this.codec.decode(bytes, contentType) };
+      if (cause.issues.every((issue) => fillCollection(root, issue))) return this.#check(root.value);
+    }
+    // A job must not get malformed JSON as a string, and a function that has rejected a value may not check its type.
+    const text = utf8.decode(bytes);
+    const hasSchema = this.validator && "~standard" in this.validator;
+    const parsed = tryParse(text);
+    const mayBeText = contentType
+      ? hasSchema && !parsed && !contentType.includes("json")
+      : !parsed || (hasSchema && typeof parsed.value !== "string");
+    if (!mayBeText) throw cause;
+    return this.#check(text);
+  }
+
+  async #check(value: unknown): Promise<Output> {
+    const missing = this.requiredFields?.find((field) => Object(value)[field] == null);
+    if (missing !== undefined) throw new Error(`the required field "${missing}" is missing or null`);
+    if (!this.validator) return value as Output;
+    // Some schemas are also functions, so the property is checked first.
+    if (!("~standard" in this.validator)) return this.validator.call(undefined, value);
+    const result = await this.validator["~standard"].validate(value);
+    if (result.issues) throw new SchemaError(result.issues);
+    return result.value;
+  }
+
+  #invalid(cause: unknown): InvalidValueError {
+    return new InvalidValueError(`invalid ${this.subject}: ${messageOf(cause)}`, { cause });
   }
 }
 
-async function validate<Output, Input>(validator: Validator<Output, Input>, value: unknown): Promise<Output> {
-  // Some schemas are also functions, so the property is checked first.
-  if (!("~standard" in validator)) return validator(value);
-  const result = await validator["~standard"].validate(value);
-  if (!result.issues) return result.value;
-  const problems = result.issues.map(({ path = [], message }) => {
-    const field = path.map((part) => String(typeof part === "object" ? part.key : part)).join(".");
-    return field ? `${field}: ${message}` : message;
-  });
-  throw new Error(problems.join("; "));
+export const TRUNCATED = "it was truncated at 64 KiB; return a reference to the data instead";
+
+/** Applies the cluster's rule: the result nearly fills the limit, and has a marker in its middle or at its end. */
+export function isTruncated(result: Buffer): boolean {
+  const [marker, tolerance, limit] = [" bytes cut ...]", 64, DEFAULT_LIMITS.result_bytes_max];
+  if (result.length < limit - tolerance) return false;
+  return result.includes(marker, -marker.length) || result.subarray(limit / 2 - tolerance, limit / 2 + tolerance).includes(marker);
+}
+
+/** Zod adds `expected` to the standard members. */
+type Issue = NonNullable<SchemaResult<unknown>["issues"]>[number] & { readonly expected?: unknown };
+
+class SchemaError extends Error {
+  constructor(readonly issues: readonly Issue[]) {
+    super(issues.map((issue) => [keysOf(issue).join("."), issue.message].filter(Boolean).join(": ")).join("; "));
+  }
+}
+
+function keysOf({ path = [] }: Issue): string[] {
+  return path.map((part) => String(typeof part === "object" ? part.key : part));
+}
+
+/** Replaces a null where the schema expects an array or a record, and returns whether that was the issue. */
+function fillCollection(root: { value: unknown }, issue: Issue): boolean {
+  const keys = ["value", ...keysOf(issue)];
+  const last = keys.pop() as string;
+  const parent = keys.reduce((object, key) => Object(object[key]), root as Record<string, unknown>);
+  const expected = String(issue.expected).toLowerCase();
+  if (parent[last] !== null || !["array", "record"].includes(expected)) return false;
+  parent[last] = expected === "array" ? [] : {};
+  return true;
+}
+
+function tryParse(text: string): { value: unknown } | undefined {
+  try {
+    return { value: text ? JSON.parse(text) : undefined };
+  } catch {
+    return undefined;
+  }
 }
 
 function rejectLossyValue(this: Record<string, unknown>, key: string, value: unknown): unknown {
@@ -139,13 +211,4 @@ function describeLoss(value: unknown): { what: string; fix?: string } | undefine
   // Other built-in classes, such as RegExp and Response, keep their state in private slots and would become `{}`.
   const isOpaque = classOf(value) !== "Object" && !types.isBoxedPrimitive(value) && Object.keys(value).length === 0;
   return isOpaque || types.isMap(value) || types.isSet(value) ? { what: summarize(value) } : undefined;
-}
-
-function rejectRoundedIntegers(json: string): void {
-  if (!/\d{16}/.test(json)) return;
-  for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g)) {
-    if (/^-?\d{16,}$/.test(token) && String(Number(token)) !== token) {
-      throw new RangeError(`JavaScript would round the integer ${token}; send it as a string, or use another codec`);
-    }
-  }
 }

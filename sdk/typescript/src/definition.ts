@@ -17,6 +17,8 @@ export interface JobDefinition<Payload = undefined, Result = unknown, Input = Pa
   readonly payloadType: ValueFormat<Input, Payload>;
   /** @internal */
   readonly resultType: ValueFormat<Result, Result>;
+  /** @internal */
+  readonly retryUndecodable?: boolean;
 }
 
 /** The members are properties and not methods, so that the compiler checks their parameters strictly. */
@@ -35,6 +37,10 @@ export type AnyJobDefinition = JobDefinition<any, any, any>;
 export interface DefinitionOptions<Payload, Result, Input = Payload> extends JobOptions {
   /** Checks the payload at submit and again before the job runs. An invalid payload fails the job without a retry. */
   validate?: Validator<Payload, Input>;
+  /** The fields of the payload that must be neither missing nor null. They are checked before `validate`. */
+  requiredFields?: readonly NoInfer<Extract<keyof Input, string>>[];
+  /** Whether an invalid payload fails only the attempt, so that a newer worker can take the job. Defaults to the worker's setting. */
+  retryUndecodable?: boolean;
   /** Checks the result when the job returns it and when a client reads it. */
   validateResult?: Validator<Result>;
   /** The encoding of the payload. Defaults to JSON. */
@@ -51,6 +57,8 @@ const checkValidator = is.satisfying(
 const DEFINITION_CHECKS: is.Checks<DefinitionOptions<unknown, unknown>> = {
   ...JOB_CHECKS,
   validate: checkValidator,
+  requiredFields: is.listOf(is.string),
+  retryUndecodable: is.boolean,
   validateResult: checkValidator,
   payloadCodec: checkCodec,
   resultCodec: checkCodec,
@@ -78,11 +86,11 @@ export function defineJob<Payload, Result, Input>(
 ): JobDefinition<Payload, Result, Input> {
   is.nonEmptyString(kind, "kind");
   is.checkOptions(options, DEFINITION_CHECKS);
-  const { validate, validateResult, payloadCodec, resultCodec, ...defaults } = options;
-  const payloadType = new ValueType(`payload of ${kind}`, payloadCodec, validate);
+  const { validate, validateResult, payloadCodec, resultCodec, requiredFields, retryUndecodable, ...defaults } = options;
+  const payloadType = new ValueType(`payload of ${kind}`, payloadCodec, validate, requiredFields);
   const resultType = new ValueType(`result of ${kind}`, resultCodec, validateResult);
   // The defaults may hold secret params, so they are hidden from `console.log` and JSON.
-  return Object.defineProperty({ kind, defaults, payloadType, resultType }, "defaults", { enumerable: false });
+  return Object.defineProperty({ kind, defaults, payloadType, resultType, retryUndecodable }, "defaults", { enumerable: false });
 }
 
 /** The payload and options of a call. The payload may be omitted only if its type allows `undefined`. */

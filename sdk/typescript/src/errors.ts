@@ -9,6 +9,10 @@ export class CallError extends Error {
   fields: string[] = [];
   /** How long the cluster asked the caller to wait, in milliseconds. */
   retryAfter = 0;
+  /** The HTTP status, or 0 if the error has no response of its own. */
+  status = 0;
+  /** Whether the response came from something other than the cluster, such as a proxy. */
+  foreign = false;
 
   constructor(
     /** A stable code, such as `JOB_NOT_FOUND`. The manual's error reference lists them. */

@@ -45,5 +45,6 @@ export {
 } from "./steps.js";
 export type { Duration } from "./time.js";
 export { currentJob, type JobContext, type JobHandler, type StepInput } from "./worker/context.js";
+export { type Health, healthHandler } from "./worker/health.js";
 export type { Action } from "./worker/protocol.js";
 export { type ExecutionEvent, type ScheduleOptions, Worker, type WorkerEvents, type WorkerOptions } from "./worker/worker.js";

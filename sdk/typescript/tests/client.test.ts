@@ -220,7 +220,7 @@ describe("a client", { concurrency: true }, () => {
 
   it("does not send fields that the cluster's feature level lacks", async (t) => {
     const requests = new Set<string | undefined>();
-    const addresses = await fakeJobTracker(t, (request) => requests.add(request.url) && { feature_level: 7 });
+    const addresses = await fakeJobTracker(t, (request) => requests.add(request.url) && { nodes: [], feature_level: 7 });
     const { client } = fixture(t, { addresses });
     await assert.rejects(client.submit(echo, 1, { gate: "g" }), /need feature level 10, but the cluster has 7/);
     await assert.rejects(client.submitMany([prepareJob(echo, 1, { shards: 2 })]), { reason: "NODE_BEHIND" });

@@ -1,8 +1,24 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { join } from "node:path";
 import { it } from "node:test";
-import { bytes, CallError, Client, type Ended, type Execution, Failed, type Handler, type Job, Later, sleep, TaskTracker } from "raftsman";
-import { untilAborted } from "./support.js";
+import {
+  bytes,
+  CallError,
+  Client,
+  type Ended,
+  type Execution,
+  Failed,
+  type Handler,
+  healthHandler,
+  type Job,
+  Later,
+  sleep,
+  TaskTracker,
+} from "raftsman";
+import { fakeJobTracker, listen, temporaryDirectory, until, untilAborted } from "./support.js";
 
 it("the untyped Client and TaskTracker keep working", async () => {
   const client = new Client();
@@ -40,4 +56,62 @@ it("the untyped Client and TaskTracker keep working", async () => {
     tracker.drain();
     await running;
   }
+});
+
+const IDLE = { stop_working_after: "1h", jobs: [], stop: [] };
+
+it("the untyped TaskTracker outlasts a proxy's responses without changing a result", async (t) => {
+  const faults = new Map(["poll", "report", "complete"].map((route) => [`/v1/${route}`, [500, 404, {}, 400, { error: "proxy" }]]));
+  const reported: unknown[] = [];
+  const address = await fakeJobTracker(t, (request, { poll_number, results, logs }) => {
+    if (poll_number === 1) return { ...IDLE, jobs: [{ execution: "1", run_id: "1.0/0", kind: "task" }] };
+    const lines = logs?.[0]?.lines ?? [];
+    const fault = faults.get(String(request.url))?.shift() ?? (lines.length > 1 && 413);
+    if (fault) return fault;
+    if (poll_number) return sleep(20).then(() => IDLE);
+    reported.push(results?.[0]?.action ?? lines[0]?.text);
+    return { logs: [], answers: [{}] };
+  });
+  const task: Handler = async (job) => {
+    for (const text of ["first", "second"]) job.log(text);
+    tracker.drain();
+    return "done";
+  };
+  const tracker = new TaskTracker(new Client(address), "g", { task });
+  await tracker.run();
+  assert.deepEqual(reported, ["first", "second", "EXECUTE_SUCCESS"]);
+});
+
+it("the untyped TaskTracker waits for a new token in its file", async (t) => {
+  const file = join(temporaryDirectory(t), "token");
+  writeFileSync(file, "old");
+  let rejections = 0;
+  const address = await fakeJobTracker(t, (request, { poll_number }) => {
+    if (poll_number === 1 || request.headers.authorization === "Bearer new") return IDLE;
+    if (++rejections === 2) writeFileSync(file, "new");
+    return 401;
+  });
+  process.env.RAFTSMAN_TOKEN_FILE = file;
+  const tracker: TaskTracker = new TaskTracker(new Client(address), "g", {}, { ready: () => tracker.drain() });
+  delete process.env.RAFTSMAN_TOKEN_FILE;
+  await tracker.run();
+});
+
+it("the probes follow the untyped TaskTracker until its fixed token is revoked", async (t) => {
+  let isRevoked = false;
+  const address = await fakeJobTracker(t, () => (isRevoked ? 401 : sleep(20).then(() => IDLE)));
+  const tracker = new TaskTracker(new Client(address), "g", {});
+  const server = createServer(healthHandler(tracker));
+  t.after(() => server.close().closeAllConnections());
+  const probes = await listen(server);
+  const statuses = () =>
+    Promise.all(["livez", "readyz?verbose", "other"].map(async (path) => (await fetch(`http://${probes}/${path}`)).status));
+  assert.deepEqual(await statuses(), [200, 503, 404]);
+  const running = tracker.run();
+  await until(() => tracker.health.ready);
+  assert.deepEqual(await statuses(), [200, 200, 404]);
+  isRevoked = true;
+  await assert.rejects(running, { reason: "UNAUTHENTICATED" });
+  assert.deepEqual(await statuses(), [503, 503, 404]);
+  assert.match(tracker.health.reason, /revoked/);
 });

@@ -3,7 +3,7 @@ import { it, type TestContext } from "node:test";
 import { SpanStatusCode, trace } from "@opentelemetry/api";
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
 import pg from "pg";
-import { defineJob, Failed, JobClient } from "raftsman";
+import { CallError, defineJob, Failed, JobClient } from "raftsman";
 import { enqueue, OUTBOX_TABLE, relay } from "./recipes/outbox.js";
 import { traceExecutions, traceSubmits } from "./recipes/tracing.js";
 import { collect, fixture } from "./support.js";
@@ -93,6 +93,21 @@ it("the outbox encodes like a submit, and an invalid row blocks no other", async
   await relay(db, client, ship);
   assert.match((await db.query("SELECT error FROM outbox")).rows[0].error, /no such order/);
   assert.equal((await collect(client.list({ nodeGroup }))).length, 1);
+});
+
+it("the outbox pauses the kind of a full node group, and no other", async (t) => {
+  let isFull = true;
+  const busy = new CallError("BUSY", "the node group is full", true, false);
+  const { client, nodeGroup } = fixture(t, {
+    middleware: [(job, next) => (isFull && job.kind === "mail" ? Promise.reject(busy) : next(job))],
+  });
+  const db = await database(t);
+  const [mail, ship] = [defineJob<number>("mail"), defineJob<number>("ship")];
+  for (const job of [mail, mail, ship]) await enqueue(db, job, 1);
+  assert.deepEqual([await relay(db, client, mail), await relay(db, client, ship), await relay(db, client, mail)], [1, 1, 0]);
+  isFull = false;
+  await db.query("UPDATE outbox SET due = now()");
+  assert.deepEqual([await relay(db, client, mail), (await collect(client.list({ nodeGroup }))).length], [2, 3]);
 });
 
 it("the OpenTelemetry middleware links the job's span to the submitter's", async (t) => {

@@ -63,10 +63,11 @@ export interface Body {
   task_id?: string;
   poll_number?: number;
   results?: { action: string; error: string }[];
+  logs?: { lines: { text: string }[] }[];
   executions?: string[];
 }
 
-const REVOKED = { message: "the token was revoked", details: [{ reason: "UNAUTHENTICATED" }] };
+const REVOKED = { message: "the token was revoked", details: [{ domain: "raftsman", reason: "UNAUTHENTICATED" }] };
 
 /** Starts a scripted JobTracker. A number that `respond` returns is an error status, and `undefined` means no response. */
 export async function fakeJobTracker(t: TestContext, respond: (request: IncomingMessage, body: Body) => unknown): Promise<string> {

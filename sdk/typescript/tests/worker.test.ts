@@ -67,7 +67,7 @@ describe("a worker", { concurrency: true }, () => {
     const addresses = await fakeJobTracker(t, (_, body) => {
       results.push(...(body.results ?? []));
       const jobs = body.poll_number === 1 ? [{ execution, run_id: "1.0/0", kind: "task", attempt: 1, run_timeout: "1ms" }] : [];
-      return setTimeout(20, { stop_working_after: "1h", limits: { terminate_grace: "10ms" }, jobs });
+      return setTimeout(20, { stop_working_after: "1h", limits: { terminate_grace: "10ms" }, jobs, answers: [{}] });
     });
     let token: bigint | undefined;
     const worker = fixture(t)
@@ -193,6 +193,20 @@ describe("a schedule", { concurrency: true }, () => {
     await deploy("v2");
     const { state, spec } = await job.get();
     assert.deepEqual([state, String(spec.payload)], ["SUSPENDED", '"v2"']);
+  });
+
+  it("starts again after its last interval only if it gets a later end time", async (t) => {
+    const { client, newWorker } = fixture(t);
+    const deploy = async (end: number) => {
+      const worker = newWorker().handle(task, () => {});
+      await worker.schedule("campaign", task, undefined, { every: "1h", endTime: new Date(end) }).start();
+      return client.task("campaign");
+    };
+    const end = Date.now() + 1_800_000;
+    const job = await deploy(end);
+    await until(async () => (await job.get()).endTime);
+    assert.equal((await deploy(end)).id, job.id);
+    assert.notEqual((await deploy(end + 3_600_000)).id, job.id);
   });
 
   it("fails the start if the cluster rejects it", async (t) => {

@@ -16,6 +16,7 @@ import { type FeedbackHandler, Listener, type ListenOptions } from "./feedback.j
 import { Gates } from "./gates.js";
 import { JobHandle } from "./handle.js";
 import type { JobInfo, JobState, Page } from "./records.js";
+import { Schedules } from "./schedules.js";
 import { type PreparedJob, Submitter } from "./submit.js";
 
 /** The settings of a {@link JobClient}. */
@@ -119,6 +120,11 @@ export class JobClient {
     this.#api = new Api(new Transport(options), milliseconds(options.requestTimeout ?? "30s"));
     this.#submitter = new Submitter(this.#api, this.nodeGroup, [...(options.middleware ?? [])]);
     this.#log = new Log(options.logger);
+  }
+
+  /** @internal */
+  get schedules(): Schedules {
+    return new Schedules(this.#api, this.#submitter);
   }
 
   /** Submits a job. Its options override the defaults of the definition. */

@@ -2,10 +2,12 @@
 import type { JobDefinition } from "../definition.js";
 import { messageOf } from "../errors.js";
 import { path, toRecord } from "../http/json.js";
-import { isCredentialError, LONG_POLL_TIMEOUT_MS, REJECTION_DELAY_MS, type Transport } from "../http/transport.js";
+import { isOutage } from "../http/response.js";
+import { persist } from "../http/retry.js";
+import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Transport } from "../http/transport.js";
 import type { Log } from "../logger.js";
 import { checkCloseOptions, DRAIN_TIMEOUT_MS, generateIdentity, LEAVE_TIMEOUT_MS, type Member, newMember, remember } from "../member.js";
-import { type Duration, milliseconds, onAbort, pause, TIMER_MS_MAX } from "../time.js";
+import { type Duration, milliseconds, onAbort, TIMER_MS_MAX } from "../time.js";
 import { truncate } from "../worker/job-log.js";
 import type { FinalState } from "./records.js";
 
@@ -131,20 +133,17 @@ export class Listener {
 
   async #send(body: object): Promise<unknown[]> {
     const { signal } = this.#end;
-    const onRetry = (error: Error) => this.#log.retrying(`cannot receive feedback: ${error.message}`);
-    for (;;) {
-      try {
-        // Older servers have only this route, which is an alias of /v1/poll-feedback.
-        const request = { method: "POST", path: path("hear"), body, attemptTimeoutMs: LONG_POLL_TIMEOUT_MS, signal, onRetry } as const;
-        const { value } = await this.#transport.call<{ feedback?: unknown[] }>(request);
-        this.#hasConnected = true;
-        return value.feedback ?? [];
-      } catch (error) {
-        if (!this.#hasConnected || !isCredentialError(error)) throw error;
-        onRetry(error);
-        await pause(REJECTION_DELAY_MS, signal);
-      }
-    }
+    const onRetry = (error: unknown) => this.#log.retrying(`cannot receive feedback: ${messageOf(error)}`);
+    const onError = (error: unknown) => {
+      if (!this.#hasConnected || !(isOutage(error) || isCredentialError(error))) throw error;
+      onRetry(error);
+    };
+    // Older servers have only this route, which is an alias of /v1/poll-feedback.
+    const request = { method: "POST", path: path("hear"), body, attemptTimeoutMs: LONG_POLL_TIMEOUT_MS, signal, onRetry } as const;
+    const send = () => this.#transport.call<{ feedback: unknown[] }>({ ...request, isFirstPoll: !this.#hasConnected });
+    const { value } = await persist(send, onError, signal);
+    this.#hasConnected = true;
+    return value.feedback;
   }
 
   /** Feedback that was already handled is delivered again if its acknowledgement was lost. The outcome is then repeated. */

@@ -31,8 +31,9 @@ export class Submitter {
     private readonly middleware: readonly SubmitMiddleware[],
   ) {}
 
-  async one(job: PreparedJob, call: ChangeOptions): Promise<SubmitResult> {
-    const send = (fields: Fields) => this.#sendOne(fields, call);
+  /** `adjust` can change the encoded job after all middleware has seen it. */
+  async one(job: PreparedJob, call: ChangeOptions, adjust?: (fields: Fields) => Promise<Fields>): Promise<SubmitResult> {
+    const send = async (fields: Fields) => this.#sendOne(adjust ? await adjust(fields) : fields, call);
     return abortable(this.#throughMiddleware(job, call.requestId, send), call.signal);
   }
 
@@ -106,7 +107,7 @@ function accepted(result: BatchResult): SubmitResult {
   if (result.outcome !== "REFUSED") {
     return { jobId: result.jobId, outcome: result.outcome, revision: result.revision, unchanged: result.unchanged ?? false };
   }
-  const error = new CallError(result.refusal.reason, result.refusal.message, false, false);
+  const error = new CallError(result.refusal.reason, result.refusal.message, result.refusal.reason === "BUSY", false);
   error.fields = result.refusal.violations?.map((violation) => violation.field) ?? [];
   throw error;
 }

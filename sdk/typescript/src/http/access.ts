@@ -86,6 +86,10 @@ export class Access {
     }
   }
 
+  get hasTokenFile(): boolean {
+    return Boolean(this.#files.tokenFile);
+  }
+
   credentials(): Credentials {
     return this.#cached && performance.now() < this.#cached.until ? this.#cached.credentials : this.reload();
   }

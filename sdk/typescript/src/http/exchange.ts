@@ -4,7 +4,6 @@ import * as https from "node:https";
 import { CallError, messageOf } from "../errors.js";
 import { onAbort } from "../time.js";
 import type { Address, Credentials } from "./access.js";
-import { parseResponse } from "./json.js";
 
 export interface Exchange {
   address: Address;
@@ -44,10 +43,6 @@ export class SetupError extends CallError {
     super("NO_JOBTRACKER", message, false, false);
   }
 }
-
-/** A JobTracker never returns 502, but a proxy in front of it can. */
-const RETRYABLE_STATUSES = [429, 502, 503, 504];
-const RETRY_AFTER_MS_MAX = 5000;
 
 /** Sends the request. It rejects with a `CallError` if there is no complete response. */
 export function exchange({
@@ -119,26 +114,6 @@ function readLines(response: http.IncomingMessage, stream: EventStream, fail: (e
       fail(error as Error);
     }
   });
-}
-
-/** Returns the body of a successful response, and throws the error of any other. */
-export function readResponse({ status, headers, text }: HttpResponse): unknown {
-  let body: { error?: { message?: string; details?: { reason?: string; field_violations?: { field: string }[] }[] } } | undefined;
-  try {
-    body = parseResponse(text) as typeof body;
-  } catch {
-    // The response came from a proxy or another intermediary.
-  }
-  if (status < 300 && body && typeof body === "object") return body;
-  const details = Array.isArray(body?.error?.details) ? body.error.details : [];
-  const reason = details.find((detail) => detail.reason)?.reason ?? "INTERNAL";
-  const message = body?.error?.message ?? `unexpected response with status ${status}: ${text.trim().slice(0, 200)}`;
-  const retryable = RETRYABLE_STATUSES.includes(status) || reason === "STREAM_REPLACED";
-  const maybeDone = headers["x-raftsman-outcome"] !== "not-applied" && (retryable || status >= 500 || status < 300);
-  const error = new CallError(reason, message, retryable, maybeDone);
-  error.fields = details.flatMap((detail) => detail.field_violations ?? []).map((violation) => violation.field);
-  error.retryAfter = Math.min(1000 * Number(headers["retry-after"]) || 0, RETRY_AFTER_MS_MAX);
-  throw error;
 }
 
 function connectionError(address: Address, error: NodeJS.ErrnoException, wasSent: boolean): CallError {

@@ -5,18 +5,20 @@ import { CallError, isDenied } from "../errors.js";
 import { onAbort, pause } from "../time.js";
 import { Access, type Address, type ConnectionOptions } from "./access.js";
 import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
-import { type Exchange, exchange, type HttpResponse, LEADER_HEADER, readResponse, SetupError } from "./exchange.js";
+import { type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";
+import { type Call, isOutage, readResponse } from "./response.js";
+import { BACKOFF_MS_MAX, BACKOFF_MS_MIN, delayAfter } from "./retry.js";
 
-export interface Request {
+export interface Request extends Call {
   method: "GET" | "POST" | "DELETE";
-  path: string;
-  body?: object;
   /** The idempotency key. Only requests that change state have one. */
   requestId?: string;
   /** The time limit, including retries. By default, there is none. */
   timeoutMs?: number;
   attemptTimeoutMs?: number;
   signal?: AbortSignal;
+  /** Ends the call once every JobTracker has been tried. */
+  isSingleRound?: boolean;
   onRetry?: (error: CallError) => void;
 }
 
@@ -30,11 +32,6 @@ export interface Response<T> {
 export const ATTEMPT_TIMEOUT_MS = 5000;
 /** Long polls return within one second. Their limit is short, so that a frozen leader is detected quickly. */
 export const LONG_POLL_TIMEOUT_MS = 2500;
-/** The delay before a background loop retries a request whose token, certificate or identity was rejected. */
-export const REJECTION_DELAY_MS = 1000;
-/** The range of the exponential backoff that applies after every JobTracker has been tried. */
-const BACKOFF_MS_MIN = 50;
-const BACKOFF_MS_MAX = 1000;
 /** A JobTracker that gave no response is not chosen for being the leader for this long. Only its peers may be able to reach it. */
 const UNREACHABLE_MS = 300_000;
 const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 16, noDelay: true };
@@ -62,6 +59,10 @@ export class Transport {
       },
       onLeader: (event) => this.#onLeader(event),
     });
+  }
+
+  get hasTokenFile(): boolean {
+    return this.#access.hasTokenFile;
   }
 
   /** Rejects with a `CallError`, or with the reason of the request's signal. */
@@ -93,6 +94,7 @@ export class Transport {
     const deadline = performance.now() + (request.timeoutMs ?? Infinity);
     const body = request.body && JSON.stringify(request.body);
     let [maybeDone, backoff, setupFailures] = [false, BACKOFF_MS_MIN, 0];
+    let lastResponse: CallError | undefined;
     for (let attempts = 1; ; attempts++) {
       signal.throwIfAborted();
       const index = this.#current;
@@ -100,8 +102,10 @@ export class Transport {
       const timeoutMs = Math.min(Math.max(deadline - sentAt, 1), request.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS);
       const attempt = new AbortController();
       try {
-        const value = await this.#watched(index, attempt, { method, path, body, requestId, timeoutMs, signal });
-        return { value: value as T, sentAt };
+        const response = await this.#watched(index, attempt, { method, path, body, requestId, timeoutMs, signal });
+        const value = readResponse(request, response) as T;
+        this.#current = this.#findLeader(String(response.headers[LEADER_HEADER])) ?? this.#current;
+        return { value, sentAt };
       } catch (error) {
         signal.throwIfAborted();
         if (!(error instanceof CallError)) throw error;
@@ -111,13 +115,16 @@ export class Transport {
           attempts--;
           continue;
         }
+        // Even if this call ends here, the next one should not start at an address that has failed.
+        if (index === this.#current && (isOutage(error) || error instanceof SetupError)) this.#current = (index + 1) % addresses.length;
         if (error instanceof SetupError ? ++setupFailures === addresses.length : !error.retryable) throw error;
-        if (index === this.#current) this.#current = (index + 1) % addresses.length;
+        if (error.status) lastResponse = error;
         const triedAll = attempts % addresses.length === 0;
-        const wait = Math.max(error.retryAfter, triedAll ? backoff * (0.5 + Math.random() / 2) : 0);
+        const wait = delayAfter(error, triedAll ? backoff : 0);
         // An attempt without enough time for a response would turn a certain "not applied" into an unknown outcome.
-        if (performance.now() + wait + BACKOFF_MS_MIN >= deadline) throw error;
+        if (performance.now() + wait + BACKOFF_MS_MIN >= deadline) throw Object.assign(lastResponse ?? error, { maybeDone });
         if (triedAll) {
+          if (request.isSingleRound) throw error;
           request.onRetry?.(error);
           [backoff, setupFailures] = [Math.min(2 * backoff, BACKOFF_MS_MAX), 0];
         }
@@ -127,7 +134,11 @@ export class Transport {
   }
 
   /** Makes an attempt that an election can abort through `attempt`. */
-  async #watched(index: number, attempt: AbortController, request: Omit<Exchange, "address" | "agent" | "credentials">): Promise<unknown> {
+  async #watched(
+    index: number,
+    attempt: AbortController,
+    request: Omit<Exchange, "address" | "agent" | "credentials">,
+  ): Promise<HttpResponse> {
     const detach = onAbort(request.signal, () => attempt.abort());
     const timer = this.#elections.startTimer(index);
     this.#attempts.set(attempt, index);
@@ -156,16 +167,14 @@ export class Transport {
     return index >= 0 && isReachable ? index : undefined;
   }
 
-  async #attempt(attempt: Omit<Exchange, "agent" | "credentials">): Promise<unknown> {
+  async #attempt(attempt: Omit<Exchange, "agent" | "credentials">): Promise<HttpResponse> {
     const credentials = this.#access.credentials();
     let response = await this.#send({ ...attempt, credentials });
     if (response.status === 401) {
       const rotated = this.#access.reload();
       if (rotated.token !== credentials.token) response = await this.#send({ ...attempt, credentials: rotated });
     }
-    const value = readResponse(response);
-    this.#current = this.#findLeader(String(response.headers[LEADER_HEADER])) ?? this.#current;
-    return value;
+    return response;
   }
 
   async #send(attempt: Omit<Exchange, "agent">): Promise<HttpResponse> {

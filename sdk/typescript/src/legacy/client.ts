@@ -1,7 +1,8 @@
-/** The untyped client. Its behaviour is frozen, because released programs use it. */
+/** The untyped client. Its API is frozen, because released programs use it. */
 import { readFileSync } from "node:fs";
-import { CallError } from "../errors.js";
-import { bytes, parseResponse } from "../http/json.js";
+import { CallError, isDenied } from "../errors.js";
+import { bytes } from "../http/json.js";
+import { type Call, isOutage, readResponse } from "../http/response.js";
 import { orderedId } from "../ids.js";
 
 /** A job for the untyped {@link Client}, with the field names and defaults of the HTTP API. */
@@ -41,7 +42,8 @@ export const sleep = (ms: number): Promise<void> => new Promise((done) => setTim
 /** An untyped client that trusts the CAs in NODE_EXTRA_CA_CERTS. New programs should use `JobClient`. */
 export class Client {
   private readonly addresses: string[];
-  private readonly token: string;
+  private readonly tokenFile?: string;
+  private token: string;
   private asked = 0;
 
   constructor(addresses = process.env.RAFTSMAN_ADDR || "127.0.0.1:5870") {
@@ -54,6 +56,7 @@ export class Client {
     this.addresses = addresses.split(",").map((each) => (each.includes("://") ? each.trim() : `http://${each.trim()}`));
     const open = this.addresses.find((each) => !/^https:|^http:\/\/(localhost|127\.[0-9.]+|\[::1\])(:|$)/.test(each));
     if (this.token && open) throw new Error(`the token would go to ${open} in plain text: use https://`);
+    this.tokenFile = open ? undefined : file;
   }
 
   /** Submits a job. Retries are idempotent. */
@@ -86,48 +89,48 @@ export class Client {
   async call(method: string, path: string, ask?: object, timeout = Infinity): Promise<{ answer: any; sent: number }> {
     const until = Date.now() + timeout;
     const headers: Record<string, string> = { "content-type": "application/json", "idempotency-key": orderedId() };
-    if (this.token) headers.authorization = `Bearer ${this.token}`;
     const request = { method, headers, body: ask && JSON.stringify(ask) };
     let maybeDone = false;
+    let lastResponse: CallError | undefined;
     for (let pause = PAUSE_MIN; ; pause = Math.min(2 * pause, PAUSE_MAX)) {
       const within = Math.min(ANSWER_WITHIN, Math.max(1, until - Date.now()));
       const sent = Date.now();
-      const answer = await this.once(path, { ...request, signal: AbortSignal.timeout(within) });
+      const { asked, token } = this;
+      if (token) headers.authorization = `Bearer ${token}`;
+      const answer = await this.once({ method, path, body: ask }, { ...request, signal: AbortSignal.timeout(within) });
       if (!(answer instanceof CallError)) return { answer, sent };
-      if (!answer.retryable) throw answer;
       maybeDone ||= answer.maybeDone;
       answer.maybeDone = maybeDone;
+      if (isOutage(answer) && asked === this.asked) this.asked++;
+      const hasNewToken = isDenied(answer) && this.reloadToken() && this.token !== token;
+      if (!answer.retryable && !hasNewToken) throw answer;
+      if (answer.status) lastResponse = answer;
       const wait = Math.max(pause, answer.retryAfter);
-      if (Date.now() + wait >= until) throw answer;
-      this.asked++;
+      if (Date.now() + wait >= until) throw Object.assign(lastResponse ?? answer, { maybeDone });
       await sleep(wait);
     }
   }
 
-  private async once(path: string, request: RequestInit): Promise<unknown> {
+  /** @internal Reads the token file again, and returns whether there is one. A file that is being replaced keeps the last token. */
+  reloadToken(): boolean {
+    if (!this.tokenFile) return false;
     try {
-      const response = await fetch(this.addresses[this.asked % this.addresses.length] + path, request);
-      const text = await response.text();
-      return response.ok ? parseResponse(text) : refusal(response, text);
+      const token = readFileSync(this.tokenFile, "utf8").trim();
+      if (/^[\x21-\x7e]+$/.test(token)) this.token = token;
+    } catch {
+      // The next rejection reads it again.
+    }
+    return true;
+  }
+
+  private async once(call: Call, request: RequestInit): Promise<unknown> {
+    try {
+      const response = await fetch(this.addresses[this.asked % this.addresses.length] + call.path, request);
+      return readResponse(call, { status: response.status, headers: Object.fromEntries(response.headers), text: await response.text() });
     } catch (problem) {
+      if (problem instanceof CallError) return problem;
       const cause = (problem as { cause?: { code?: string; message?: string } }).cause;
       return new CallError("NO_JOBTRACKER", cause?.message ?? String(problem), true, cause?.code !== "ECONNREFUSED");
     }
   }
-}
-
-function refusal(response: Response, text: string): CallError {
-  const maybeDone = response.headers.get("x-raftsman-outcome") !== "not-applied";
-  const retryable = [429, 503, 504].includes(response.status);
-  let told = { message: `${response.status} ${text}`, details: [] as { reason?: string; field_violations?: { field: string }[] }[] };
-  try {
-    told = JSON.parse(text).error;
-  } catch {
-    // The response came from a proxy.
-  }
-  const reason = told.details.find((detail) => detail.reason)?.reason ?? "INTERNAL";
-  const error = new CallError(reason, told.message, retryable, maybeDone);
-  error.fields = told.details.flatMap((detail) => detail.field_violations ?? []).map((wrong) => wrong.field);
-  error.retryAfter = 1000 * Number(response.headers.get("retry-after") ?? 0);
-  return error;
 }

@@ -1,8 +1,12 @@
-/** The untyped TaskTracker. Its behaviour is frozen, because released programs use it. */
+/** The untyped TaskTracker. Its API is frozen, because released programs use it. */
 import { hostname } from "node:os";
-import { CallError, Failed, Later, textOf } from "../errors.js";
+import { CallError, Failed, isDenied, Later, messageOf, textOf } from "../errors.js";
 import { bytes } from "../http/json.js";
+import { exceedsProxyLimit, isOutage, rejectsContent } from "../http/response.js";
+import { persist } from "../http/retry.js";
+import { Log } from "../logger.js";
 import { milliseconds, TIMER_MS_MAX } from "../time.js";
+import { type Health, healthOf, type WorkerState } from "../worker/health.js";
 import { type Client, sleep } from "./client.js";
 
 /** A job function of the untyped {@link TaskTracker}. It returns the result. An exception is retried; see also `Failed` and `Later`. */
@@ -26,6 +30,10 @@ interface Outcome {
   result_base64?: string;
   error?: string;
   retry_after?: string;
+}
+
+interface Report {
+  logs: { execution: string; lines: object[] }[];
 }
 
 interface News {
@@ -82,12 +90,20 @@ export class Execution {
 }
 
 const REPORT_EVERY = 1000;
+/** The client retries silently for this long. The TaskTracker then logs the error and starts again. */
+const WARN_AFTER_MS = 15_000;
 
 /** An untyped TaskTracker. New programs should use `Worker`. */
 export class TaskTracker {
   /** An execution stays here until its result is acknowledged, because the cluster runs it again if a poll omits it. */
   private readonly running = new Map<string, Execution>();
   private readonly who: object;
+  private readonly log = new Log();
+  /** When each unacknowledged result was produced, oldest first. */
+  private readonly owedSince = new Map<string, number>();
+  /** Aborted with the error that ends `run`. */
+  private failed = new AbortController();
+  private lease: WorkerState["lease"];
   private draining = false;
 
   constructor(
@@ -100,6 +116,12 @@ export class TaskTracker {
     this.who = { node_group: nodeGroup, identity, start_number: 1 + Math.floor(Math.random() * Number.MAX_SAFE_INTEGER) };
   }
 
+  /** The TaskTracker's liveness and readiness. `healthHandler` serves them. */
+  get health(): Health {
+    const [owedSince] = this.owedSince.values();
+    return healthOf({ failure: this.failed.signal.reason, isDraining: this.draining, lease: this.lease, owedSince });
+  }
+
   /** Stops taking jobs, finishes the running ones and leaves the cluster. */
   drain(): void {
     this.draining = true;
@@ -107,6 +129,16 @@ export class TaskTracker {
 
   /** Runs jobs until `drain` is called or an operator drains the TaskTracker. */
   async run(): Promise<void> {
+    [this.failed, this.lease] = [new AbortController(), undefined];
+    try {
+      await this.poll();
+    } catch (error) {
+      this.failed.abort(error);
+      throw error;
+    }
+  }
+
+  private async poll(): Promise<void> {
     let cutOff: NodeJS.Timeout | undefined;
     for (let number = 1; ; number++) {
       const running = [...this.running.keys()];
@@ -115,13 +147,14 @@ export class TaskTracker {
       const { answer, sent } = await this.ask("poll", { ...ask, draining: this.draining });
       clearTimeout(cutOff);
       if (leave) return;
-      if (number === 1) this.options.ready?.();
       const news = answer as News;
       // After this long without contact, other TaskTrackers may be running the same jobs.
       const left = sent + milliseconds(news.stop_working_after) - Date.now();
-      cutOff = setTimeout(() => this.cutOff(), left);
+      this.lease = { until: performance.now() + left, ms: milliseconds(news.stop_working_after) };
+      if (number === 1) this.options.ready?.();
+      cutOff = setTimeout(() => this.cutOff(), left).unref();
       this.draining ||= news.drain?.leave ?? false;
-      for (const told of news.jobs) if (!this.running.has(told.execution)) void this.execute(new Execution(told));
+      for (const told of news.jobs) if (!this.running.has(told.execution)) void this.track(new Execution(told));
       for (const order of news.stop) this.running.get(order.execution)?.stop(order.reason ?? "stopped");
     }
   }
@@ -130,27 +163,40 @@ export class TaskTracker {
     for (const job of this.running.values()) job.stop("cut off from the cluster", true);
   }
 
+  private async track(job: Execution): Promise<void> {
+    const { execution } = job.told;
+    this.running.set(execution, job);
+    await this.execute(job).catch((error) => {
+      job.stop("cut off from the cluster", true);
+      this.log.write("error", `cannot report execution ${execution}: ${messageOf(error)}`);
+    });
+    this.running.delete(execution);
+    this.owedSince.delete(execution);
+  }
+
   private async execute(job: Execution): Promise<void> {
     const { execution, run_id, kind } = job.told;
-    this.running.set(execution, job);
     const timeoutMs = milliseconds(job.told.run_timeout || Infinity);
     const timer = timeoutMs <= TIMER_MS_MAX ? setTimeout(() => job.stop("ran longer than its run timeout"), timeoutMs) : undefined;
-    const ended = this.outcome(job, this.handlers[kind] as Handler).finally(() => clearTimeout(timer));
+    const ended = this.outcome(job, this.handlers[kind] as Handler).finally(() => {
+      clearTimeout(timer);
+      if (this.running.has(execution)) this.owedSince.set(execution, performance.now());
+    });
     for (let over = false; !over; ) {
       over = await Promise.race([ended.then(() => true), sleep(REPORT_EVERY).then(() => false)]);
       const news = job.news(); // Lines that come after the result are dropped.
-      if (news) await this.ask("report", news);
+      if (news) await this.report(news as Report);
     }
     const result = { execution, run_id, ...(await ended) };
     if (job.cutOff && result.action === "EXECUTE_EXCEPTION") {
       await this.ask("return", { executions: [execution], reason: "INTERRUPTED" });
     } else {
-      await this.ask("complete", { results: [result] }).catch((refused) =>
+      await this.ask("complete", { results: [result] }).catch((error) => {
+        if (!rejectsContent(error)) throw error;
         // For example, the result may be too large.
-        this.ask("complete", { results: [{ execution, run_id, action: "EXECUTE_FAILED", error: `Error: ${refused.message}` }] }),
-      );
+        return this.ask("complete", { results: [{ execution, run_id, action: "EXECUTE_FAILED", error: `Error: ${error.message}` }] });
+      });
     }
-    this.running.delete(execution);
   }
 
   private async outcome(job: Execution, handler: Handler): Promise<Outcome> {
@@ -164,15 +210,31 @@ export class TaskTracker {
     }
   }
 
-  /** Retries a request until it gets a response, also while another live process has the identity. */
-  private async ask(call: string, say: object): Promise<{ answer: unknown; sent: number }> {
-    for (;;) {
-      try {
-        return await this.client.call("POST", `/v1/${call}`, { ...this.who, ...say });
-      } catch (problem) {
-        if (!(problem instanceof CallError) || problem.reason !== "IDENTITY_IN_USE") throw problem;
-        await sleep(1000);
-      }
+  /** Splits lines that are too large for a proxy. Lines that the cluster rejects must not hold back the result. */
+  private async report(report: Report): Promise<void> {
+    const { execution = "", lines = [] } = report.logs[0] ?? {};
+    try {
+      await this.ask("report", report, lines.length);
+    } catch (error) {
+      if (rejectsContent(error)) return this.log.write("error", `the cluster rejected a report request: ${messageOf(error)}`);
+      if (!exceedsProxyLimit(error)) throw error;
+      const half = Math.floor(lines.length / 2);
+      for (const part of [lines.slice(0, half), lines.slice(half)]) await this.report({ ...report, logs: [{ execution, lines: part }] });
     }
+  }
+
+  /** Only a poll can end the TaskTracker. Other requests are retried unless their content is rejected or can be split. */
+  private async ask(route: string, fields: object, items = 1): Promise<{ answer: unknown; sent: number }> {
+    const onError = (error: unknown) => {
+      if (!(error instanceof CallError)) throw error;
+      if (route === "poll" ? !this.retriesPoll(error) : rejectsContent(error) || (items > 1 && exceedsProxyLimit(error))) throw error;
+      this.log.retrying(`/v1/${route} failed: ${error.message}`);
+    };
+    return persist(() => this.client.call("POST", `/v1/${route}`, { ...this.who, ...fields }, WARN_AFTER_MS), onError, this.failed.signal);
+  }
+
+  private retriesPoll(error: CallError): boolean {
+    if (error.retryable || error.reason === "IDENTITY_IN_USE") return true;
+    return this.lease !== undefined && (isOutage(error) || (isDenied(error) && this.client.reloadToken()));
   }
 }

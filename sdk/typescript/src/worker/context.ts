@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { checkCodec } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
 import type { JobState, LogLevel } from "../client/records.js";
-import { type Codec, ValueType } from "../codecs.js";
+import { type Codec, isTruncated, TRUNCATED, ValueType } from "../codecs.js";
 import { InvalidValueError, textOf } from "../errors.js";
 import { toRecord } from "../http/json.js";
 import type { TraceContext } from "../options.js";
@@ -143,8 +143,14 @@ export class JobContext<Payload = unknown> {
         await this.#channel.call("inputs", { step: stepName(step), page_size: INPUT_PAGE_SIZE, page_token: token }),
       );
       for (const { result = Buffer.alloc(0), ...input } of page.inputs ?? []) {
-        const problem = `child ${input.index} of step ${input.step} ended as ${input.state} and has no result; check its state first`;
-        yield { ...input, result: () => (input.state === "SUCCEEDED" ? decode(result) : Promise.reject(new InvalidValueError(problem))) };
+        const child = `child ${input.index} of step ${input.step}`;
+        const read = async () => {
+          if (input.state !== "SUCCEEDED")
+            throw new InvalidValueError(`${child} ended as ${input.state} and has no result; check its state first`);
+          if (isTruncated(result)) throw new InvalidValueError(`invalid result of ${child}: ${TRUNCATED}`);
+          return decode(result);
+        };
+        yield { ...input, result: read };
       }
       token = page.nextPageToken;
     } while (token);

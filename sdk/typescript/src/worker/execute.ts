@@ -1,4 +1,5 @@
 /** Runs a job's function: decodes the payload, applies middleware, and maps the return value or exception to an outcome. */
+import { bytesCodec } from "../codecs.js";
 import type { AnyJobDefinition } from "../definition.js";
 import { Failed, Later, messageOf } from "../errors.js";
 import { bytes } from "../http/json.js";
@@ -13,6 +14,8 @@ export interface Runner {
   definition: AnyJobDefinition;
   handler: JobHandler<unknown, unknown>;
   middleware: readonly ExecutionMiddleware[];
+  /** The worker's setting, which the definition can override. */
+  retryUndecodable?: boolean;
 }
 
 export interface Environment {
@@ -31,10 +34,12 @@ export interface Completion {
 }
 
 /** Never rejects, because an execution without an outcome would hang. */
-export async function execute({ definition, handler, middleware }: Runner, push: Push, environment: Environment): Promise<Completion> {
+export async function execute(runner: Runner, push: Push, environment: Environment): Promise<Completion> {
+  const { definition, handler, middleware } = runner;
   const { signal, channel, limits } = environment;
   try {
-    const payload = await definition.payloadType.decode(bytes(push.payload, push.payload_base64), push.content_type).catch(failPermanently);
+    const decoding = definition.payloadType.decode(bytes(push.payload, push.payload_base64), push.content_type || bytesCodec.contentType);
+    const payload = await ((definition.retryUndecodable ?? runner.retryUndecodable) ? decoding : decoding.catch(failPermanently));
     const job = new JobContext(push, payload, signal, environment);
     const dispatch = async (depth: number): Promise<unknown> => {
       const wrapper = middleware[depth];

@@ -14,7 +14,7 @@ const TAIL_SHARE = 0.25;
 export class JobLog {
   /** The lines that the cluster has not acknowledged. */
   lines: Line[] = [];
-  /** The latest progress, until it is sent. */
+  /** The latest progress, until it is acknowledged. */
   progress?: { done: number; total: number };
   readonly #tail: Omit<Line, "number">[] = [];
   #number = 0;
@@ -63,6 +63,10 @@ export class JobLog {
 
   acknowledge(upTo: number): void {
     this.lines = this.lines.filter((line) => line.number > upTo);
+  }
+
+  acknowledgeProgress(sent: { done: number; total: number }): void {
+    if (this.progress?.done === sent.done && this.progress.total === sent.total) this.progress = undefined;
   }
 
   #append(line: Omit<Line, "number">): void {

@@ -1,6 +1,11 @@
-/** Reports log lines, progress, results and returned executions. One loop sends everything, and batches what is pending. */
+/**
+ * Reports log lines, progress, results and returned executions. One loop batches what is pending. If a batch fails, each of its
+ * executions is retried on its own, so that one that a proxy never lets through does not block the others.
+ */
 import { CallError, messageOf } from "../errors.js";
 import type { Fields } from "../http/json.js";
+import { exceedsProxyLimit, rejectsContent } from "../http/response.js";
+import { BACKOFF_MS_MIN, delayAfter, persist } from "../http/retry.js";
 import type { Log } from "../logger.js";
 import { pause } from "../time.js";
 import type { FailStore } from "./fail-store.js";
@@ -15,15 +20,17 @@ const BATCH_ITEMS_MAX = 1000;
 const REJECTION_BYTES_MAX = 4096;
 
 export class Reporter {
-  /** The results that the cluster has not acknowledged, by execution id. */
-  readonly unacknowledged = new Map<string, ExecutionResult>();
+  /** The results that the cluster has not acknowledged, by execution id and oldest first, each with its monotonic time. */
+  readonly unacknowledged = new Map<string, { result: ExecutionResult; since: number }>();
   /** The returned executions that the cluster has not acknowledged. */
   readonly returning = new Map<string, ReturnReason>();
   readonly #dirtyLogs = new Map<string, JobLog>();
+  /** The executions that are being retried on their own. */
+  readonly #isolated = new Set<string>();
   #timer?: NodeJS.Timeout;
   #isSending = false;
 
-  /** `send` retries a request until it gets a response, or until `closed` is aborted. */
+  /** `send` tries each JobTracker once. */
   constructor(
     private readonly send: <T>(route: string, fields: Fields) => Promise<T>,
     private readonly closed: AbortSignal,
@@ -37,7 +44,7 @@ export class Reporter {
   resendStored(): void {
     for (const { result, lines } of this.store?.load() ?? []) {
       this.#dirtyLogs.set(result.execution, Object.assign(new JobLog(0), { lines }));
-      this.unacknowledged.set(result.execution, { ...result, resent: true });
+      this.unacknowledged.set(result.execution, { result: { ...result, resent: true }, since: performance.now() });
     }
     this.#wake();
   }
@@ -54,7 +61,7 @@ export class Reporter {
     log.close();
     this.store?.save({ result, lines: log.lines });
     this.#dirtyLogs.set(result.execution, log);
-    this.unacknowledged.set(result.execution, result);
+    this.unacknowledged.set(result.execution, { result, since: performance.now() });
     this.#wake();
   }
 
@@ -72,45 +79,79 @@ export class Reporter {
     if (this.#isSending || this.closed.aborted) return;
     this.#isSending = true;
     // Executions that end in the same turn of the event loop share a request.
-    setImmediate(() =>
-      this.#flush().catch((error) => this.closed.aborted || this.log.write("error", `cannot report: ${messageOf(error)}`)),
-    );
+    setImmediate(() => void this.#flush());
   }
 
   async #flush(): Promise<void> {
-    try {
-      do {
-        const [logs, returning, results] = [[...this.#dirtyLogs], [...this.returning], [...this.unacknowledged.values()]];
-        this.#dirtyLogs.clear();
-        // The cluster drops lines that arrive after their result.
-        await this.#report(logs);
-        await this.#return(returning);
-        for (const batch of batches(results)) await this.#complete(batch);
-      } while (this.returning.size || this.unacknowledged.size || (this.#dirtyLogs.size && !this.#timer));
-    } finally {
-      this.#isSending = false;
+    for (let executions = this.#pending(); executions.length && !this.closed.aborted; executions = this.#pending()) {
+      try {
+        await this.#deliver(executions, Infinity);
+      } catch (error) {
+        for (const execution of executions) void this.#isolate(execution, error);
+      }
     }
+    this.#isSending = false;
   }
 
-  async #report(logs: [string, JobLog][]): Promise<void> {
+  /** Log lines wait for their timer, unless a request is due anyway. */
+  #pending(): string[] {
+    const isBatched = (execution: string) => !this.#isolated.has(execution);
+    const ended = [...this.returning.keys(), ...this.unacknowledged.keys()].filter(isBatched);
+    return ended.length || !this.#timer ? [...new Set([...ended, ...[...this.#dirtyLogs.keys()].filter(isBatched)])] : [];
+  }
+
+  async #isolate(execution: string, cause: unknown): Promise<void> {
+    let linesMax = Infinity;
+    const onError = (error: unknown) => {
+      this.log.retrying(`cannot report execution ${execution}: ${messageOf(error)}`);
+      if (exceedsProxyLimit(error)) linesMax = Math.ceil(Math.min(linesMax, this.#dirtyLogs.get(execution)?.lines.length || Infinity) / 2);
+    };
+    this.#isolated.add(execution);
+    try {
+      await pause(delayAfter(cause, BACKOFF_MS_MIN), this.closed);
+      onError(cause);
+      await persist(() => this.#deliver([execution], linesMax), onError, this.closed);
+    } catch {
+      // Only the end of the session ends the retries.
+    }
+    this.#isolated.delete(execution);
+    this.#wake();
+  }
+
+  /** Sends what is pending for these executions. After a failure, only the unacknowledged part is still pending. */
+  async #deliver(executions: string[], linesMax: number): Promise<void> {
+    const select = <Value>(source: Map<string, Value>) =>
+      executions.filter((execution) => source.has(execution)).map((execution) => [execution, source.get(execution)] as [string, Value]);
+    const [logs, returning, results] = [select(this.#dirtyLogs), select(this.returning), select(this.unacknowledged)];
+    // The cluster drops lines that arrive after their result.
+    await this.#report(logs, linesMax);
+    for (const [execution, log] of logs) if (!log.lines.length && !log.progress) this.#dirtyLogs.delete(execution);
+    await this.#return(returning);
+    for (const batch of batches(results.map(([, { result }]) => result))) await this.#complete(batch);
+  }
+
+  async #report(logs: [string, JobLog][], linesMax: number): Promise<void> {
     let progress = logs.flatMap(([execution, log]) => (log.progress ? [{ execution, ...log.progress }] : []));
-    for (const [, log] of logs) log.progress = undefined;
     const byExecution = new Map(logs);
     let pending = logs.map(([execution, log]) => ({ execution, lines: [...log.lines] }));
     for (;;) {
       pending = pending.filter(({ lines }) => lines.length);
       if (!pending.length && !progress.length) return;
-      const [batch = []] = batches(pending);
-      const response = await this.#call<{ logs?: { execution: string; up_to: number }[] }>("report", { logs: batch, progress });
-      const acknowledged = response instanceof CallError ? [] : (response.logs ?? []);
+      const [batch = []] = batches(pending.map(({ execution, lines }) => ({ execution, lines: lines.slice(0, linesMax) })));
+      const response = await this.#call<{ logs: { execution: string; up_to: number }[] }>("report", { logs: batch, progress });
+      const acknowledged = response instanceof CallError ? [] : response.logs;
+      for (const sent of progress) byExecution.get(sent.execution)?.acknowledgeProgress(sent);
       progress = [];
-      for (const entry of batch) {
+      let isBehind = false;
+      for (const entry of pending.slice(0, batch.length)) {
         // Lines that the response does not mention were rejected, and a retry would be rejected too.
-        const upTo = Number(acknowledged.find((item) => item.execution === entry.execution)?.up_to ?? entry.lines.at(-1)?.number);
+        const last = entry.lines.slice(0, linesMax).at(-1)?.number ?? 0;
+        const upTo = Number(acknowledged.find((item) => item.execution === entry.execution)?.up_to ?? last);
         byExecution.get(entry.execution)?.acknowledge(upTo);
         entry.lines = entry.lines.filter((line) => line.number > upTo);
+        isBehind ||= upTo < last;
       }
-      if (batch.some(({ lines }) => lines.length)) await pause(LOG_DELAY_MS, this.closed);
+      if (isBehind) await pause(LOG_DELAY_MS, this.closed);
     }
   }
 
@@ -123,9 +164,9 @@ export class Reporter {
   }
 
   async #complete(results: ExecutionResult[]): Promise<void> {
-    const response = await this.#call<{ answers?: { execution: string; outcome: string }[] }>("complete", { results });
+    const response = await this.#call<{ answers: { execution: string; outcome: string }[] }>("complete", { results });
     if (!(response instanceof CallError)) {
-      for (const { execution, outcome } of response.answers ?? []) {
+      for (const { execution, outcome } of response.answers) {
         if (outcome === "STALE") this.log.write("warn", `the result of execution ${execution} was ignored because it is no longer current`);
       }
     } else if (results.length > 1) {
@@ -143,12 +184,12 @@ export class Reporter {
     }
   }
 
-  /** Returns the response, or the error if the request is rejected permanently. */
+  /** Returns the response, or the error if the cluster itself rejects the content. */
   async #call<T>(route: string, fields: Fields): Promise<T | CallError> {
     try {
       return await this.send<T>(route, fields);
     } catch (error) {
-      if (this.closed.aborted || !(error instanceof CallError)) throw error;
+      if (this.closed.aborted || !(error instanceof CallError && rejectsContent(error))) throw error;
       this.log.write("error", `the cluster rejected a ${route} request: ${error.message}`);
       return error;
     }

@@ -1,27 +1,72 @@
-/** Registers the schedules that a worker declares. */
+/** A worker's schedules: it registers them, and then keeps declaring them so that the cluster can prune the others of their set. */
 import type { JobClient } from "../client/client.js";
+import type { TaskKey } from "../client/schedules.js";
 import type { PreparedJob } from "../client/submit.js";
 import { CallError, messageOf } from "../errors.js";
-import { REJECTION_DELAY_MS } from "../http/transport.js";
+import { isOutage } from "../http/response.js";
+import { BACKOFF_MS_MIN, persist } from "../http/retry.js";
 import type { Log } from "../logger.js";
-import { pause } from "../time.js";
+import { type Duration, milliseconds, pause } from "../time.js";
 
-/** Submits each schedule, and retries while the cluster is unavailable. The cluster ignores a schedule that has not changed. */
-export async function registerSchedules(client: JobClient, schedules: Iterable<PreparedJob>, log: Log, signal: AbortSignal): Promise<void> {
-  for (const { definition, payload, options } of schedules) {
-    for (;;) {
-      try {
-        await client.submit(definition, payload, { ...options, signal });
-        break;
-      } catch (cause) {
-        signal.throwIfAborted();
-        const message = `cannot register the schedule "${options.taskId}": ${messageOf(cause)}`;
+/** Limits the backoff until the cluster has specified how often to declare. */
+const DECLARE_DELAY_MS_MAX = 30_000;
+
+export class Registrar {
+  readonly #registered: (TaskKey & { job: PreparedJob })[] = [];
+
+  constructor(
+    private readonly client: JobClient,
+    private readonly log: Log,
+  ) {}
+
+  /** Submits each schedule, and retries while the cluster is unavailable. The cluster ignores a schedule that has not changed. */
+  async register(jobs: Iterable<PreparedJob>, signal: AbortSignal): Promise<void> {
+    const { schedules } = this.client;
+    for (const job of jobs) {
+      const onError = (cause: unknown) => {
+        const message = describeFailure(job, cause);
         if (!(cause instanceof CallError)) throw new Error(message, { cause });
-        if (!cause.retryable && !cause.maybeDone)
-          throw Object.assign(new CallError(cause.reason, message, false, false), { fields: cause.fields });
-        log.retrying(message);
-        await pause(REJECTION_DELAY_MS, signal);
+        if (!isOutage(cause) && !schedules.mayBeRotation(cause))
+          throw Object.assign(new CallError(cause.reason, message, false, false), { fields: cause.fields, status: cause.status });
+        this.log.retrying(message);
+      };
+      const { task, skipped } = await persist(() => schedules.register(job, signal), onError, signal);
+      if (task) this.#registered.push({ ...task, job });
+      if (skipped) this.log.write("warn", `the schedule "${job.options.taskId}" is skipped because it has no occurrence left: ${skipped}`);
+    }
+  }
+
+  /** Resolves when the signal is aborted. It never rejects, because the worker's jobs do not depend on pruning. */
+  async keepDeclaring(set: string, pruneAfter: Duration | undefined, signal: AbortSignal): Promise<void> {
+    for (let [delay, interval] = [0, DECLARE_DELAY_MS_MAX]; !signal.aborted; ) {
+      try {
+        await pause(delay, signal);
+        const { pruned = [], missing = [], renewAfter } = await this.client.schedules.declare(set, this.#registered, pruneAfter, signal);
+        interval = Math.max(milliseconds(renewAfter), BACKOFF_MS_MIN);
+        delay = interval;
+        for (const { taskId, nodeGroup } of pruned)
+          this.log.write("warn", `the schedule "${taskId}" of ${nodeGroup} was pruned because no process declares it`);
+        await Promise.all(missing.map((task) => this.#restore(task, signal)));
+      } catch (error) {
+        if (!signal.aborted) this.log.retrying(`cannot declare the schedules of "${set}": ${messageOf(error)}`);
+        delay = Math.min(Math.max(2 * delay, BACKOFF_MS_MIN), interval);
       }
     }
   }
+
+  /** Submits a pruned schedule once. If that fails, the next declaration lists it again. */
+  async #restore({ nodeGroup, taskId }: TaskKey, signal: AbortSignal): Promise<void> {
+    const job = this.#registered.find((task) => task.nodeGroup === nodeGroup && task.taskId === taskId)?.job;
+    if (!job) return;
+    try {
+      await this.client.submit(job.definition, job.payload, { ...job.options, signal });
+      this.log.write("warn", `the schedule "${taskId}" of ${nodeGroup} was pruned, and is now registered again`);
+    } catch (error) {
+      if (!signal.aborted) this.log.retrying(describeFailure(job, error));
+    }
+  }
+}
+
+function describeFailure(job: PreparedJob, cause: unknown): string {
+  return `cannot register the schedule "${job.options.taskId}": ${messageOf(cause)}`;
 }

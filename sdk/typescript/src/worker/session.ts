@@ -1,21 +1,17 @@
 /** A worker's long-poll session: accepts executions, tracks them and enforces their deadlines. All times are monotonic. */
 import { setMaxListeners } from "node:events";
-import { CallError, Failed, isDenied, type StopCode, Stopped } from "../errors.js";
+import { CallError, Failed, isDenied, messageOf, type StopCode, Stopped } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
 import { COMPOSITION, checkLevel, FeatureLevel, featureOf, GATES } from "../http/levels.js";
-import {
-  isCredentialError,
-  LONG_POLL_TIMEOUT_MS,
-  REJECTION_DELAY_MS,
-  type Request,
-  type Response,
-  type Transport,
-} from "../http/transport.js";
+import { exceedsProxyLimit, isOutage } from "../http/response.js";
+import { persist } from "../http/retry.js";
+import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Response, type Transport } from "../http/transport.js";
 import type { Log } from "../logger.js";
 import { LEAVE_TIMEOUT_MS, type Member, remember } from "../member.js";
-import { milliseconds, pause } from "../time.js";
+import { milliseconds } from "../time.js";
 import { type Completion, execute, type Runner } from "./execute.js";
 import type { FailStore } from "./fail-store.js";
+import type { WorkerState } from "./health.js";
 import type { JobLog } from "./job-log.js";
 import { DEFAULT_LIMITS, type PollResponse, type Push, type ReturnReason } from "./protocol.js";
 import { Reporter } from "./reporter.js";
@@ -57,6 +53,8 @@ const GRACES_UNTIL_FAILED = 4;
 
 export class Session {
   readonly #closed = new AbortController();
+  /** Aborts the first poll, which a drain does not wait for. */
+  readonly #connecting = new AbortController();
   readonly #reporter: Reporter;
   readonly #level: FeatureLevel;
   readonly #running = new Map<string, Execution>();
@@ -69,6 +67,7 @@ export class Session {
   #rejection?: string;
   #hasConnected = false;
   #isDraining = false;
+  #leaseMs = 0;
   #leaseUntil = 0;
   #drainUntil = Infinity;
   #idleSince = Infinity;
@@ -77,13 +76,15 @@ export class Session {
     const { member, log, store, transport } = settings;
     const { signal } = this.#closed;
     const send = async <T>(route: string, fields: Fields) =>
-      (await this.#post<T>({ path: path(route), body: { ...member, ...fields }, signal })).value;
+      (await transport.call<T>({ method: "POST", path: path(route), body: { ...member, ...fields }, signal, isSingleRound: true })).value;
     this.#reporter = new Reporter(send, signal, log, store);
     this.#level = new FeatureLevel(transport);
   }
 
-  get isHealthy(): boolean {
-    return performance.now() < this.#leaseUntil && !this.#rejection && !this.#isDraining && !this.#closed.signal.aborted;
+  get state(): WorkerState {
+    const [oldest] = this.#reporter.unacknowledged.values();
+    const lease = this.#hasConnected ? { until: this.#leaseUntil, ms: this.#leaseMs } : undefined;
+    return { isDraining: this.#isDraining || this.#closed.signal.aborted, rejection: this.#rejection, lease, owedSince: oldest?.since };
   }
 
   /** Polls until the session has drained. Rejects if the cluster rejects the worker. */
@@ -107,6 +108,7 @@ export class Session {
   drain(timeoutMs: number): void {
     this.#drainUntil = Math.min(this.#drainUntil, performance.now() + timeoutMs);
     this.#isDraining = true;
+    this.#connecting.abort();
   }
 
   /** Sends one poll, which is also the heartbeat. Returns whether the session continues. */
@@ -116,7 +118,7 @@ export class Session {
     const owed = [...this.#reporter.unacknowledged.keys()];
     const leave = this.#isDrained();
     const offer = { kinds: [...runners.keys()], capacity: concurrency, labels };
-    const { value, sentAt } = await this.#sendPoll({
+    const response = await this.#sendPoll({
       ...member,
       ...offer,
       poll_number: number,
@@ -126,9 +128,13 @@ export class Session {
       leave,
     });
     if (leave) return false;
+    // An aborted poll may have opened a session, which the next one leaves.
+    if (!response) return true;
+    const { value, sentAt } = response;
     if (this.#rejection) this.settings.log.write("warn", "the worker's credentials are accepted again");
     this.#rejection = undefined;
-    this.#leaseUntil = sentAt + milliseconds(value.stop_working_after);
+    this.#leaseMs = milliseconds(value.stop_working_after);
+    this.#leaseUntil = sentAt + this.#leaseMs;
     this.#limits = { ...this.#limits, ...Object.fromEntries(Object.entries(value.limits ?? {}).filter(([, limit]) => limit)) };
     if (value.drain?.leave) this.drain(Infinity);
     if (!this.#hasConnected) this.settings.onConnected();
@@ -139,36 +145,39 @@ export class Session {
     return true;
   }
 
-  /** If the identity is in use, waits for its previous holder to go offline. A proxy's error page does not end a session. */
-  async #sendPoll(body: object): Promise<Response<PollResponse>> {
-    const { signal } = this.#closed;
-    for (let waited = 0; ; waited += REJECTION_DELAY_MS) {
-      try {
-        return await this.#post({ path: path("poll"), body, attemptTimeoutMs: LONG_POLL_TIMEOUT_MS, signal });
-      } catch (error) {
-        if (!(error instanceof CallError)) throw error;
-        const isTemporary =
-          error.reason === "IDENTITY_IN_USE" ? waited <= IDENTITY_WAIT_MS : error.reason === "INTERNAL" && this.#hasConnected;
-        if (!isTemporary) throw error;
-        this.settings.log.retrying(error.message);
-        await pause(REJECTION_DELAY_MS, signal);
-      }
+  /** Only the first poll gives up on a foreign response or on credentials. If the identity is in use, it waits for the previous holder. */
+  async #sendPoll(body: object): Promise<Response<PollResponse> | undefined> {
+    const isFirstPoll = !this.#hasConnected;
+    const { signal } = isFirstPoll && !this.#isDraining ? this.#connecting : this.#closed;
+    const onRetry = (error: unknown) => this.#warn("poll", error);
+    let identityDeadline = Infinity;
+    const onError = (error: unknown) => {
+      if (error instanceof CallError && error.reason === "IDENTITY_IN_USE") {
+        identityDeadline = Math.min(identityDeadline, performance.now() + IDENTITY_WAIT_MS);
+        if (performance.now() > identityDeadline) throw error;
+      } else if (!isFirstPoll && isCredentialError(error)) this.#noteRejection(error);
+      else if (isFirstPoll || !isOutage(error)) throw error;
+      onRetry(error);
+    };
+    const request = {
+      method: "POST",
+      path: path("poll"),
+      body,
+      attemptTimeoutMs: LONG_POLL_TIMEOUT_MS,
+      isFirstPoll,
+      signal,
+      onRetry,
+    } as const;
+    try {
+      return await persist(() => this.settings.transport.call<PollResponse>(request), onError, signal);
+    } catch (error) {
+      if (signal.aborted && !this.#closed.signal.aborted) return undefined;
+      throw error;
     }
   }
 
-  /** Retries a request until it gets a response. Only the first poll gives up on credentials, because they can be rotated. */
-  async #post<T>(request: Omit<Request, "method">): Promise<Response<T>> {
-    const onRetry = (error: Error) => this.settings.log.retrying(`${request.path} failed: ${error.message}`);
-    for (;;) {
-      try {
-        return await this.settings.transport.call<T>({ ...request, method: "POST", onRetry });
-      } catch (error) {
-        if (!isCredentialError(error) || (!this.#hasConnected && request.path === path("poll"))) throw error;
-        if (request.path === path("poll")) this.#noteRejection(error);
-        onRetry(error);
-        await pause(REJECTION_DELAY_MS, request.signal);
-      }
-    }
+  #warn(route: string, error: unknown): void {
+    this.settings.log.retrying(`${path(route)} failed: ${messageOf(error)}`);
   }
 
   /** The entry bypasses the limit on retry warnings, which an earlier and unrelated warning may have used up. */
@@ -213,14 +222,22 @@ export class Session {
 
   #stepCall(execution: string, signal: AbortSignal): StepCall {
     const { node_group, identity } = this.settings.member;
-    return async (route, fields) => {
+    const send: StepCall = async (route, fields) => {
       const feature = featureOf([fields]);
       if (feature === GATES) await this.#level.require(GATES, { signal });
       const request = { method: "POST", path: path(route), body: { node_group, identity, execution, ...fields }, signal } as const;
-      const { value } = await this.settings.transport.call<Fields>(request);
+      const { value } = await this.settings.transport.call<Fields>({ ...request, isSingleRound: true });
       // An older leader ignores the options of a step. Failing the execution discards the steps.
       if (feature === COMPOSITION) checkLevel(feature, Number(value.feature_level ?? 0));
       return value;
+    };
+    return (route, fields) => {
+      const onError = (error: unknown) => {
+        const canSplit = exceedsProxyLimit(error) && Array.isArray(fields.items) && fields.items.length > 1;
+        if (canSplit || !(isOutage(error) || isCredentialError(error))) throw error;
+        this.#warn(route, error);
+      };
+      return persist(() => send(route, fields), onError, signal);
     };
   }
 

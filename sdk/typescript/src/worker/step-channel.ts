@@ -1,6 +1,7 @@
 /** The requests of one execution that concern workflows: it sends items and returned steps, and reads inputs. */
 import { CallError, Failed, InvalidValueError, messageOf } from "../errors.js";
 import type { Fields } from "../http/json.js";
+import { exceedsProxyLimit } from "../http/response.js";
 
 /** Sends a request on behalf of an execution, and retries it until the execution is asked to stop. */
 export type StepCall = (route: "emit" | "inputs", fields: Fields) => Promise<Fields>;
@@ -44,7 +45,19 @@ export class StepChannel {
     const request = { first: this.#first, items: this.#batch.splice(0) };
     this.#first += request.items.length;
     this.#batchBytes = 0;
-    return this.#enqueue(async () => request.items.length && this.call("emit", request));
+    return this.#enqueue(async () => request.items.length && this.#emit(request));
+  }
+
+  /** Splits a batch that is too large for a proxy. */
+  async #emit({ first, items }: { first: number; items: Fields[] }): Promise<void> {
+    try {
+      await this.call("emit", { first, items });
+    } catch (error) {
+      if (!exceedsProxyLimit(error)) throw error;
+      const half = Math.floor(items.length / 2);
+      await this.#emit({ first, items: items.slice(0, half) });
+      await this.#emit({ first: first + half, items: items.slice(half) });
+    }
   }
 
   async #enqueue(send: () => Promise<unknown>): Promise<void> {

@@ -17,8 +17,9 @@ import { type Duration, milliseconds, onAbort } from "../time.js";
 import type { JobHandler } from "./context.js";
 import { type Completion, describe, type Runner } from "./execute.js";
 import { FailStore } from "./fail-store.js";
+import { type Health, healthOf } from "./health.js";
 import type { Action, Push } from "./protocol.js";
-import { registerSchedules } from "./schedules.js";
+import { Registrar } from "./schedules.js";
 import { Session } from "./session.js";
 
 /** The settings of a {@link Worker}. */
@@ -45,6 +46,12 @@ export interface WorkerOptions extends ConnectionOptions {
   registerSchedules?: boolean;
   /** The client that registers the schedules, with its token and middleware. Defaults to one with the worker's connection. */
   client?: JobClient;
+  /** The application's name. If it is set, the cluster prunes the application's schedules that no process declares any more. */
+  scheduleSet?: string;
+  /** How long a schedule must be undeclared before it is pruned. Defaults to 10 minutes. */
+  pruneAfter?: Duration;
+  /** Whether an invalid payload fails only the attempt, so that a newer worker can take the job. The job needs `retries`. */
+  retryUndecodable?: boolean;
 }
 
 /** The options of a schedule. It needs `cron` or `every`, here or in its job definition. */
@@ -78,6 +85,13 @@ const WORKER_CHECKS: is.Checks<WorkerOptions> = {
   logger: is.logger,
   registerSchedules: is.boolean,
   client: is.satisfying("a JobClient", (value) => is.hasMethods(value, "submitMany")),
+  scheduleSet: is.nonEmptyString,
+  pruneAfter(value, field) {
+    is.timeLimit(value, field);
+    const ms = milliseconds(value as Duration);
+    if (ms < milliseconds("1s") || ms > milliseconds("30d")) throw invalidArgument(field, `it is ${ms} ms; use between "1s" and "30d"`);
+  },
+  retryUndecodable: is.boolean,
 };
 
 const { taskId: _taskId, onConflict: _onConflict, at: _at, delay: _delay, debounce: _debounce, ...SCHEDULE_CHECKS } = JOB_CHECKS;
@@ -103,21 +117,30 @@ export class Worker extends EventEmitter<WorkerEvents> {
   #ready?: Promise<void>;
   #closed: Promise<void> = Promise.resolve();
   #failure?: unknown;
+  #hasEnded = false;
 
   constructor(options?: WorkerOptions);
   constructor(options: WorkerOptions = {}, handler?: unknown) {
     super({ captureRejections: true });
     is.checkOptions(options, WORKER_CHECKS, CONSTRUCTOR_HINT);
     if (handler !== undefined) throw invalidArgument("handler", `the constructor takes only options; ${CONSTRUCTOR_HINT}`);
+    if (options.pruneAfter && !options.scheduleSet)
+      throw invalidArgument("pruneAfter", "it has no effect without scheduleSet; set that to the application's name");
     this.#options = { ...options };
     this.#transport = new Transport(options);
     this.#log = new Log(options.logger);
     this.#drainTimeoutMs = milliseconds(options.drainTimeout ?? DRAIN_TIMEOUT_MS);
   }
 
-  /** True only while the worker has a session with the cluster, its credentials are accepted, and it is neither draining nor failed. */
+  /** The worker's liveness and readiness. `healthHandler` serves them. */
+  get health(): Health {
+    // A failed worker stays live while it drains, so that a restart does not interrupt its jobs.
+    return healthOf({ isDraining: this.#closing.signal.aborted, ...this.#session?.state, failure: this.#hasEnded && this.#failure });
+  }
+
+  /** Short for `health.ready`. */
   get healthy(): boolean {
-    return this.#session?.isHealthy ?? false;
+    return this.health.ready;
   }
 
   /** Registers the function that runs the jobs of a definition. */
@@ -130,7 +153,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
     checkHandler(handler, "handler");
     if (this.#runners.has(definition.kind))
       throw invalidArgument("kind", `"${definition.kind}" already has a handler; register each kind once`);
-    this.#runners.set(definition.kind, { definition, handler: handler as Runner["handler"], middleware: this.#options.middleware ?? [] });
+    const { middleware = [], retryUndecodable } = this.#options;
+    this.#runners.set(definition.kind, { definition, handler: handler as Runner["handler"], middleware, retryUndecodable });
     return this;
   }
 
@@ -227,10 +251,11 @@ export class Worker extends EventEmitter<WorkerEvents> {
       .run()
       .catch(onFailure)
       .finally(() => {
+        this.#hasEnded = true;
         this.#closing.abort();
         this.#transport.close();
       });
-    const registered = this.#register(nodeGroup).catch((error) => this.#closing.signal.aborted || onFailure(error));
+    const registered = this.#register(nodeGroup, ended).catch((error) => this.#closing.signal.aborted || onFailure(error));
     this.#closed = Promise.all([ended, registered]).then(() => {});
     return Promise.all([Promise.race([connected, ended]), registered]).then(async () => {
       if (!this.#failure) return;
@@ -248,19 +273,25 @@ export class Worker extends EventEmitter<WorkerEvents> {
     return groups[0] ?? "default";
   }
 
-  async #register(nodeGroup: string): Promise<void> {
-    if (this.#options.registerSchedules === false || this.#schedules.size === 0) return;
+  /** Resolves when the schedules are registered. They are then declared until `ended` resolves, which includes the drain. */
+  async #register(nodeGroup: string, ended: Promise<void>): Promise<void> {
+    const { registerSchedules, scheduleSet, pruneAfter, logger } = this.#options;
+    if (registerSchedules === false || (this.#schedules.size === 0 && !scheduleSet)) return;
     const connection = Object.entries(this.#options).filter(([name]) => name in CONNECTION_CHECKS);
     const client = this.#options.client ?? new JobClient(Object.fromEntries(connection));
+    const stopped = new AbortController();
+    void ended.then(() => {
+      stopped.abort();
+      if (!this.#options.client) void client.close();
+    });
     const schedules = [...this.#schedules.values()].map((job) => ({
       ...job,
       options: { ...job.options, nodeGroup: job.options.nodeGroup ?? job.definition.defaults.nodeGroup ?? nodeGroup },
     }));
-    try {
-      await registerSchedules(client, schedules, this.#log, this.#closing.signal);
-    } finally {
-      if (!this.#options.client) await client.close();
-    }
+    // With its own log, its warnings do not use up the quota of the session's warnings.
+    const registrar = new Registrar(client, new Log(logger));
+    await registrar.register(schedules, this.#closing.signal);
+    if (scheduleSet) void registrar.keepDeclaring(scheduleSet, pruneAfter, stopped.signal);
   }
 
   #announce({ kind, job_id: jobId, run_id: runId, attempt }: Push, { outcome: { action }, value, thrown }: Completion): void {

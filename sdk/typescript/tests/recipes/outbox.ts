@@ -21,11 +21,20 @@ export async function enqueue<P, R>(db: ClientBase, job: JobDefinition<P, R>, pa
 
 /** Submits or postpones the oldest due rows of one kind, and returns their number. Several relays may run at once. */
 export async function relay(db: ClientBase, client: JobClient, job: AnyJobDefinition): Promise<number> {
-  const { rows } = await db.query("SELECT * FROM outbox WHERE kind = $1 AND due <= now() ORDER BY created LIMIT 100", [job.kind]);
-  for (const { id, payload, key_number: keyNumber } of rows) {
+  const { rows } = await db.query(
+    `SELECT * FROM outbox WHERE kind = $1 AND due <= now()
+     AND NOT EXISTS (SELECT FROM outbox WHERE kind = $1 AND due > now() AND error = 'BUSY') ORDER BY created LIMIT 100`,
+    [job.kind],
+  );
+  for (const [index, { id, payload, key_number: keyNumber }] of rows.entries()) {
     try {
-      await client.submit(job, jsonCodec.decode(payload, ""), { taskId: id, requestId: `${id}-${keyNumber}` });
+      await client.submit(job, jsonCodec.decode(payload, ""), { taskId: id, requestId: `${id}-${keyNumber}`, requestTimeout: "10s" });
     } catch (error) {
+      if (error instanceof CallError && error.reason === "BUSY") {
+        // A full node group pauses this kind, so that the relay has time for the others. The row keeps its key and its position.
+        await db.query("UPDATE outbox SET due = now() + '1 minute', error = 'BUSY' WHERE id = $1", [id]);
+        return index + 1;
+      }
       if (!(error instanceof InvalidValueError || (error instanceof CallError && !error.retryable))) throw error;
       const reason = error instanceof CallError ? error.reason : error.name;
       if (reason !== "IDEMPOTENCY_MISMATCH" || !(await jobExists(client, job, id))) {

@@ -1,0 +1,135 @@
+/** The requests that register and declare schedules. A registration never runs an unchanged schedule again. */
+import { isDeepStrictEqual } from "node:util";
+import { jsonCodec } from "../codecs.js";
+import { CallError } from "../errors.js";
+import { type Fields, path, toRecord } from "../http/json.js";
+import { type Duration, formatDuration, milliseconds } from "../time.js";
+import type { Api } from "./api.js";
+import type { PreparedJob, Submitter } from "./submit.js";
+
+export interface TaskKey {
+  nodeGroup: string;
+  taskId: string;
+}
+
+export interface Registration {
+  /** The schedule's key after the client's middleware. */
+  task?: TaskKey;
+  /** Why the schedule has no occurrence left, if it was skipped. */
+  skipped?: string;
+}
+
+export interface Declaration {
+  pruned?: TaskKey[];
+  missing?: TaskKey[];
+  renewAfter: string;
+}
+
+interface Spec extends TaskKey {
+  kind: string;
+  contentType?: string;
+  payload?: Buffer;
+  params?: Record<string, string>;
+  repeat?: { interval: string; count?: number; firstTime?: Date };
+  endTime?: Date;
+}
+
+interface StoredJob {
+  spec: Spec;
+  endTime?: Date;
+  run?: { runId: string };
+  counts?: Record<string, number>;
+}
+
+class ScheduleFinished extends Error {}
+
+export class Schedules {
+  constructor(
+    private readonly api: Api,
+    private readonly submitter: Submitter,
+  ) {}
+
+  async register(job: PreparedJob, signal: AbortSignal): Promise<Registration> {
+    let task: TaskKey | undefined;
+    const reconcile = async (fields: Fields) => {
+      const spec = toRecord<Spec>(JSON.parse(JSON.stringify(fields)));
+      task = { nodeGroup: spec.nodeGroup, taskId: spec.taskId };
+      const stored = await this.#read(spec, signal);
+      if (hasFinished(spec, stored)) throw new ScheduleFinished("it has reached its count or end time");
+      return stored && haveSamePayload(stored.spec, spec) ? { ...fields, payload_base64: stored.spec.payload?.toString("base64") } : fields;
+    };
+    try {
+      await this.submitter.one(job, { signal }, reconcile);
+      return { task };
+    } catch (error) {
+      if (error instanceof ScheduleFinished || hasNoOccurrence(error)) return { skipped: error.message };
+      throw error;
+    }
+  }
+
+  async declare(set: string, keys: TaskKey[], pruneAfter: Duration | undefined, signal: AbortSignal): Promise<Declaration> {
+    const tasks = keys.map(({ nodeGroup, taskId }) => ({ node_group: nodeGroup, task_id: taskId }));
+    const body = { tasks, prune_after: pruneAfter && formatDuration(pruneAfter) };
+    const request = { method: "POST", path: path("job-sets", set, "declare"), body, ...this.api.limits({ signal }) } as const;
+    return toRecord((await this.api.transport.call(request)).value);
+  }
+
+  /** Whether a new token file would solve the problem. A missing role is a mistake in the deployment, which waiting would hide. */
+  mayBeRotation(error: CallError): boolean {
+    return this.api.transport.hasTokenFile && error.reason === "UNAUTHENTICATED";
+  }
+
+  /** Reads the stored job if it can affect the registration. */
+  async #read({ nodeGroup, taskId, payload, repeat, endTime }: Spec, signal: AbortSignal): Promise<StoredJob | undefined> {
+    if (!payload?.length && !(repeat && (repeat.count || endTime))) return undefined;
+    try {
+      return (await this.api.read<{ job: StoredJob }>(path("groups", nodeGroup, "tasks", taskId), { signal })).job;
+    } catch (error) {
+      if (error instanceof CallError && error.reason === "JOB_NOT_FOUND") return undefined;
+      throw error;
+    }
+  }
+}
+
+/** Ignores the order of keys and the layout of JSON. */
+function haveSamePayload(...specs: [Spec, Spec]): boolean {
+  const [first = Buffer.alloc(0), second = Buffer.alloc(0)] = specs.map(({ payload }) => payload);
+  if (first.equals(second)) return true;
+  try {
+    const areJson = specs.every(({ contentType }) => contentType === jsonCodec.contentType);
+    return areJson && isDeepStrictEqual(jsonCodec.decode(first, ""), jsonCodec.decode(second, ""));
+  } catch {
+    // A payload that cannot be read exactly counts as changed.
+    return false;
+  }
+}
+
+/** Whether a submit would start a repeat job again that has had all its occurrences. The cluster itself rejects such a cron job. */
+function hasFinished(spec: Spec, stored?: StoredJob): boolean {
+  const { repeat, endTime } = spec;
+  if (!repeat || (stored && !stored.endTime)) return false;
+  if (endTime && endTime.getTime() < Date.now()) return true;
+  if (!stored?.spec.repeat || !haveSamePayload(stored.spec, spec)) return false;
+  const essence = ({ kind, params = {}, repeat: { interval, count = 0, firstTime } = repeat }: Spec) => [
+    { kind, params, count },
+    milliseconds(interval),
+    repeat.firstTime && firstTime,
+  ];
+  // The job's state does not show whether it was cancelled early, because it is that of the last run.
+  const reachedCount = occurrencesOf(stored) >= (repeat.count || Infinity);
+  const reachedEnd =
+    Number(stored.spec.endTime) === Number(endTime) && Number(stored.endTime) + milliseconds(repeat.interval) >= Number(endTime);
+  return (reachedCount || reachedEnd) && isDeepStrictEqual(essence(stored.spec), essence(spec));
+}
+
+/** Also uses the number of the last run, because the counts cover only the runs that are still retained. */
+function occurrencesOf({ counts = {}, run }: StoredJob): number {
+  const retained = Object.values(counts).reduce((sum, count) => sum + count, 0);
+  return Math.max(retained, run ? Number(run.runId.split("/")[1]) + 1 + (counts.skipped ?? 0) : 0);
+}
+
+/** Matches the cluster's texts, because they have no reason of their own. Any further violation is still an error. */
+function hasNoOccurrence(error: unknown): error is CallError {
+  if (!(error instanceof CallError) || error.reason !== "INVALID_ARGUMENT") return false;
+  return error.message.match(/leaves no occurrence|never fires after/g)?.length === error.fields.length;
+}
