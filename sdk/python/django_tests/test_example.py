@@ -1,4 +1,4 @@
-"""Runs the commands of the example application's README, against the tests' cluster and database server."""
+"""Runs the commands of the example application's README, against the tests' database server."""
 
 import contextlib
 import os
@@ -13,7 +13,8 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from raftsman import JobClient
+from python_kit import reserve_address
+from raftsman import Access, JobClient, NotAllowed
 from support import TIMEOUT, manage, wait_for
 
 pytest.importorskip("gunicorn", reason="only the environment of Django 5.2 has the example's requirements")
@@ -37,18 +38,36 @@ def environment(tmp_path, unique):
     }
 
 
-def test_the_readme_fulfils_an_order(shop, environment):
-    # check.sh takes the place of the first block, which installs the requirements and provides the database and the cluster.
-    _, start, listing = re.findall(r"```sh\n(.*?)```", (shop / "README.md").read_text(), re.DOTALL)
+def test_the_readme_fulfils_an_order_with_the_least_rights(shop, environment, tmp_path):
+    # check.sh takes the place of the first block, which installs the requirements and provides the database.
+    _, cluster, start, listing = re.findall(r"```sh\n(.*?)```", (shop / "README.md").read_text(), re.DOTALL)
+    address, state = reserve_address(), tmp_path / "state"
+    state.mkdir()
+    (state / "empty.toml").touch()
+    replacements = {
+        "127.0.0.1:5870": address,
+        "127.0.0.1:5871": reserve_address(),
+        "$(mktemp -d)": str(state),
+        "--data-dir": f"--config {state}/empty.toml --set limits.disk_free_min_percent=0 --data-dir",
+    }
+    for text, replacement in replacements.items():
+        cluster = cluster.replace(text, replacement)
+    environment.update(RAFTSMAN_ADDR=address, state=str(state))
     with socket.socket() as port:
         port.bind(("127.0.0.1", 0))
-        script = start.replace("localhost:8000", f"127.0.0.1:{port.getsockname()[1]}")
+        script = cluster + start.replace("localhost:8000", f"127.0.0.1:{port.getsockname()[1]}")
         options = {"cwd": shop, "env": {**environment, "GUNICORN_CMD_ARGS": f"--bind fd://{port.fileno()}"}}
         command = ["bash", "-ec", script]
         shell = subprocess.Popen(command, stdout=subprocess.PIPE, pass_fds=[port.fileno()], start_new_session=True, **options)
         try:
             assert shell.wait(TIMEOUT) == 0
             wait_for(lambda: re.search(rb"order\.fulfil .* SUCCEEDED", subprocess.check_output(["sh", "-c", listing], **options)))
+            with JobClient(address, access=Access(token_file=str(state / "worker-token"))) as client:
+                wait_for(lambda: list(client.jobs(node_group="django-shop", search="open-orders-report")))
+                schedule = client.task("open-orders-report", "django-shop")
+                wait_for(lambda: schedule.info().all.get("schedule_set") == "django-shop.django-shop")
+                with pytest.raises(NotAllowed):
+                    client.submit("order.fulfil", node_group="another")
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGTERM)

@@ -8,8 +8,9 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
 from django.test import override_settings
 
-from raftsman.django import get_client, get_tracker
+from raftsman.django import get_client, get_tracker, load_trackers
 from raftsman.django._settings import KEYS
+from raftsman.testing import run_job
 
 
 def messages():
@@ -33,6 +34,9 @@ def test_project_passes_the_checks_and_needs_no_migration():
         ({"OUTBOX_DATABASES": ["replica"]}, "E003 RAFTSMAN['OUTBOX_DATABASES'] has the unknown database 'replica'."),
         ({"MIDDLEWARE": ["library.middleware.Tennant"]}, "E004"),
         ({"MIDDLEWARE": ["pathlib.Path"]}, "it is not middleware"),
+        ({"ON_PROCESS_START": ["library.hooks.strat"]}, "E004 RAFTSMAN['ON_PROCESS_START'] cannot use"),
+        ({"WORKER_NODE_GROUPS": []}, "Use a list of at least one name."),
+        ({"PRUNE_AFTER": 60}, "needs a schedule set"),
         ([], "Use a dict."),
     ],
 )
@@ -85,6 +89,17 @@ def test_settings_reach_the_client_and_the_tracker(unique, tmp_path):
     assert (tracker.node_group, tracker.concurrency, tracker.pool, tracker.labels) == (unique, 7, "processes", {"zone": "a"})
     assert (tracker.max_jobs_per_child, tracker.max_memory_per_child, tracker.drain_timeout) == (5, 1 << 20, 0)
     assert not tracker.register_schedules
+
+
+def test_each_node_group_of_a_worker_gets_the_settings_and_its_own_schedule_set(unique):
+    load_trackers()  # The job modules must register their functions under the project's own settings.
+    groups = [unique, unique * 3]
+    setting = {"WORKER_NODE_GROUPS": groups, "SCHEDULE_SET": "shop", "PRUNE_AFTER": 60}
+    with override_settings(RAFTSMAN={**setting, "RETRY_UNDECODABLE": True, "REJECT_MISSING_FIELDS": True}):
+        first, second = load_trackers()
+    assert [first.node_group, second.node_group] == groups
+    assert (first.schedule_set, len(second.schedule_set)) == (f"shop.{unique}", 64)
+    assert run_job(second, "library.tasks.add", {"args": 1}).outcome == "EXECUTE_EXCEPTION"
 
 
 def test_guide_lists_every_key():

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import sys
 import uuid
 from datetime import timedelta
 
@@ -171,6 +172,24 @@ def test_signals(name, args, status):
 
     wait_for(lambda: len(logged()) >= 2)
     assert logged() == [[False, "RUNNING"], [True, status]]
+
+
+@pytest.mark.parametrize(
+    ("how", "classes"),
+    [
+        ("large", ["raftsman.Failed"]),
+        ("nan", ["raftsman.Failed"]),
+        ("long", ["builtins.OSError"] * 2),
+        ("unlisted", ["builtins.ValueError"]),
+        ("subclass", ["library.tasks.Withdrawn"]),
+        *([("group", ["builtins.ExceptionGroup"] * 2)] if sys.version_info >= (3, 11) else []),
+    ],
+)
+def test_signal_and_result_agree(how, classes):
+    result = finished(tasks.misbehave.enqueue(how))
+    assert (result.status, [error.exception_class_path for error in result.errors]) == ("FAILED", classes)
+    signalled = wait_for(lambda: {line.text for line in job_of(result).logs() if line.text.startswith("signalled")})
+    assert signalled == {f"signalled FAILED {classes[0]}"}
 
 
 def test_outbox_backend_follows_the_transaction():

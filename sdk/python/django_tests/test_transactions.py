@@ -2,7 +2,10 @@
 
 import contextlib
 import json
+import os
+import subprocess
 import threading
+import uuid
 from datetime import timedelta
 
 import pytest
@@ -17,6 +20,7 @@ from library.jobs import echo
 from library.middleware import tenant
 from python_kit import reserve_address
 from raftsman import Gate, JobClient, NotAllowed, NotApplied, Rejected, UnreadableValue
+from raftsman.dev import DevCluster
 from raftsman.django import get_client, submit_on_commit, submit_via_outbox
 from raftsman.django._encoded_job import send_job
 from raftsman.django.models import OutboxJob
@@ -134,9 +138,40 @@ def test_rejected_row_blocks_nothing_and_is_submitted_after_the_fix(unique, capl
     assert len(jobs(unique)) == 2
 
 
+def test_full_node_group_blocks_no_other_and_loses_no_row(unique):
+    def is_full():
+        key = uuid.uuid4().hex
+        try:
+            send_job({"kind": "filler", "node_group": "full", "task_id": key}, key, waits_while_busy=False)
+        except NotApplied as error:
+            return error.reason == "BUSY"
+        return False
+
+    def limit_waiting_runs(count):
+        command = [os.environ["RAFTSMAN_BINARY"], "cluster", "limits", "--set", f"group_waiting_max={count}"]
+        subprocess.run(command, check=True, timeout=TIMEOUT)
+
+    # The limit applies to a whole cluster. With this timeout, a relay that waits for room never returns.
+    with DevCluster(), override_settings(RAFTSMAN={**settings.RAFTSMAN, "REQUEST_TIMEOUT": 3600}):
+        limit_waiting_runs(1)
+        wait_for(is_full)  # The leader applies the limit periodically.
+        with transaction.atomic():
+            for _ in range(55):
+                submit_via_outbox("render", node_group="full")
+            submit_via_outbox(echo, owner=unique)
+        assert relay_pending() == 56
+        assert len(jobs(unique)) == 1
+        assert OutboxJob.objects.filter(last_error__contains="group_waiting_max", rejected_keys=0).count() == 55
+        limit_waiting_runs(0)
+        wait_for(lambda: not is_full())
+        relay_until_settled()
+        assert not OutboxJob.objects.exists()
+        assert len(list(get_client().jobs(node_group="full", kind="render"))) == 55
+
+
 def test_submitted_row_keeps_its_key_when_a_later_attempt_is_denied(worker, unique, monkeypatch):
-    def submit_and_deny(body, key):
-        send_job(body, key)
+    def submit_and_deny(body, key, **options):
+        send_job(body, key, **options)
         raise NotAllowed("the token has expired", reason="UNAUTHENTICATED")
 
     submit_via_outbox(echo, owner=unique)

@@ -1,5 +1,6 @@
 """The raftsman_worker command."""
 
+import os
 import subprocess
 import sys
 
@@ -20,15 +21,19 @@ def test_worker_discovers_jobs_and_registers_schedules(worker):
     wait_for(lambda: list(client.jobs(node_group=client.node_group, search="new-year")))
 
 
-def test_child_processes_serve_the_chosen_node_group_while_the_parent_relays(unique):
+def test_child_processes_serve_the_chosen_node_groups_while_the_parent_relays(unique, tmp_path):
     group = f"{settings.NAME}-processes"
     with transaction.atomic():
         submit_via_outbox("describe_process", node_group=group, task_id=unique)
-    with manage("raftsman_worker", "--node-group", group, "--pool", "processes", "--concurrency", "1") as worker:
+    flags = ["--node-group", unique, "--node-group", group, "--pool", "processes", "--concurrency", "1"]
+    with manage("raftsman_worker", *flags, env={**os.environ, "HOOK_LOG": str(tmp_path / "hooks")}) as worker:
+        other = add.using(queue_name=unique).enqueue(2, 3)
         result = add.using(queue_name=group).enqueue(1, 2)
         wait_for(lambda: not OutboxJob.objects.exists())
         assert get_client().task(unique, group).result(TIMEOUT) == {"parent": worker.pid, "database": settings.NAME}
         assert get_client().task(result.id, group).result(TIMEOUT) == 3
+        assert get_client().task(other.id, unique).result(TIMEOUT) == 5
+    assert (tmp_path / "hooks").read_text().splitlines() == [f"{event} in a child of {worker.pid}" for event in ("start", "stop")]
 
 
 def test_worker_without_jobs_explains_the_fix(tmp_path):

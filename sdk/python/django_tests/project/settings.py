@@ -15,6 +15,8 @@ RAFTSMAN = {
     "NODE_GROUP": NAME,
     "MIDDLEWARE": ["library.middleware.Tenant"],
     "JOB_MODULES": ["library.reports"],
+    "ON_PROCESS_START": ["library.hooks.start"],
+    "ON_PROCESS_STOP": ["library.hooks.stop"],
     "OUTBOX_DATABASES": ["default", "archive"],
     "OUTBOX_POLL_INTERVAL": 0.05,
 }

@@ -1,6 +1,7 @@
 """Tasks that the worker discovers, and one function that is not a task."""
 
 import asyncio
+import builtins
 import json
 from pathlib import Path
 
@@ -35,6 +36,19 @@ async def add_async(a, b):
 @task
 def fail(how):
     raise {"custom": OutOfStock, "builtin": ValueError, "permanent": Failed}[how]("no more copies")
+
+
+class Withdrawn(Failed):
+    pass
+
+
+@task(retry_on=[OSError], job_options={"max_retries": 1, "retry_delay": 0.01})
+def misbehave(how):
+    if how == "group":
+        raise builtins.ExceptionGroup("two downloads failed", [OSError("a"), OSError("b")])
+    if how in ("long", "unlisted", "subclass"):
+        raise {"long": OSError, "unlisted": ValueError, "subclass": Withdrawn}[how]("row is invalid; " * 400)
+    return "x" * 100_000 if how == "large" else float("nan")
 
 
 @task
@@ -79,3 +93,5 @@ def undeclared(path):
 def log_signal(signal, task_result, **_):
     connection.ensure_connection()  # Django raises here if the receiver runs on the event loop.
     current_job().log("INFO", json.dumps(["signal", signal is signals.task_finished, task_result.status]))
+    for error in task_result.errors:
+        current_job().log("INFO", f"signalled {task_result.status} {error.exception_class_path}")

@@ -26,13 +26,13 @@ def encode_job(job: Job, key: uuid.UUID) -> dict[str, Any]:
     return perform(_submit.submit(submitter, job, None), lambda request: request.body or {})
 
 
-def send_job(body: dict[str, Any], request_id: str) -> None:
+def send_job(body: dict[str, Any], request_id: str, *, waits_while_busy: bool = True) -> None:
     """Submits an encoded job, unless the cluster has already applied this request id."""
     client = get_client()
 
     def operation() -> Operation[None]:
         yield from client._level.require_for(body)
-        yield post("jobs", body=body, request_id=request_id)
+        yield post("jobs", body=body, request_id=request_id)._replace(waits_while_busy=waits_while_busy)
 
     client._perform(operation())
 

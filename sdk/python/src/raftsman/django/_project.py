@@ -28,7 +28,8 @@ def get_tracker(node_group: str | None = None) -> TaskTracker:
     settings = get_settings()
     name = node_group or settings.node_group
     if name not in _trackers:
-        tracker = TaskTracker(name, access=settings.access, middleware=settings.create_middleware(), **settings.tracker_options)
+        options: dict[str, Any] = {**settings.tracker_options, "schedule_set": settings.schedule_set(name)}
+        tracker = TaskTracker(name, access=settings.access, middleware=settings.create_middleware(), **options)
         _trackers.setdefault(name, tracker)
     return _trackers[name]
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import hashlib
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Callable, NamedTuple
@@ -16,6 +17,9 @@ from django.utils.module_loading import import_string
 from .._api._access import Access
 from .._runtime._process_pool import parse_memory_limit
 from ..middleware import Middleware
+
+#: The longest name of a kind or a schedule set.
+_NAME_LENGTH_MAX = 64
 
 
 class _Rule(NamedTuple):
@@ -63,11 +67,18 @@ _TRACKER_KEYS = {
     "DRAIN_TIMEOUT": _Rule("a number of seconds", lambda value: type(value) in (int, float) and value >= 0),
     "LABELS": _Rule("a dict of strings", lambda value: isinstance(value, Mapping) and _is_strings([*value, *value.values()])),
     "REGISTER_SCHEDULES": _BOOLEAN,
+    "PRUNE_AFTER": _Rule("a number of seconds, at least 1", lambda value: type(value) in (int, float) and value >= 1),
+    "RETRY_UNDECODABLE": _BOOLEAN,
+    "REJECT_MISSING_FIELDS": _BOOLEAN,
 }
+_HOOK_KEYS = ("ON_PROCESS_START", "ON_PROCESS_STOP")
 KEYS = {
     **_ACCESS_KEYS,
     **_TRACKER_KEYS,
+    **dict.fromkeys(_HOOK_KEYS, _STRINGS),
     "NODE_GROUP": _STRING,
+    "SCHEDULE_SET": _STRING,
+    "WORKER_NODE_GROUPS": _Rule("a list of at least one name", lambda value: _is_strings(value) and bool(value) and all(value)),
     "REQUEST_TIMEOUT": _SECONDS,
     "MIDDLEWARE": _STRINGS,
     "JOB_MODULES": _STRINGS,
@@ -87,15 +98,30 @@ class Settings:
         self.access = Access(**{key.lower(): os.fspath(values[key]) for key in _ACCESS_KEYS if key in values})
         self.tracker_options = {key.lower(): values[key] for key in _TRACKER_KEYS if key in values}
         self.node_group: str = values.get("NODE_GROUP", "default")
+        self.worker_node_groups: list[str] = list(values.get("WORKER_NODE_GROUPS", [self.node_group]))
+        self.hook_paths: dict[str, list[str]] = {key: list(values.get(key, ())) for key in _HOOK_KEYS}
+        self._schedule_set: str = values.get("SCHEDULE_SET", "")
         self.client_options = {"request_timeout": values["REQUEST_TIMEOUT"]} if "REQUEST_TIMEOUT" in values else {}
         self.middleware_paths: list[str] = list(values.get("MIDDLEWARE", ()))
         self.job_modules: list[str] = list(values.get("JOB_MODULES", ()))
         self.outbox_databases: list[str] = list(values.get("OUTBOX_DATABASES", [DEFAULT_DB_ALIAS]))
         self.outbox_poll_interval: float = values.get("OUTBOX_POLL_INTERVAL", 0.25)
 
+    def schedule_set(self, node_group: str) -> str | None:
+        """Each node group has its own set. Otherwise one group's workers would prune the schedules of a group that is down."""
+        return shorten_name(f"{self._schedule_set}.{node_group}") if self._schedule_set else None
+
     def create_middleware(self) -> list[Middleware]:
         """Imports and instantiates the middleware classes."""
         return [import_string(path)() for path in self.middleware_paths]
+
+
+def shorten_name(name: str) -> str:
+    """A name that is too long for the cluster keeps its end, after a hash of the whole."""
+    if len(name) <= _NAME_LENGTH_MAX:
+        return name
+    prefix = f"{hashlib.sha256(name.encode()).hexdigest()[:12]}~"
+    return prefix + name[len(prefix) - _NAME_LENGTH_MAX :]
 
 
 def check_settings(**_: Any) -> list[checks.CheckMessage]:
@@ -112,6 +138,9 @@ def check_settings(**_: Any) -> list[checks.CheckMessage]:
         if alias not in settings.DATABASES:
             text = f"RAFTSMAN['OUTBOX_DATABASES'] has the unknown database {alias!r}."
             errors.append(checks.Error(text, f"Use one of {list(settings.DATABASES)}.", id="raftsman.E003"))
+    if values.get("PRUNE_AFTER") is not None and not values.get("SCHEDULE_SET"):
+        hint = "Set RAFTSMAN['SCHEDULE_SET'] to the application's name."
+        errors.append(checks.Error("RAFTSMAN['PRUNE_AFTER'] needs a schedule set.", hint, id="raftsman.E002"))
     return errors
 
 
@@ -126,6 +155,19 @@ def check_middleware(**_: Any) -> Iterator[checks.CheckMessage]:
         if problem:
             hint = "Use the import path of a subclass of raftsman.Middleware."
             yield checks.Error(f"RAFTSMAN['MIDDLEWARE'] cannot use {path!r}: {problem}.", hint, id="raftsman.E004")
+
+
+def check_hooks(**_: Any) -> Iterator[checks.CheckMessage]:
+    """The system check of the process hooks' import paths."""
+    for key, paths in () if check_settings() else Settings().hook_paths.items():
+        for path in paths:
+            try:
+                problem = "" if callable(import_string(path)) else "it is not a function"
+            except ImportError as error:
+                problem = str(error)
+            if problem:
+                hint = "Use the import path of a function without parameters."
+                yield checks.Error(f"RAFTSMAN[{key!r}] cannot use {path!r}: {problem}.", hint, id="raftsman.E004")
 
 
 def unknown_keys(subject: str, keys: Iterable[Any], known: Iterable[str]) -> Iterator[checks.CheckMessage]:

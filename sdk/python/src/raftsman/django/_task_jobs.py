@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import hashlib
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Optional
 
 from ._project import get_settings
+from ._settings import shorten_name
 from ._tasks_api import base
-
-_KIND_LENGTH_MAX = 64
 
 #: The tasks that `@task` has declared for a Raftsman backend in this process, by kind.
 declared_tasks: dict[str, base.Task[..., Any]] = {}
@@ -49,12 +47,8 @@ class TaskCall:
 
 
 def kind_of(task: base.Task[..., Any]) -> str:
-    """Returns the task's import path. A path that is too long for a kind keeps its end, after a hash of the whole."""
-    path = task.module_path
-    if len(path) <= _KIND_LENGTH_MAX:
-        return path
-    prefix = f"{hashlib.sha256(path.encode()).hexdigest()[:12]}~"
-    return prefix + path[len(prefix) - _KIND_LENGTH_MAX :]
+    """Returns the task's import path, shortened if necessary."""
+    return shorten_name(task.module_path)
 
 
 def node_group_of(queue_name: str) -> str:

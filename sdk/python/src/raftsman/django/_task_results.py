@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from datetime import datetime
 from typing import Any
 
@@ -11,6 +10,7 @@ from django.utils import timezone
 
 from .._encoding import _serialization
 from .._encoding._time_format import parse_timestamp
+from ._task_errors import NO_EXCEPTION, attempt_error
 from ._task_jobs import TaskCall, declared_tasks, update_result
 from ._tasks_api import base, exceptions
 from ._worker import import_job_modules
@@ -20,8 +20,6 @@ _STATUS_BY_STATE = {
     "SUCCEEDED": base.TaskResultStatus.SUCCESSFUL,
     **dict.fromkeys(("FAILED", "DEAD", "SKIPPED", "CANCELLED"), base.TaskResultStatus.FAILED),
 }
-#: A worker reports an exception as `package.Class: message`, followed by the traceback. A SyntaxError has indented lines first.
-_EXCEPTION_NAME = re.compile(r"(?: .*\n)*([\w.]+)(?::|\n)")
 
 
 def result_of_spec(spec: dict[str, Any], result_id: str, backend: str) -> base.TaskResult[..., Any]:
@@ -39,10 +37,10 @@ def result_of_job(job: dict[str, Any], result_id: str, backend: str) -> base.Tas
     result, run = result_of_spec(job["spec"], result_id, backend), job.get("run") or {}
     attempts = run.get("attempts", [])
     status = _STATUS_BY_STATE.get(job["state"], base.TaskResultStatus.READY)
-    errors = [_attempt_error(attempt) for attempt in attempts if attempt.get("error")]
+    errors = [attempt_error(attempt) for attempt in attempts if attempt.get("error")]
     if status == base.TaskResultStatus.FAILED and not (attempts and attempts[-1].get("error")):
         text = f"the job ended as {job['state']}: {run.get('error') or 'no error message'}"
-        errors.append(base.TaskError(exception_class_path="raftsman.JobFailed", traceback=text))
+        errors.append(base.TaskError(exception_class_path=NO_EXCEPTION, traceback=text))
     update_result(
         result,
         status=status,
@@ -55,20 +53,6 @@ def result_of_job(job: dict[str, Any], result_id: str, backend: str) -> base.Tas
     if status == base.TaskResultStatus.SUCCESSFUL:
         update_result(result, _return_value=_serialization.read(_serialization.decode_field(run, "result")))
     return result
-
-
-def _attempt_error(attempt: dict[str, Any]) -> base.TaskError:
-    text: str = attempt["error"]
-    match = _EXCEPTION_NAME.match(text) if "\nTraceback (most recent call last):" in text else None
-    if attempt.get("action") == "EXECUTE_FAILED":
-        path = "raftsman.Failed"
-    elif attempt.get("action") == "EXECUTE_LATER":
-        path = "raftsman.Later"
-    elif match:
-        path = match[1] if "." in match[1] else f"builtins.{match[1]}"
-    else:
-        path = "raftsman.JobFailed"  # The task did not raise; it timed out or its process died, for example.
-    return base.TaskError(exception_class_path=path, traceback=text)
 
 
 def _time(text: str | None) -> datetime | None:

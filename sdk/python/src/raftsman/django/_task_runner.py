@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import traceback
 import weakref
@@ -10,8 +11,10 @@ from typing import Any, Callable
 from asgiref.sync import sync_to_async
 from django.utils import timezone
 
-from ..context import JobContext
+from .._runtime._job_function import encode_result
+from ..context import JobContext, Killed, Stopped
 from ..tasktracker import TaskTracker
+from ._task_errors import NO_EXCEPTION, class_line, class_path
 from ._task_jobs import TaskCall, declared_tasks, update_result
 from ._tasks_api import base, normalize_json, signals
 
@@ -24,31 +27,36 @@ def register_tasks(tracker: TaskTracker) -> None:
     registered = _registered_kinds.setdefault(tracker, set())
     for kind, task in list(declared_tasks.items()):
         if kind not in registered:
-            tracker.job(kind)(_job_function(task, tracker))
+            tracker.job(kind, retry_on=getattr(task, "retry_on", None))(_job_function(task, tracker))
+            tracker._functions[kind].error_suffix = class_line
             registered.add(kind)
 
 
 def _job_function(task: base.Task[..., Any], tracker: TaskTracker) -> Callable[..., Any]:
+    """The function encodes the result itself, so that `task_finished` reports a result that cannot be sent as a failure."""
+
     def run(ctx: JobContext, call: TaskCall = _NO_ARGUMENTS) -> Any:
         result = _start(task, call, ctx, tracker.identity or "")
         try:
             value = normalize_json(task.func(*_arguments(result), **result.kwargs))
+            encoded = encode_result(value, ctx._result_bytes_max)
         except BaseException as error:
-            _fail(result, error)
+            _fail(result, error, ctx)
             raise
         _finish(result, status=base.TaskResultStatus.SUCCESSFUL, _return_value=value)
-        return value
+        return encoded
 
     # Signal receivers are synchronous and may use the ORM, so they run outside the event loop.
     async def run_async(ctx: JobContext, call: TaskCall = _NO_ARGUMENTS) -> Any:
         result = await sync_to_async(_start)(task, call, ctx, tracker.identity or "")
         try:
             value = normalize_json(await task.func(*_arguments(result), **result.kwargs))
+            encoded = encode_result(value, ctx._result_bytes_max)
         except BaseException as error:
-            await sync_to_async(_fail)(result, error)
+            await sync_to_async(_fail)(result, error, ctx)
             raise
         await sync_to_async(_finish)(result, status=base.TaskResultStatus.SUCCESSFUL, _return_value=value)
-        return value
+        return encoded
 
     return run_async if inspect.iscoroutinefunction(task.func) else run
 
@@ -66,10 +74,10 @@ def _start(task: base.Task[..., Any], call: TaskCall, ctx: JobContext, worker_id
     return result
 
 
-def _fail(result: base.TaskResult[..., Any], error: BaseException) -> None:
-    kind = type(error)
-    text = "".join(traceback.format_exception(kind, error, error.__traceback__))
-    errors = [base.TaskError(exception_class_path=f"{kind.__module__}.{kind.__qualname__}", traceback=text)]
+def _fail(result: base.TaskResult[..., Any], error: BaseException, ctx: JobContext) -> None:
+    was_stopped = isinstance(error, (Stopped, Killed, asyncio.CancelledError)) and ctx._stop_observed
+    text = "".join(traceback.format_exception(type(error), error, error.__traceback__))
+    errors = [base.TaskError(exception_class_path=NO_EXCEPTION if was_stopped else class_path(error), traceback=text)]
     _finish(result, status=base.TaskResultStatus.FAILED, errors=errors)
 
 

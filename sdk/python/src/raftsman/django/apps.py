@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.apps import AppConfig
 from django.core import checks
 
-from ._settings import check_middleware, check_settings
+from ._settings import check_hooks, check_middleware, check_settings
 
 
 class RaftsmanConfig(AppConfig):
@@ -18,3 +18,4 @@ class RaftsmanConfig(AppConfig):
     def ready(self) -> None:
         checks.register(check_settings, "raftsman")
         checks.register(check_middleware, "raftsman")
+        checks.register(check_hooks, "raftsman")

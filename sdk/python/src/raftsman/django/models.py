@@ -16,7 +16,7 @@ class OutboxJob(models.Model):
     #: The request as JSON. It is stored as text, because a JSON column may reorder keys or reject a NUL character.
     body = models.TextField()
     created_at = models.DateTimeField(default=timezone.now)
-    #: When a relay may submit the row. A rejection postpones it.
+    #: When a relay may submit the row. A rejection or a busy node group postpones it.
     due_at = models.DateTimeField(default=timezone.now, db_index=True)
     rejections = models.PositiveIntegerField(default=0)
     #: How many idempotency keys the row has used up without creating its job.

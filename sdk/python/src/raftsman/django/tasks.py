@@ -17,6 +17,7 @@ from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 
+from .._runtime._job_function import RetryOn, check_retry_on
 from .._support._ids import new_uuid
 from ..errors import NotFound
 from ..options import Job, JobOptions, check_option_names, merge_options
@@ -42,9 +43,10 @@ _RESERVED_OPTIONS = ("task_id", "node_group", "priority", "at", "delay", "cron",
 
 @dataclass(frozen=True)
 class RaftsmanTask(_Task):
-    """A task with default job options: `@task(job_options={"max_retries": 3})`."""
+    """A task with job options and exceptions to retry: `@task(job_options={"max_retries": 3}, retry_on=[OSError])`."""
 
     job_options: JobOptions = field(default_factory=JobOptions, compare=False, repr=False)
+    retry_on: RetryOn | None = field(default=None, compare=False, repr=False)
 
 
 class RaftsmanBackend(BaseTaskBackend):
@@ -71,6 +73,7 @@ class RaftsmanBackend(BaseTaskBackend):
         check_option_names(options, JobOptions, "job")
         if reserved := [name for name in options if name in _RESERVED_OPTIONS]:
             raise TypeError(f"task {task.module_path} cannot have the job option {reserved[0]!r}; remove it from job_options")
+        check_retry_on(getattr(task, "retry_on", None))
         declared_tasks.setdefault(kind_of(task), task)
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> Any:
