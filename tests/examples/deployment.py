@@ -42,6 +42,8 @@ class Deployment:
         self.accepted: list[int] = []
         self.rolled_back = 0
         self._environment = {**os.environ, **cluster.environment, **application.environment}
+        del self._environment["RAFTSMAN_TOKEN"]  # It is the admin's. Only the worker gets a token, with the least rights.
+        self._worker_token = cluster.token_for(self.name, "tasktracker", "submitter", groups=[self.name])
         self._port = reserve_port()
         self._processes = Processes(application.directory)
         self._worker: Process | None = None
@@ -68,7 +70,7 @@ class Deployment:
         self._customer.start()
 
     def start_worker(self) -> None:
-        self._worker = self._start("worker", self.application.worker)
+        self._worker = self._start("worker", self.application.worker, RAFTSMAN_TOKEN=self._worker_token)
 
     def signal_worker(self, number: signal.Signals) -> None:
         assert self._worker
@@ -134,8 +136,8 @@ class Deployment:
     def log_tails(self) -> str:
         return self._processes.log_tails()
 
-    def _start(self, role: str, command: list[str]) -> Process:
-        return self._processes.spawn(role, *command, env=self._environment, start_new_session=True)
+    def _start(self, role: str, command: list[str], **variables: str) -> Process:
+        return self._processes.spawn(role, *command, env={**self._environment, **variables}, start_new_session=True)
 
     def _keep_ordering(self) -> None:
         for quantity in itertools.cycle(_QUANTITIES):

@@ -1,7 +1,5 @@
 """The shop's jobs and its schedule. `manage.py raftsman_worker` discovers this module."""
 
-from dataclasses import dataclass
-
 from django.db import transaction
 from django.utils import timezone
 from raftsman.django import get_tracker
@@ -11,18 +9,13 @@ from .models import Order, Shipment
 tracker = get_tracker()
 
 
-@dataclass(frozen=True)
-class FulfilOrder:
-    order_id: int
-
-
 @tracker.job("order.fulfil", max_retries=20, retry_delay=1, retry_delay_max=60, run_timeout=120)
-def fulfil_order(payload: FulfilOrder) -> None:
+def fulfil_order(order_id: int) -> None:
     """Ships an order. The job runs again if its worker dies after the commit, so it must be idempotent."""
     with transaction.atomic():
         # Only one execution can change the row from unfulfilled to fulfilled.
-        if Order.objects.filter(pk=payload.order_id, fulfilled_at=None).update(fulfilled_at=timezone.now()):
-            Shipment.objects.create(order_id=payload.order_id)
+        if Order.objects.filter(pk=order_id, fulfilled_at=None).update(fulfilled_at=timezone.now()):
+            Shipment.objects.create(order_id=order_id)
 
 
 @tracker.job("order.count-open", max_retries=3)

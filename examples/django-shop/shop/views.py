@@ -5,9 +5,10 @@ from django.db import transaction
 from django.db.models import F
 from django.http import HttpRequest, JsonResponse
 from django.views.decorators.http import require_POST
+from raftsman import bind
 from raftsman.django import submit_via_outbox
 
-from .jobs import FulfilOrder, fulfil_order
+from .jobs import fulfil_order
 from .models import Order, Product
 
 
@@ -25,7 +26,7 @@ def place_order(request: HttpRequest) -> JsonResponse:
         return JsonResponse({"error": form.errors}, status=400)
     sku, quantity = form.cleaned_data["sku"], form.cleaned_data["quantity"]
     order = Order.objects.create(product_id=sku, quantity=quantity)
-    submit_via_outbox(fulfil_order, FulfilOrder(order.pk))
+    submit_via_outbox(bind(fulfil_order, order_id=order.pk))
     # Stock is reserved last, because all orders of a product wait for the lock on its row.
     if not Product.objects.filter(sku=sku, stock__gte=quantity).update(stock=F("stock") - quantity):
         transaction.set_rollback(True)
