@@ -13,11 +13,11 @@ mkdir "$work/sdk" "$work/examples"
 ln -s "$sdk" "$work/sdk/java"
 cp -R "$sdk/../../examples/spring-shop" "$work/examples"
 cd "$work/examples/spring-shop"
-touch "$work/cluster" "$work/shop"
+touch "$work/shop"
 createdb shop
 
 fail() {
-    tail -n 40 "$work/cluster" "$work/shop" >&2
+    tail -n 40 "${state:-$work}/log" "$work/shop" >&2 || true
     echo "the Spring shop's README: $*" >&2
     exit 1
 }
@@ -30,24 +30,24 @@ await() {
     done
 }
 
-address() {
-    await grep -q JobTrackers "$work/cluster"
-    awk '/JobTrackers/ { print $NF }' "$work/cluster"
-}
+# This process keeps the JobTracker's two ports reserved.
+coproc PYTHONPATH="$sdk/../conformance" exec python3 -B -c '
+import kit_path, python_kit, sys
+print(python_kit.reserve_address(), python_kit.reserve_address(), flush=True)
+sys.stdin.read()'
+read -r RAFTSMAN_ADDR peer_address <&"${COPROC[0]}"
+export RAFTSMAN_ADDR TMPDIR="$work"
 
 mvn() { command mvn -q -B -Dstyle.color=never "$@"; }
 
 raftsman() {
-    [[ $1 != dev ]] || exec "$binary" "$@" --port 0 > "$work/cluster"
-    local cluster
-    cluster="$(address)" || return
-    "$binary" --addr "$cluster" "$@"
+    set -- "${@/#127.0.0.1:5870/$RAFTSMAN_ADDR}"
+    [[ $1 != jobtracker ]] || exec "$binary" "${@/#127.0.0.1:5871/$peer_address}" --config /dev/null --set limits.disk_free_min_percent=0
+    "$binary" "$@"
 }
 
 java() {
-    local cluster
-    cluster="$(address)"
-    RAFTSMAN_ADDR="$cluster" SERVER_ADDRESS=127.0.0.1 SERVER_PORT=0 exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC "$@" > "$work/shop"
+    SERVER_ADDRESS=127.0.0.1 SERVER_PORT=0 exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC "$@" > "$work/shop"
 }
 
 # Fails like a refused connection until the shop listens.
@@ -69,11 +69,18 @@ is_listed() { [[ "$(raftsman job list -g spring-shop)" == *"$1"* ]]; }
 await is_shipped
 await is_listed order.fulfil
 await is_listed open-orders-report
+is_declared() { [[ "$(raftsman job get -g spring-shop --task-id open-orders-report -o json)" =~ \"schedule_set\":\ ?\"spring-shop ]]; }
+await is_declared
 
 # The cluster stores the rejection of this row. A relay that repeats it with other options must keep the row, although it gets a mismatch.
 sql() { psql -At -d shop -c "$1"; }
 has_error() { [[ "$(sql 'select error from shop_outbox')" == *"$1"* ]]; }
-sql "insert into shop_outbox (job) values ('{\"kind\": \"echo\", \"gate\": {\"name\": \"missing\"}}')"
+sql "insert into shop_outbox (job) values ('{\"kind\": \"echo\", \"node_group\": \"spring-shop\", \"gate\": {\"name\": \"missing\"}}')"
 await has_error GATE_NOT_FOUND
 sql "update shop_outbox set error = null, job = replace(job, 'echo', 'other')"
 await has_error IDEMPOTENCY_MISMATCH
+
+# The token may not submit to another node group. Such a row is postponed, like one for a full group.
+is_postponed() { [[ "$(sql 'select count(*) from shop_outbox where due_at > created_at and error is null')" == 1 ]]; }
+sql "insert into shop_outbox (job) values ('{\"kind\": \"echo\", \"node_group\": \"other\"}')"
+await is_postponed

@@ -1,16 +1,30 @@
 #!/usr/bin/env bash
-# Compiles the driver with the SDK's sources, unless that was done: it needs nothing but a JDK.
+# Compiles the drivers of the SDK and the LTS layer if a source has changed. Maven only downloads their libraries, once.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-
 CACHE="${RAFTSMAN_JAVA_CACHE:-$HOME/.cache/raftsman/java}"
-sources=(raftsman/src/main/java/io/github/raftsman/{,internal/}*.java conformance/io/github/raftsman/*.java)
-built="$CACHE/driver-$(cat "${sources[@]}" | sha256sum | cut -c1-16)"
+mkdir -p "$CACHE"
+exec 9> "$CACHE/driver.lock"
+flock 9
+
+libraries="$CACHE/driver-libraries"
+cmp -s conformance/pom.xml "$libraries/pom.xml" || {
+    rm -rf "$libraries"
+    # It has its own repository, so that it need not wait for check.sh.
+    MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC" mvn -q -B -Dmaven.repo.local="$CACHE/driver-repository" -f conformance/pom.xml \
+        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory="$libraries"
+    cp conformance/pom.xml "$libraries"
+}
+
+state="$(find raftsman{,-lts}/src/main/java conformance{,-lts}/io -type f -print0 | LC_ALL=C sort -z | xargs -0 cat | sha256sum)"
+built="$CACHE/driver-classes-${state:0:16}"
 if [[ ! -d "$built" ]]; then
-    mkdir -p "$CACHE"
-    half="$(mktemp -d "$CACHE/driver.XXXXXX")"
-    javac --release 8 -Xlint:-options -encoding UTF-8 -d "$half" "${sources[@]}"
-    rm -rf "$CACHE"/driver-*
-    mv -T "$half" "$built"
+    partial="$(mktemp -d "$CACHE/driver.XXXXXX")"
+    trap 'rm -rf "$partial"' EXIT
+    javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC --release 8 -Xlint:-options -encoding UTF-8 -d "$partial" -cp "$libraries/*" \
+        -sourcepath raftsman/src/main/java:raftsman-lts/src/main/java \
+        conformance{,-lts}/io/github/raftsman/*.java raftsman/src/main/java/io/github/raftsman/{*,jackson/Jackson2Codec}.java
+    rm -rf "$CACHE"/driver-classes-*
+    mv -T "$partial" "$built"
 fi
 ln -sfn "$built" "$CACHE/driver"

@@ -65,6 +65,12 @@
       <artifactId>spring-boot-starter-json</artifactId>
       <scope>test</scope>
     </dependency>
+    <dependency>
+      <groupId>tools.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>3.0.3</version>
+      <scope>test</scope>
+    </dependency>
     <!-- GuideTest compiles the guide's tracing example. -->
     <dependency>
       <groupId>io.opentelemetry</groupId>

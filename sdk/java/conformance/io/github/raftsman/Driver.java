@@ -28,6 +28,7 @@ final class Driver {
     private final Map<String, JobContext> running = new ConcurrentHashMap<>();
     private JobClient client;
     private volatile TaskTracker tracker;
+    private boolean hasLeft;
 
     private Driver() throws Exception {
         this.out = new PrintStream(new java.io.FileOutputStream(java.io.FileDescriptor.out), true, "UTF-8");
@@ -54,13 +55,13 @@ final class Driver {
     }
 
     private synchronized void emitLeft() {
-        if (tracker != null) {
+        if (!hasLeft) {
             Map<String, Object> event = event("left");
             if (tracker.failure() != null) {
                 event.put("error", error(tracker.failure()));
             }
             emit(event);
-            tracker = null;
+            hasLeft = true;
         }
     }
 
@@ -87,9 +88,14 @@ final class Driver {
         switch (name) {
             case "client":
                 JobClient.Builder builder = JobClient.builder();
-                client = builder.nodeGroup(Json.text(line, "group", null)).identity(Json.text(line, "identity", null)).build();
+                client = builder.nodeGroup(Json.text(line, "group", null))
+                        .identity(Json.text(line, "identity", null))
+                        .build();
                 break;
             case "submit":
+            case "submit_typed":
+            case "result_typed":
+            case "health":
             case "submit_many":
             case "submit_examples":
             case "result":
@@ -114,11 +120,15 @@ final class Driver {
                 startTaskTracker(line);
                 break;
             case "log":
-                running.get(Json.text(line, "execution", "")).bizLogger().log(Json.enumValue(LogLevel.class, line, "level", LogLevel.INFO), Json.text(line, "text", ""));
+                running.get(Json.text(line, "execution", ""))
+                        .bizLogger()
+                        .log(Json.enumValue(LogLevel.class, line, "level", LogLevel.INFO), Json.text(line, "text", ""));
                 break;
             case "progress":
                 running.get(Json.text(line, "execution", "")).progress(Json.number(line, "percent", 0), 100);
                 break;
+            case "emit":
+            case "inputs":
             case "end":
             case "throw":
                 enqueueCommand(Json.text(line, "execution", ""), line);
@@ -150,10 +160,28 @@ final class Driver {
     private void respond(Map<String, Object> line, String name) {
         Map<String, Object> response = new LinkedHashMap<>();
         response.put("answer", line.get("call"));
-        try {
+        boolean hasTimeout = line.containsKey("timeout") && !name.startsWith("result");
+        try (JobClient timed = hasTimeout
+                ? JobClient.builder()
+                        .requestTimeout(Json.duration(line, "timeout"))
+                        .build()
+                : null) {
+            JobClient client = hasTimeout ? timed : this.client;
             switch (name) {
+                case "health":
+                    WorkerHealth health = tracker.health();
+                    response.put("live", health.isLive());
+                    response.put("ready", health.isReady());
+                    response.put("reason", health.reason());
+                    break;
+                case "submit_typed":
+                    response.putAll(submitTyped(TypedJobs.KINDS.get(line.get("kind")), line));
+                    break;
+                case "result_typed":
+                    response.put("value", typedResult(TypedJobs.KINDS.get(line.get("kind")), line));
+                    break;
                 case "submit":
-                    response.putAll(submit(line));
+                    response.putAll(submitted(client.submit(job(Json.object(line, "job")))));
                     break;
                 case "submit_many":
                     List<Job> jobs = new ArrayList<>();
@@ -169,7 +197,8 @@ final class Driver {
                     break;
                 case "result":
                     JobHandle job = client.job(Json.text(line, "job_id", ""));
-                    JobResult result = line.containsKey("timeout") ? job.result(Json.duration(line, "timeout")) : job.result();
+                    JobResult result =
+                            line.containsKey("timeout") ? job.result(Json.duration(line, "timeout")) : job.result();
                     response.put("state", result.state());
                     response.put("result_base64", Json.base64(result.bytes()));
                     if (!result.error().isEmpty()) {
@@ -177,12 +206,18 @@ final class Driver {
                     }
                     break;
                 case "cancel":
-                    response.put("outcome", client.job(Json.text(line, "job_id", "")).cancel(Json.text(line, "reason", null)));
+                    response.put(
+                            "outcome",
+                            client.job(Json.text(line, "job_id", "")).cancel(Json.text(line, "reason", null)));
                     break;
                 default:
                     String reason = Json.text(line, "reason", null);
                     boolean hasRun = line.containsKey("run_id");
-                    response.put("outcome", hasRun ? client.terminate(Json.text(line, "run_id", ""), reason) : client.job(Json.text(line, "job_id", "")).terminate(reason));
+                    response.put(
+                            "outcome",
+                            hasRun
+                                    ? client.terminate(Json.text(line, "run_id", ""), reason)
+                                    : client.job(Json.text(line, "job_id", "")).terminate(reason));
                     break;
             }
         } catch (RaftsmanException e) {
@@ -191,14 +226,39 @@ final class Driver {
         emit(response);
     }
 
-    private Map<String, Object> submit(Map<String, Object> line) {
-        Job job = job(Json.object(line, "job"));
-        if (!line.containsKey("timeout")) {
-            return submitted(client.submit(job));
-        }
-        try (JobClient shortTimeoutClient = JobClient.builder().requestTimeout(Json.duration(line, "timeout")).build()) {
-            return submitted(shortTimeoutClient.submit(job));
-        }
+    private <T> Map<String, Object> submitTyped(TypedJobs.Kind<T> kind, Map<String, Object> line) {
+        Job job = client.prepare(kind.definition, kind.build.apply(line.get("value")));
+        return submitted(client.submit(
+                job.nodeGroup(Json.text(line, "node_group", "")).taskId(Json.text(line, "task_id", null))));
+    }
+
+    private <T> Object typedResult(TypedJobs.Kind<T> kind, Map<String, Object> line) {
+        return kind.describe.apply(
+                client.job(kind.definition, Json.text(line, "job_id", "")).get(Json.duration(line, "timeout")));
+    }
+
+    private <T> void addRunner(TaskTracker.Builder builder, TypedJobs.Kind<T> kind) {
+        builder.runner(kind.definition, (value, job) -> {
+            Map<String, Object> received = event("received");
+            received.put("task_id", job.taskId());
+            received.put("kind", job.kind());
+            received.put("value", kind.describe.apply(value));
+            emit(received);
+            return value;
+        });
+    }
+
+    private static <T> void addSchedule(TaskTracker.Builder builder, TypedJobs.Kind<T> kind, Map<String, Object> spec) {
+        builder.schedule(Json.text(spec, "name", ""), kind.definition, kind.build.apply(spec.get("value")), job -> {
+            Job bounded = spec.containsKey("end_time") ? job.endTime(Json.instant(spec, "end_time")) : job;
+            if (spec.containsKey("cron")) {
+                return bounded.cron(Json.text(spec, "cron", ""));
+            }
+            Duration interval = Json.duration(spec, "every");
+            return spec.containsKey("count")
+                    ? bounded.repeat(interval, Json.number(spec, "count", 0))
+                    : bounded.repeat(interval);
+        });
     }
 
     private static Map<String, Object> submitted(SubmittedJob job) {
@@ -276,7 +336,8 @@ final class Driver {
     }
 
     private void startTaskTracker(Map<String, Object> line) {
-        TaskTracker.Builder builder = TaskTracker.builder(Json.text(line, "node_group", "default")).stopsWithProcess(false);
+        TaskTracker.Builder builder =
+                TaskTracker.builder(Json.text(line, "node_group", "default")).stopsWithProcess(false);
         builder.identity(Json.text(line, "identity", null)).concurrency((int) Json.number(line, "slots", 4));
         if (line.containsKey("results_dir")) {
             builder.resultsDir(Paths.get(Json.text(line, "results_dir", "")));
@@ -284,25 +345,32 @@ final class Driver {
         if (line.containsKey("drain_timeout")) {
             builder.drainTimeout(Json.duration(line, "drain_timeout"));
         }
-        if (line.get("kinds") instanceof List) {
+        builder.retryUndecodable(Boolean.TRUE.equals(line.get("retry_undecodable")))
+                .rejectMissingFields(Boolean.TRUE.equals(line.get("reject_missing_fields")))
+                .scheduleSet(Json.text(line, "schedule_set", null))
+                .pruneAfter(Json.duration(line, "prune_after"));
+        Json.objects(line, "schedules")
+                .forEach(spec -> addSchedule(builder, TypedJobs.KINDS.get(spec.get("kind")), spec));
+        if (Boolean.TRUE.equals(line.get("typed"))) {
+            TypedJobs.KINDS.values().forEach(kind -> addRunner(builder, kind));
+        } else if (line.get("kinds") instanceof List) {
             ((List<?>) line.get("kinds")).forEach(kind -> builder.runner(kind.toString(), this::execute));
         } else {
             builder.runner(this::execute);
         }
         TaskTracker started = builder.start();
         tracker = started;
-        start(
-                () -> {
-                    try {
-                        if (started.awaitSession(Duration.ofDays(1))) {
-                            emit(event("ready"));
-                        }
-                        started.join();
-                    } catch (InterruptedException | RaftsmanException e) {
-                        // The "left" event reports the failure.
-                    }
-                    emitLeft();
-                });
+        start(() -> {
+            try {
+                if (started.awaitSession(Duration.ofDays(1))) {
+                    emit(event("ready"));
+                }
+                started.join();
+            } catch (InterruptedException | RaftsmanException e) {
+                // The "left" event reports the failure.
+            }
+            emitLeft();
+        });
     }
 
     private Result execute(JobContext job) throws Exception {
@@ -321,15 +389,17 @@ final class Driver {
             began.put("traceparent", job.traceparent());
         }
         emit(began);
-        Map<String, Object> command =
-                awaitCommand(
-                        execution,
-                        () -> {
-                            Map<String, Object> stopRequested = event("asked_to_stop");
-                            stopRequested.put("execution", execution);
-                            stopRequested.put("reason", job.cancelReason());
-                            emit(stopRequested);
-                        });
+        Runnable onStop = () -> {
+            Map<String, Object> stopRequested = event("asked_to_stop");
+            stopRequested.put("execution", execution);
+            stopRequested.put("reason", job.cancelReason());
+            emit(stopRequested);
+        };
+        Map<String, Object> command = awaitCommand(execution, onStop);
+        while (command.get("do").equals("emit") || command.get("do").equals("inputs")) {
+            callInJob(job, command);
+            command = awaitCommand(execution, onStop);
+        }
         Map<String, Object> returned = event("returned");
         returned.put("execution", execution);
         emit(returned);
@@ -337,6 +407,33 @@ final class Driver {
         if (command.get("do").equals("throw")) {
             throw new Exception(error);
         }
-        return Result.of(Json.enumValue(Action.class, command, "action", Action.EXECUTE_SUCCESS), Json.bytes(command, "result"), error, Json.duration(command, "retry_after")).untruncated();
+        return Result.of(
+                        Json.enumValue(Action.class, command, "action", Action.EXECUTE_SUCCESS),
+                        Json.bytes(command, "result"),
+                        error,
+                        Json.duration(command, "retry_after"))
+                .untruncated();
+    }
+
+    private void callInJob(JobContext job, Map<String, Object> command) {
+        Map<String, Object> response = new LinkedHashMap<>();
+        response.put("answer", command.get("call"));
+        try {
+            if (command.get("do").equals("emit")) {
+                job.emit(Json.strings(command, "items"));
+            } else {
+                List<Object> inputs = new ArrayList<>();
+                for (Input input : job.inputs()) {
+                    Map<String, Object> entry = new LinkedHashMap<>();
+                    entry.put("step", input.step());
+                    entry.put("result_base64", Json.base64(input.bytes()));
+                    inputs.add(entry);
+                }
+                response.put("inputs", inputs);
+            }
+        } catch (RaftsmanException e) {
+            response.put("error", error(e));
+        }
+        emit(response);
     }
 }

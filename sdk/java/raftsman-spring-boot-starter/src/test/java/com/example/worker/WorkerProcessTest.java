@@ -19,8 +19,12 @@ import org.junit.jupiter.api.io.TempDir;
 /** Runs a worker in its own JVM, where nothing else keeps the process alive. */
 @EnabledIfSystemProperty(named = "test.cluster", matches = ".+")
 class WorkerProcessTest {
-    private static final String BOOT_3 =
-            System.getProperty("surefire.test.class.path", System.getProperty("java.class.path"));
+    /** Jackson 3 is there only for CodecsTest, and a Spring Boot 3 application must work without it. */
+    private static final String BOOT_3 = Arrays.stream(
+                    System.getProperty("surefire.test.class.path", System.getProperty("java.class.path"))
+                            .split(File.pathSeparator))
+            .filter(entry -> !entry.contains("tools" + File.separator + "jackson"))
+            .collect(Collectors.joining(File.pathSeparator));
 
     @TempDir
     Path directory;

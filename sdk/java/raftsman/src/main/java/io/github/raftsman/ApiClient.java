@@ -3,16 +3,20 @@ package io.github.raftsman;
 import io.github.raftsman.internal.OrderedIds;
 import java.io.Closeable;
 import java.io.IOException;
+import java.net.SocketTimeoutException;
 import java.time.Duration;
+import java.util.Collections;
+import java.util.List;
 import java.util.Map;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
  * Sends HTTP API requests with retries and failover.
  *
- * <p>After a connection failure or status 429, 503 or 504, the request is retried on the next JobTracker. After an
- * election, it is retried on the new leader. Every attempt carries the same Idempotency-Key, so the cluster applies the
- * request only once.
+ * <p>After a connection failure, status 429, 503 or 504, or a proxy's temporary error, the request is retried on the
+ * next JobTracker. After an election, it is retried on the new leader. Every attempt carries the same Idempotency-Key,
+ * so the cluster applies the request only once.
  */
 final class ApiClient implements Closeable {
     /** How long to wait for a JobTracker's response before trying another one. A long poll adds its wait time. */
@@ -75,6 +79,13 @@ final class ApiClient implements Closeable {
         return sendForJson(postRequest(path, key, Json.write(body), MonotonicClock.deadlineAfter(requestTimeout)));
     }
 
+    /** Submits a batch of jobs and returns one result for each. */
+    List<Map<String, Object>> postBatch(List<Map<String, Object>> jobs, String key) {
+        String json = Json.write(Collections.singletonMap("jobs", jobs));
+        Request request = postRequest("/v1/jobs/batch", key, json, MonotonicClock.deadlineAfter(requestTimeout));
+        return Json.objects(sendForJson(request.expecting("results", jobs.size())), "results");
+    }
+
     static Request postRequest(String path, String key, String json, long deadline) {
         return new Request("POST", path, key, () -> json, READ_TIMEOUT, deadline);
     }
@@ -107,6 +118,14 @@ final class ApiClient implements Closeable {
         boolean maybeDone;
         /** Whether a failed attempt is repeated. An attempt that is abandoned after an election always is. */
         boolean isRetried = true;
+        /** Decides which failures are retried. */
+        Predicate<RaftsmanException> retryRule = failure -> failure instanceof UnavailableException;
+
+        private Predicate<Map<String, Object>> isComplete = any -> true;
+        /** Whether the caller needs a JSON object. A raw request can also return other text, such as metrics. */
+        private boolean needsJson;
+
+        private Map<String, Object> parsedResponse;
 
         Request(String method, String path, String key, Supplier<String> body, Duration readTimeout, long deadline) {
             this.method = method;
@@ -116,10 +135,34 @@ final class ApiClient implements Closeable {
             this.readTimeout = readTimeout;
             this.deadline = deadline;
         }
+
+        /** Requires the response to a batch to have one entry for each item. */
+        Request expecting(String list, int size) {
+            isComplete = response -> Json.objects(response, list).size() == size;
+            return this;
+        }
+
+        /** Returns whether the body of a success response is what the cluster returns for this request. */
+        private boolean accept(String response) {
+            String field = ResponseFields.required(method, path);
+            if (field == null && !needsJson) {
+                return !path.startsWith("/v1/") || !response.trim().startsWith("<");
+            }
+            try {
+                parsedResponse = Json.read(response);
+                return (field == null || parsedResponse.get(field) != null)
+                        && !parsedResponse.containsKey("error")
+                        && isComplete.test(parsedResponse);
+            } catch (IllegalArgumentException notJson) {
+                return false;
+            }
+        }
     }
 
-    private Map<String, Object> sendForJson(Request request) {
-        return Json.read(send(request));
+    Map<String, Object> sendForJson(Request request) {
+        request.needsJson = true;
+        send(request);
+        return request.parsedResponse;
     }
 
     /**
@@ -131,6 +174,7 @@ final class ApiClient implements Closeable {
     String send(Request request) {
         Backoff backoff = new Backoff(pool.count());
         Thread caller = Thread.currentThread();
+        ErrorMapper.ErrorResponse lastError = null;
         while (true) {
             String body = request.body.get();
             Attempt attempt = pool.begin(() -> !MonotonicClock.hasPassed(request.deadline) && !caller.isInterrupted());
@@ -141,16 +185,14 @@ final class ApiClient implements Closeable {
                 request.sentAt = MonotonicClock.now();
                 HttpConnection.Response response =
                         pool.send(attempt, request.method, request.path, request.key, body, request.readTimeout);
-                if (response.status < 300) {
+                if (response.status < 300 && request.accept(response.body)) {
                     return response.body;
                 }
                 ErrorMapper.ErrorResponse error = new ErrorMapper.ErrorResponse(response);
                 boolean isUncertain = !error.isNotApplied || attempt.hasLostResponse;
                 request.maybeDone |= request.key != null && isUncertain && (error.isTransient() || error.status >= 500);
                 failure = ErrorMapper.of(error, request.maybeDone);
-                if (!error.isTransient()) {
-                    throw failure;
-                }
+                lastError = error;
                 retryAfter = error.retryAfter;
             } catch (IOException e) {
                 boolean wasSent = !(e instanceof ConnectionPool.NotConnectedException) || attempt.hasLostResponse;
@@ -158,7 +200,15 @@ final class ApiClient implements Closeable {
                 if (attempt.isAbandoned()) {
                     continue;
                 }
-                failure = unreachable(address, e, request.maybeDone);
+                // An earlier response, such as NO_LEADER, explains the failure better than a final timeout does.
+                boolean isFinalTimeout =
+                        e instanceof SocketTimeoutException && MonotonicClock.hasPassed(request.deadline);
+                failure = isFinalTimeout && lastError != null
+                        ? ErrorMapper.of(lastError, request.maybeDone)
+                        : unreachable(address, e, request.maybeDone);
+            }
+            if (!pool.isClosed() && !request.retryRule.test(failure)) {
+                throw failure;
             }
             pool.failOver(address);
             if (pool.isClosed()) {

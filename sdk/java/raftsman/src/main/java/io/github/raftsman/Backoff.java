@@ -26,14 +26,7 @@ final class Backoff {
      * @return false if the deadline leaves no time for another attempt, or if the thread was interrupted
      */
     boolean await(Duration retryAfter, long deadline) {
-        failures++;
-        long round = failures / jobTrackerCount;
-        long ceilingMs = round == 0 ? 0 : Math.min(MAX_MS, BASE_MS << Math.min(round, 10));
-        long ms = retryAfter != null
-                ? retryAfter.toMillis()
-                : ceilingMs == 0
-                        ? 0
-                        : ceilingMs / 2 + ThreadLocalRandom.current().nextLong(ceilingMs / 2 + 1);
+        long ms = next(retryAfter).toMillis();
         if (MonotonicClock.remaining(deadline).toMillis() <= ms) {
             return false;
         }
@@ -44,5 +37,20 @@ final class Backoff {
             Thread.currentThread().interrupt();
             return false;
         }
+    }
+
+    /** Counts a failure and returns the delay before the next attempt. */
+    Duration next(Duration retryAfter) {
+        failures++;
+        if (retryAfter != null) {
+            return retryAfter;
+        }
+        long round = failures / jobTrackerCount;
+        long ceilingMs = round == 0 ? 0 : Math.min(MAX_MS, BASE_MS << Math.min(round, 10));
+        return Duration.ofMillis(ceilingMs / 2 + ThreadLocalRandom.current().nextLong(ceilingMs / 2 + 1));
+    }
+
+    void reset() {
+        failures = 0;
     }
 }

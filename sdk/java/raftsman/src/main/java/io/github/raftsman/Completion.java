@@ -1,6 +1,8 @@
 package io.github.raftsman;
 
+import java.time.Duration;
 import java.time.Instant;
+import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
@@ -11,12 +13,14 @@ final class Completion {
     final String token;
     /** The job log lines, which must be sent before the result. */
     final LogBuffer lines;
-    /** Whether the execution was interrupted and is returned to the cluster, without a result, to run elsewhere. */
+    /** Whether the execution is returned to the cluster, without a result, to run elsewhere. */
     final boolean isReturned;
-    /** The result in the format of the HTTP API. */
+    /** The result in the format of the HTTP API, or the reason why an execution was not started. */
     final Map<String, Object> json;
     /** Whether this is the substitute for a result that the cluster rejected. */
     final boolean isReplacement;
+
+    private final long createdAt = MonotonicClock.now();
 
     private Completion(
             String token, LogBuffer lines, boolean isReturned, Map<String, Object> json, boolean isReplacement) {
@@ -44,6 +48,17 @@ final class Completion {
         }
         json.put("start_time", Json.time(execution.startTime()));
         json.put("end_time", Json.time(Instant.now()));
+    }
+
+    /** Hands back an execution that cannot be started here. */
+    static Completion unstarted(Execution execution, String reason) {
+        return new Completion(
+                execution.token, execution.lines, true, Collections.singletonMap("reason", reason), false);
+    }
+
+    /** Returns why the execution is handed back, or an empty string if it has a result. */
+    String returnReason() {
+        return isReturned ? Json.text(json, "reason", "INTERRUPTED") : "";
     }
 
     /** Serializes everything that a later process needs to report this completion. */
@@ -75,5 +90,9 @@ final class Completion {
         replacement.put("action", Action.EXECUTE_EXCEPTION.name());
         replacement.put("error", Excerpt.of("the cluster rejected the result: " + message, ERROR_BYTES_MAX));
         return new Completion(token, lines, false, replacement, true);
+    }
+
+    boolean isOlderThan(Duration age) {
+        return MonotonicClock.hasPassed(createdAt + age.toNanos());
     }
 }

@@ -10,6 +10,7 @@ import java.util.Collections;
 import java.util.Deque;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
@@ -52,6 +53,10 @@ final class ConnectionPool implements Closeable {
 
     int count() {
         return addresses.size();
+    }
+
+    boolean canReloadToken() {
+        return dialer.hasTokenFile();
     }
 
     boolean isClosed() {
@@ -170,8 +175,8 @@ final class ConnectionPool implements Closeable {
             try {
                 attempt.use(connection.tcpSocket);
                 HttpConnection.Response response = send(connection, method, path, key, body, readTimeout);
-                // On 401, try another connection, because the token may have been rotated since this one was opened.
-                if (response.status != 401) {
+                boolean isDenied = response.status == 401 || response.status == 403;
+                if (!isDenied || hasCurrentToken(connection)) {
                     release(attempt, connection);
                     return response;
                 }
@@ -190,6 +195,15 @@ final class ConnectionPool implements Closeable {
         HttpConnection.Response response = send(connection, method, path, key, body, readTimeout);
         release(attempt, connection);
         return response;
+    }
+
+    /** The token may have been rotated since the connection was opened. */
+    private boolean hasCurrentToken(HttpConnection connection) {
+        try {
+            return Objects.equals(connection.token, dialer.token());
+        } catch (IOException unreadable) {
+            return false;
+        }
     }
 
     private HttpConnection.Response send(

@@ -3,16 +3,18 @@ package io.github.raftsman;
 import java.lang.reflect.Type;
 
 /**
- * Decodes the payload for a typed runner and encodes its result. A conversion error is permanent, because a retry would
- * meet the same payload, or repeat work that has succeeded.
+ * Decodes the payload for a typed runner and encodes its result. By default, a conversion error is permanent, because a
+ * retry would meet the same payload, or repeat work that has succeeded.
  */
 final class ConvertingRunner implements JobRunner {
     private final Type payloadType;
     private final Type resultType;
     private final TypedRunner<Object, ?> runner;
     private final Payloads payloads;
+    private final Decoding decoding;
 
-    ConvertingRunner(Type payloadType, Type resultType, TypedRunner<Object, ?> runner, Payloads payloads) {
+    ConvertingRunner(
+            Type payloadType, Type resultType, TypedRunner<Object, ?> runner, Payloads payloads, Decoding decoding) {
         payloads.requireSupport(payloadType);
         if (resultType != Result.class) {
             payloads.requireSupport(resultType);
@@ -21,14 +23,18 @@ final class ConvertingRunner implements JobRunner {
         this.resultType = resultType;
         this.runner = runner;
         this.payloads = payloads;
+        this.decoding = decoding;
     }
 
     @Override
     public Result run(JobContext job) throws Exception {
         Object payload;
         try {
-            payload = payloads.decode(job.payload(), payloadType);
+            payload = payloads.decodePayload(job, payloadType, decoding);
         } catch (RaftsmanException e) {
+            if (decoding.retriesUndecodable) {
+                return Result.exception("invalid payload: " + e.getMessage());
+            }
             throw new PermanentFailureException("invalid payload: " + e.getMessage(), e);
         }
         Object returned = runner.run(payload, job);
@@ -39,7 +45,7 @@ final class ConvertingRunner implements JobRunner {
             return Result.success();
         }
         try {
-            return Result.success(payloads.encode(returned, resultType)).untruncated();
+            return Result.success(payloads.encodeResult(returned, resultType)).untruncated();
         } catch (RaftsmanException e) {
             throw new PermanentFailureException("invalid result: " + e.getMessage(), e);
         }

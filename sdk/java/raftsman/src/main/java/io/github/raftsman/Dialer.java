@@ -211,4 +211,8 @@ final class Dialer {
         }
         return store;
     }
+
+    boolean hasTokenFile() {
+        return access.tokenFile != null;
+    }
 }

@@ -7,6 +7,9 @@ import java.util.Map;
 
 /** Converts the JobTracker's error responses into exceptions whose messages include a fix. */
 final class ErrorMapper {
+    /** A maintenance page can ask for an hour, which must not keep a worker away once the cluster is back. */
+    private static final Duration FOREIGN_RETRY_AFTER_MAX = Duration.ofSeconds(2);
+
     /** Fixes to append, by error reason, where the server's message only describes the problem. */
     private static final Map<String, String> HINTS = new HashMap<>();
 
@@ -27,13 +30,15 @@ final class ErrorMapper {
 
     private ErrorMapper() {}
 
-    /** A parsed error response. */
+    /** A parsed error response, or a success response that is unusable. */
     static final class ErrorResponse {
         final int status;
         final String reason;
         final String message;
         final boolean isRetryable;
         final boolean isNotApplied;
+        /** Whether the response lacks the API's error body. It then says nothing about the request or its outcome. */
+        final boolean isForeign;
         /** The retry delay that the server requested, or null. */
         final Duration retryAfter;
 
@@ -54,20 +59,38 @@ final class ErrorMapper {
             }
             this.status = response.status;
             this.reason = reason;
-            this.message = Json.text(error, "message", "the server responded with HTTP " + response.status);
+            this.isForeign = error.isEmpty();
+            this.message = isForeign
+                    ? "the response with HTTP status " + status
+                            + " is not from a JobTracker; check the addresses (RAFTSMAN_ADDR) and any proxy"
+                    : Json.text(error, "message", "");
             this.isRetryable = Boolean.parseBoolean(Json.text(metadata, "retryable", String.valueOf(isTransient())));
-            this.isNotApplied = "not-applied".equals(response.headers.get("x-raftsman-outcome"));
-            this.retryAfter = retryDelay != null ? retryDelay : seconds(response.headers.get("retry-after"));
+            this.isNotApplied = !isForeign && "not-applied".equals(response.headers.get("x-raftsman-outcome"));
+            Duration delay = retryDelay != null ? retryDelay : seconds(response.headers.get("retry-after"));
+            this.retryAfter = isForeign ? limitForeignDelay(delay) : delay;
         }
 
         /** Returns whether the SDK retries this error automatically. */
         boolean isTransient() {
-            return status == 429 || status == 503 || status == 504;
+            return status == 429
+                    || status == 503
+                    || status == 504
+                    || (isForeign && (status < 300 || status == 408 || status >= 500));
+        }
+
+        private static Duration limitForeignDelay(Duration delay) {
+            if (delay == null || delay.isZero()) {
+                return null;
+            }
+            return delay.compareTo(FOREIGN_RETRY_AFTER_MAX) > 0 ? FOREIGN_RETRY_AFTER_MAX : delay;
         }
 
         private static Map<String, Object> error(String body) {
             try {
-                return Json.object(Json.read(body), "error");
+                Map<String, Object> error = Json.object(Json.read(body), "error");
+                boolean isOwn = Json.objects(error, "details").stream()
+                        .anyMatch(detail -> "raftsman".equals(detail.get("domain")));
+                return isOwn ? error : new HashMap<>();
             } catch (IllegalArgumentException e) {
                 // The body is not JSON, so it came from a proxy rather than from a JobTracker.
                 return new HashMap<>();
@@ -80,7 +103,18 @@ final class ErrorMapper {
     }
 
     static RaftsmanException of(ErrorResponse error, boolean maybeDone) {
-        return of(error.status, error.reason, error.message, error.fields, error.isRetryable, maybeDone);
+        RaftsmanException failure =
+                of(effectiveStatus(error), error.reason, error.message, error.fields, error.isRetryable, maybeDone);
+        failure.response = error;
+        return failure;
+    }
+
+    /** Returns the status that selects the exception's class. A proxy's 404 does not mean that a job is missing. */
+    private static int effectiveStatus(ErrorResponse error) {
+        if (!error.isForeign || error.status == 401 || error.status == 403 || error.status == 413) {
+            return error.status;
+        }
+        return error.isTransient() ? 503 : 500;
     }
 
     /** Converts the rejection of one job in a batch. */

@@ -9,6 +9,9 @@ import java.nio.charset.StandardCharsets;
  */
 final class Excerpt {
     private static final int MARK_BYTES_MAX = "[... 2147483647 bytes cut ...]".length();
+    private static final String MARK_END = " bytes cut ...]";
+    /** The SDKs reserve different amounts of space for the marker, so its position varies by less than this. */
+    private static final int CUT_TOLERANCE_BYTES = 64;
 
     private Excerpt() {}
 
@@ -34,7 +37,7 @@ final class Excerpt {
         while (end < bytes.length && isContinuation(bytes[end])) {
             end++;
         }
-        byte[] mark = ("[... " + (end - begin) + " bytes cut ...]").getBytes(StandardCharsets.US_ASCII);
+        byte[] mark = ("[... " + (end - begin) + MARK_END).getBytes(StandardCharsets.US_ASCII);
         ByteArrayOutputStream excerpt = new ByteArrayOutputStream(bytesMax);
         excerpt.write(bytes, 0, begin);
         excerpt.write(mark, 0, mark.length);
@@ -45,5 +48,16 @@ final class Excerpt {
     /** Returns whether this is a UTF-8 continuation byte. */
     private static boolean isContinuation(byte b) {
         return (b & 0xc0) == 0x80;
+    }
+
+    /** Returns whether a result fills the size limit and has a marker in its middle or at its end. */
+    static boolean isCutResult(byte[] result) {
+        if (result.length < Result.BYTES_MAX - CUT_TOLERANCE_BYTES) {
+            return false;
+        }
+        String text = new String(result, StandardCharsets.ISO_8859_1);
+        String middle =
+                text.substring(Result.BYTES_MAX / 2 - CUT_TOLERANCE_BYTES, Result.BYTES_MAX / 2 + CUT_TOLERANCE_BYTES);
+        return text.endsWith(MARK_END) || middle.contains(MARK_END);
     }
 }

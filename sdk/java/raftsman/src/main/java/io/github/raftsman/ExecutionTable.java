@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.LinkedHashMap;
@@ -30,6 +31,9 @@ final class ExecutionTable {
         }
     };
 
+    /** The completions that the reporter has not taken yet. */
+    private List<Completion> finished = new ArrayList<>();
+
     private boolean hasUpdate;
     private long reportedAt = MonotonicClock.now() - REPORT_INTERVAL_NANOS;
     private boolean isClosed;
@@ -40,6 +44,7 @@ final class ExecutionTable {
         if (store != null) {
             for (Completion restored : store.load()) {
                 completions.put(restored.token, restored);
+                finished.add(restored);
             }
         }
     }
@@ -55,11 +60,6 @@ final class ExecutionTable {
         return true;
     }
 
-    /** Removes an execution that could not be started. */
-    synchronized void remove(Execution execution) {
-        running.remove(execution.token);
-    }
-
     /** Records a finished execution. Its result is stored on disk before its slot is freed. */
     void complete(Completion completion) {
         if (store != null && !completion.isReturned) {
@@ -68,6 +68,7 @@ final class ExecutionTable {
         synchronized (this) {
             // Ignore the completion if the execution was already abandoned or returned.
             if (running.remove(completion.token) != null) {
+                finished.add(completion);
                 completions.put(completion.token, completion);
                 notifyAll();
             }
@@ -76,6 +77,7 @@ final class ExecutionTable {
 
     /** Substitutes a completion for one whose result the cluster rejected. */
     synchronized void replace(Completion completion) {
+        finished.add(completion);
         completions.put(completion.token, completion);
     }
 
@@ -126,8 +128,15 @@ final class ExecutionTable {
         return tokens;
     }
 
-    synchronized List<Completion> completions() {
-        return new ArrayList<>(completions.values());
+    /** Returns the completions that were added since the last call. */
+    synchronized List<Completion> takeFinished() {
+        List<Completion> taken = finished;
+        finished = new ArrayList<>();
+        return taken;
+    }
+
+    synchronized boolean hasCompletionOlderThan(Duration age) {
+        return completions.values().stream().anyMatch(completion -> completion.isOlderThan(age));
     }
 
     synchronized boolean isEmpty() {
@@ -152,20 +161,28 @@ final class ExecutionTable {
         }
     }
 
-    /** Waits until there is something to report. Returns false once the table is closed. */
-    synchronized boolean awaitUpdate() throws InterruptedException {
-        while (!isClosed && completions.isEmpty()) {
-            long wait = hasUpdate
-                    ? TimeUnit.NANOSECONDS.toMillis(reportedAt + REPORT_INTERVAL_NANOS - MonotonicClock.now())
-                    : Long.MAX_VALUE;
-            if (wait <= 0) {
+    /** Waits until there is something to report or the deadline passes. Returns false once the table is closed. */
+    synchronized boolean awaitUpdate(long deadline) throws InterruptedException {
+        while (!isClosed && finished.isEmpty()) {
+            long now = MonotonicClock.now();
+            long nanos =
+                    Math.min(deadline - now, hasUpdate ? reportedAt + REPORT_INTERVAL_NANOS - now : Long.MAX_VALUE);
+            if (nanos <= 0) {
                 break;
             }
-            wait(wait);
+            TimeUnit.NANOSECONDS.timedWait(this, nanos);
         }
-        reportedAt = MonotonicClock.now();
-        hasUpdate = false;
         return !isClosed;
+    }
+
+    /** Returns whether the log lines and progress of running jobs are due, and if so starts the next interval. */
+    synchronized boolean takeUpdate() {
+        boolean isDue = hasUpdate && MonotonicClock.hasPassed(reportedAt + REPORT_INTERVAL_NANOS);
+        if (isDue) {
+            reportedAt = MonotonicClock.now();
+            hasUpdate = false;
+        }
+        return isDue;
     }
 
     /** Waits until an execution is running. Returns false once the table is closed. */

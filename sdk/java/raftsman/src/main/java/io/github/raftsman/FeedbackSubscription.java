@@ -33,6 +33,7 @@ final class FeedbackSubscription implements Subscription {
     private static final int ERROR_BYTES_MAX = 1_024;
 
     private final ApiClient api;
+    private final PollRetries retries;
     private final FeedbackHandler handler;
     private final Map<String, Object> sessionFields = new LinkedHashMap<>();
     private final ExecutorService threads;
@@ -66,6 +67,7 @@ final class FeedbackSubscription implements Subscription {
             Consumer<Subscription> onStop) {
         // Use separate connections, so that a long poll does not delay the client's other requests.
         this.api = new ApiClient(access, LEAVE_TIMEOUT);
+        this.retries = new PollRetries(api, LOG);
         this.handler = handler;
         this.onStop = onStop;
         sessionFields.put("node_group", group);
@@ -129,13 +131,13 @@ final class FeedbackSubscription implements Subscription {
             body.put("leave", isFinalPoll);
         }
         String json = Json.write(body);
-        Map<String, Object> response = Json.read(api.send(new ApiClient.Request(
+        Map<String, Object> response = retries.send(new ApiClient.Request(
                 "POST",
                 "/v1/hear",
                 null,
                 () -> json,
                 READ_TIMEOUT,
-                MonotonicClock.deadlineAfter(Duration.ofDays(36_500)))));
+                MonotonicClock.deadlineAfter(Duration.ofDays(36_500))));
         synchronized (this) {
             succeeded.removeAll(sentSuccesses);
             failed.keySet().removeAll(sentFailures);

@@ -28,6 +28,9 @@ final class HttpConnection implements Closeable {
     /** The TCP socket, which differs from {@link #socket} if the connection uses TLS. */
     final Socket tcpSocket;
 
+    /** The API token of every request, or null. */
+    final String token;
+
     private final Socket socket;
     private final InputStream in;
     private final String commonHeaders;
@@ -37,6 +40,7 @@ final class HttpConnection implements Closeable {
     HttpConnection(Socket socket, Socket tcpSocket, Address address, String token) throws IOException {
         this.tcpSocket = tcpSocket;
         this.socket = socket;
+        this.token = token;
         this.in = new BufferedInputStream(socket.getInputStream(), 16 << 10);
         String authorization = token == null ? "" : "authorization: Bearer " + token + "\r\n";
         this.commonHeaders = " HTTP/1.1\r\nhost: " + address + "\r\nuser-agent: raftsman-java\r\n" + authorization;
@@ -95,6 +99,9 @@ final class HttpConnection implements Closeable {
         if (status != 200) {
             throw new IOException("unexpected HTTP status " + status);
         }
+        if (!headers.getOrDefault("content-type", "").startsWith("text/event-stream")) {
+            throw new IOException("the response is not an event stream");
+        }
         return "chunked".equalsIgnoreCase(headers.get("transfer-encoding")) ? new ChunkedInputStream() : in;
     }
 
@@ -119,7 +126,7 @@ final class HttpConnection implements Closeable {
         byte[] all = new byte[headBytes.length + content.length];
         System.arraycopy(headBytes, 0, all, 0, headBytes.length);
         System.arraycopy(content, 0, all, headBytes.length, content.length);
-        socket.getOutputStream().write(all);
+        TimedWrites.write(socket.getOutputStream(), tcpSocket, all);
     }
 
     private int readHead(Map<String, String> headers) throws IOException {

@@ -60,9 +60,19 @@ public final class Input {
      * Returns the child's result.
      *
      * @return the result bytes, or an empty array if there are none
+     * @throws RaftsmanException if the result was truncated because it exceeded the size limit
      */
     public byte[] bytes() {
         byte[] bytes = Json.bytes(json, "result");
+        if (bytes != null && Excerpt.isCutResult(bytes)) {
+            throw new RaftsmanException(
+                    "CONVERSION_FAILED",
+                    "the result of child " + index() + " of step " + step() + " was truncated to " + Result.BYTES_MAX
+                            + " bytes; return a reference to large data",
+                    false,
+                    false,
+                    null);
+        }
         return bytes == null ? new byte[0] : bytes;
     }
 

@@ -236,8 +236,7 @@ public final class JobClient implements AutoCloseable {
     private List<SubmittedJob> submitBatch(List<Map<String, Object>> jobs, String key, boolean isFirst) {
         List<SubmittedJob> submitted = new ArrayList<>();
         try {
-            Map<String, Object> response = api.post("/v1/jobs/batch", Collections.singletonMap("jobs", jobs), key);
-            for (Map<String, Object> result : Json.objects(response, "results")) {
+            for (Map<String, Object> result : api.postBatch(jobs, key)) {
                 Map<String, Object> rejection = Json.object(result, "refusal");
                 submitted.add(
                         toSubmittedJob(result, rejection.isEmpty() ? null : ErrorMapper.fromRejection(rejection)));

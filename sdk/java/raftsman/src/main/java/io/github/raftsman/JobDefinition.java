@@ -22,8 +22,10 @@ public final class JobDefinition<P, R> {
     private final Job template;
     private final Type payloadType;
     private final Type resultType;
+    private final Decoding decoding;
 
-    private JobDefinition(Job template, Type payloadType, Type resultType) {
+    private JobDefinition(Job template, Type payloadType, Type resultType, Decoding decoding) {
+        this.decoding = decoding;
         this.template = template;
         this.payloadType = payloadType;
         this.resultType = resultType;
@@ -54,7 +56,7 @@ public final class JobDefinition<P, R> {
      * @return a definition without default options
      */
     public static <P, R> JobDefinition<P, R> of(String kind, TypeRef<P> payload, TypeRef<R> result) {
-        return new JobDefinition<>(Job.of(kind), payload.type(), result.type());
+        return new JobDefinition<>(Job.of(kind), payload.type(), result.type(), Decoding.DEFAULT);
     }
 
     /**
@@ -64,7 +66,27 @@ public final class JobDefinition<P, R> {
      * @return a modified copy
      */
     public JobDefinition<P, R> defaults(UnaryOperator<Job> options) {
-        return new JobDefinition<>(Objects.requireNonNull(options.apply(template), "options"), payloadType, resultType);
+        return new JobDefinition<>(
+                Objects.requireNonNull(options.apply(template), "options"), payloadType, resultType, decoding);
+    }
+
+    /**
+     * Enables {@link TaskTracker.Builder#retryUndecodable} for the runner that is registered with this definition.
+     *
+     * @return a modified copy
+     */
+    public JobDefinition<P, R> retryUndecodable() {
+        return new JobDefinition<>(
+                template, payloadType, resultType, new Decoding(true, decoding.rejectsMissingFields));
+    }
+
+    /**
+     * Enables {@link TaskTracker.Builder#rejectMissingFields} for the runner that is registered with this definition.
+     *
+     * @return a modified copy
+     */
+    public JobDefinition<P, R> rejectMissingFields() {
+        return new JobDefinition<>(template, payloadType, resultType, new Decoding(decoding.retriesUndecodable, true));
     }
 
     /**
@@ -74,6 +96,10 @@ public final class JobDefinition<P, R> {
      */
     public String kind() {
         return template.kind();
+    }
+
+    Decoding decoding() {
+        return decoding;
     }
 
     Job template() {
@@ -94,7 +120,13 @@ public final class JobDefinition<P, R> {
             return template;
         }
         Job job = template.payload(payloads.encode(payload, payloadType));
-        return Payloads.isJson(payloadType) && job.contentType().isEmpty() ? job.contentType("application/json") : job;
+        if (!job.contentType().isEmpty() || payloadType == byte[].class) {
+            return job;
+        }
+        if (payloadType == String.class) {
+            return Texts.isJsonDocument((String) payload) ? job : job.contentType(Texts.MEDIA_TYPE);
+        }
+        return job.contentType("application/json");
     }
 
     @Override

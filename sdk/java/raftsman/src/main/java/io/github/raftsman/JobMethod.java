@@ -19,6 +19,7 @@ public final class JobMethod {
 
     final Method method;
     final List<String> kinds;
+    final Decoding decoding;
 
     private final List<JobCron> crons;
     private final UnaryOperator<String> placeholders;
@@ -27,6 +28,7 @@ public final class JobMethod {
     private JobMethod(
             Method method, JobRunnerItem item, Collection<JobCron> crons, UnaryOperator<String> placeholders) {
         this.method = method;
+        this.decoding = new Decoding(item.retryUndecodable(), item.rejectMissingFields());
         this.kinds = new ArrayList<>(Arrays.asList(item.value()));
         this.crons = new ArrayList<>(crons);
         this.placeholders = placeholders;

@@ -1,24 +1,26 @@
 package io.github.raftsman;
 
 import java.lang.reflect.Method;
+import java.lang.reflect.Type;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.function.Function;
+import java.util.function.BiFunction;
 
 /** Collects the runners, middleware and schedules of a {@link TaskTracker.Builder}, in any order. */
 final class JobRegistry {
     final List<JobMiddleware> middleware = new ArrayList<>();
     final KindDefaults defaults = new KindDefaults();
     Payloads payloads = Payloads.DEFAULT;
+    Decoding decoding = Decoding.DEFAULT;
     JobRunner fallback;
 
-    private final Map<String, Function<Payloads, JobRunner>> runners = new LinkedHashMap<>();
-    private final Map<String, Job> schedules = new LinkedHashMap<>();
+    private final Map<String, BiFunction<Payloads, Decoding, JobRunner>> runners = new LinkedHashMap<>();
+    private final Map<String, Schedule> schedules = new LinkedHashMap<>();
 
-    void add(String kind, Function<Payloads, JobRunner> runner) {
+    void add(String kind, BiFunction<Payloads, Decoding, JobRunner> runner) {
         if (runners.putIfAbsent(Objects.requireNonNull(kind, "kind"), runner) != null) {
             throw new SettingException("kind " + kind + " already has a runner; register only one per kind");
         }
@@ -29,36 +31,46 @@ final class JobRegistry {
         TypedRunner<Object, R> untyped = (payload, job) -> runner.run((P) payload, job);
         add(
                 definition.kind(),
-                codec -> new ConvertingRunner(definition.payloadType(), definition.resultType(), untyped, codec));
+                (codec, options) -> new ConvertingRunner(
+                        definition.payloadType(),
+                        definition.resultType(),
+                        untyped,
+                        codec,
+                        options.or(definition.decoding())));
         defaults.add(definition.template());
     }
 
     void add(Object bean, Method invocable, JobMethod method) {
-        Function<Payloads, JobRunner> runner = RunnerMethods.of(bean, method.method, invocable);
-        method.kinds.forEach(kind -> add(kind, runner));
+        BiFunction<Payloads, Decoding, JobRunner> runner = RunnerMethods.of(bean, method.method, invocable);
+        method.kinds.forEach(kind -> add(kind, (codec, options) -> runner.apply(codec, options.or(method.decoding))));
         method.defaults(null).forEach(defaults::add);
         method.schedules().forEach(this::schedule);
     }
 
     void schedule(Job job) {
+        schedule(job, byte[].class);
+    }
+
+    void schedule(Job job, Type payloadType) {
         String name = job.taskId();
         if (!job.isPeriodic()) {
             throw new SettingException(
                     "schedule " + name + " would run again at every start; give its job a cron or repeat schedule");
         }
-        if (schedules.putIfAbsent(name, job.onConflict(OnConflict.REPLACE)) != null) {
+        if (schedules.putIfAbsent(name, new Schedule(job.onConflict(OnConflict.REPLACE), payloadType)) != null) {
             throw new SettingException("two schedules are named " + name + "; give each one a name of its own");
         }
     }
 
     /** Returns the schedules with the defaults of their kinds, in the given node group unless they name another. */
-    List<Job> schedules(String nodeGroup) {
-        List<Job> jobs = new ArrayList<>();
-        for (Job schedule : schedules.values()) {
-            Job job = defaults.applyTo(schedule);
-            jobs.add(job.json().containsKey("node_group") ? job : job.nodeGroup(nodeGroup));
+    List<Schedule> schedules(String nodeGroup) {
+        List<Schedule> completed = new ArrayList<>();
+        for (Schedule schedule : schedules.values()) {
+            Job job = defaults.applyTo(schedule.job);
+            completed.add(new Schedule(
+                    job.json().containsKey("node_group") ? job : job.nodeGroup(nodeGroup), schedule.payloadType));
         }
-        return jobs;
+        return completed;
     }
 
     /** Returns the runners by kind, each inside the middleware. */
@@ -67,7 +79,7 @@ final class JobRegistry {
             throw new SettingException("the TaskTracker has no runner; register one with runner(\"kind\", job -> ...)");
         }
         Map<String, JobRunner> built = new LinkedHashMap<>();
-        runners.forEach((kind, runner) -> built.put(kind, wrap(runner.apply(payloads))));
+        runners.forEach((kind, runner) -> built.put(kind, wrap(runner.apply(payloads, decoding))));
         return built;
     }
 

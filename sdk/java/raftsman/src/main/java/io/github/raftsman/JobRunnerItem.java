@@ -100,4 +100,18 @@ public @interface JobRunnerItem {
      * @return the group's name, or an empty string for no default
      */
     String nodeGroup() default "";
+
+    /**
+     * Returns whether {@link TaskTracker.Builder#retryUndecodable} is enabled for this method.
+     *
+     * @return true to enable it, or false to follow the TaskTracker
+     */
+    boolean retryUndecodable() default false;
+
+    /**
+     * Returns whether {@link TaskTracker.Builder#rejectMissingFields} is enabled for this method.
+     *
+     * @return true to enable it, or false to follow the TaskTracker
+     */
+    boolean rejectMissingFields() default false;
 }

@@ -109,4 +109,8 @@ public final class JobStatus {
     public String toString() {
         return jobId() + ' ' + state();
     }
+
+    Map<String, Object> json() {
+        return stored;
+    }
 }

@@ -7,6 +7,7 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Function;
 import java.util.function.Supplier;
 
 /**
@@ -81,7 +82,9 @@ public final class JobTester {
      * @throws SettingException if the kind has no runner
      */
     public <P, R> TestRun<R> run(JobDefinition<P, R> definition, P payload) {
-        return run(definition.job(payload, worker.registry.payloads), definition);
+        return run(
+                definition.job(payload, worker.registry.payloads),
+                result -> worker.registry.payloads.decodeResult(result.bytes(), definition));
     }
 
     /**
@@ -92,10 +95,10 @@ public final class JobTester {
      * @throws SettingException if the kind has no runner
      */
     public TestRun<String> run(Job job) {
-        return run(job, JobDefinition.of(job.kind(), Void.class, String.class));
+        return run(job, Result::text);
     }
 
-    private <R> TestRun<R> run(Job job, JobDefinition<?, R> definition) {
+    private <R> TestRun<R> run(Job job, Function<Result, R> decoder) {
         JobRegistry registry = worker.registry;
         JobRunner runner = registry.buildRunners().getOrDefault(job.kind(), registry.buildFallback());
         if (runner == null) {
@@ -111,8 +114,7 @@ public final class JobTester {
                 Json.duration(completed, "retry_after"));
         List<JobLogLine> lines = new ArrayList<>();
         execution.lines.unacknowledged().forEach(line -> lines.add(new JobLogLine(line)));
-        return new TestRun<>(
-                result, () -> registry.payloads.decodeResult(result.bytes(), definition), lines, recorder.items);
+        return new TestRun<>(result, () -> decoder.apply(result), lines, recorder.items);
     }
 
     private Map<String, Object> push(Job job) {

@@ -29,6 +29,19 @@ public interface JsonCodec {
     Object decode(byte[] json, Type type) throws IOException;
 
     /**
+     * Checks that the JSON has every field of the type that is not optional, for
+     * {@link TaskTracker.Builder#rejectMissingFields}. With Jackson, a field is optional if it is an {@code Optional}, or
+     * has a {@code Nullable} or {@code JsonInclude} annotation.
+     *
+     * @param json JSON in UTF-8
+     * @param type the type to create
+     * @throws IOException naming a missing field; by default always, because the codec cannot check this
+     */
+    default void checkFields(byte[] json, Type type) throws IOException {
+        throw new IOException(getClass().getName() + " does not support rejectMissingFields; implement checkFields");
+    }
+
+    /**
      * Returns the default codec, which uses Jackson 3 if it is on the class path, and otherwise Jackson 2.
      *
      * @return a shared codec that ignores unknown properties and writes dates as ISO 8601 text

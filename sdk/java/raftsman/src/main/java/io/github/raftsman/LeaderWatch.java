@@ -15,6 +15,7 @@ final class LeaderWatch implements Subscription {
     /** A stream that is idle for this long is reopened, because the JobTracker may be down. */
     private static final Duration READ_TIMEOUT = Duration.ofSeconds(30);
 
+    private final ThrottledLog failureLog = new ThrottledLog(LOG);
     private final ConnectionPool pool;
     private final LeaderListener listener;
     private volatile boolean isClosed;
@@ -41,7 +42,9 @@ final class LeaderWatch implements Subscription {
                 stream = in;
                 follow(in);
             } catch (IOException | RaftsmanException e) {
-                LOG.info("leadership stream from " + address + " ended: " + e.getMessage());
+                if (!isClosed && !pool.isClosed()) {
+                    failureLog.warn("leadership stream from " + address + " ended: " + e.getMessage());
+                }
             }
             failures = hasReceivedEvent ? failures : failures + 1;
             if (!isClosed && !hasReceivedEvent && failures % pool.count() == 0) {

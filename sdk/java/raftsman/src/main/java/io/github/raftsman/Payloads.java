@@ -6,9 +6,15 @@ import java.lang.reflect.ParameterizedType;
 import java.lang.reflect.Type;
 import java.lang.reflect.TypeVariable;
 import java.lang.reflect.WildcardType;
-import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collection;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 
 /**
  * Encodes and decodes typed payloads and results. A {@code String} is UTF-8 text, a {@code byte[]} is unchanged,
@@ -75,9 +81,7 @@ final class Payloads {
 
     byte[] encode(Object value, Type type) {
         if (!isJson(type)) {
-            return value == null
-                    ? EMPTY
-                    : type == String.class ? ((String) value).getBytes(StandardCharsets.UTF_8) : (byte[]) value;
+            return value == null ? EMPTY : type == String.class ? Texts.encode((String) value) : (byte[]) value;
         }
         JsonCodec json = codecFor(type);
         try {
@@ -87,25 +91,56 @@ final class Payloads {
         }
     }
 
+    /** A result has no media type, so readers take one that looks like a JSON string for JSON. */
+    byte[] encodeResult(Object value, Type type) {
+        return encode(type == String.class && value != null ? Texts.quoteIfAmbiguous((String) value) : value, type);
+    }
+
+    Object decodePayload(JobContext job, Type type, Decoding options) {
+        byte[] bytes = job.payload();
+        if (options.rejectsMissingFields && isJson(type) && bytes.length > 0) {
+            try {
+                codecFor(type).checkFields(bytes, type);
+            } catch (IOException e) {
+                throw failure("cannot decode the JSON as " + type.getTypeName(), e);
+            }
+        }
+        Object value = decode(bytes, type);
+        return type == String.class && Texts.isJsonType(job.contentType()) ? Texts.unquote((String) value) : value;
+    }
+
     Object decode(byte[] bytes, Type type) {
         if (!isJson(type)) {
-            return isVoid(type) ? null : type == String.class ? new String(bytes, StandardCharsets.UTF_8) : bytes;
+            return isVoid(type) ? null : type == String.class ? Texts.decode(bytes) : bytes;
         }
         JsonCodec json = codecFor(type);
         try {
             if (bytes.length == 0) {
                 throw new IOException("it is empty");
             }
-            return json.decode(bytes, type);
+            Object value = json.decode(bytes, type);
+            return value != null ? value : emptyCollection(type);
         } catch (IOException e) {
             throw failure("cannot decode the JSON as " + type.getTypeName(), e);
         }
+    }
+
+    /** Go writes an empty collection as null. Returns null for other types. */
+    private static Object emptyCollection(Type type) {
+        Type raw = type instanceof ParameterizedType ? ((ParameterizedType) type).getRawType() : type;
+        if (raw == List.class || raw == Collection.class) {
+            return new ArrayList<>();
+        }
+        return raw == Set.class ? new HashSet<>() : raw == Map.class ? new LinkedHashMap<>() : null;
     }
 
     /** Decodes the result of a successful run, which is empty if the runner returned none. */
     @SuppressWarnings("unchecked") // The definition ties the type to R.
     <R> R decodeResult(byte[] bytes, JobDefinition<?, R> definition) {
         Type type = definition.resultType();
+        if (type == String.class) {
+            return (R) Texts.unquote(Texts.decode(bytes));
+        }
         return bytes.length == 0 && isJson(type) ? null : (R) decode(bytes, type);
     }
 

@@ -1,8 +1,7 @@
 package io.github.raftsman;
 
+import java.io.IOException;
 import java.time.Duration;
-import java.util.ArrayList;
-import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -24,9 +23,11 @@ final class Poller {
     private final ApiClient api;
     private final Map<String, Object> sessionFields;
     private final Owner owner;
+    private final PollRetries retries;
     private final AtomicLong lastPollNumber = new AtomicLong();
     private volatile long leaseDeadline;
     private volatile boolean hasResponse;
+    private volatile Duration stopWorkingAfter = Duration.ofSeconds(7);
     private volatile Duration terminateGrace = Duration.ofSeconds(10);
 
     /** The parts of the TaskTracker that the poll loop reads and controls. */
@@ -57,6 +58,16 @@ final class Poller {
         this.api = api;
         this.sessionFields = sessionFields;
         this.owner = owner;
+        this.retries = new PollRetries(api, LOG);
+    }
+
+    /** Appends the error of the latest poll, if it failed, to the description of a problem. */
+    String explain(String problem) {
+        return retries.explain(problem);
+    }
+
+    Duration stopWorkingAfter() {
+        return stopWorkingAfter;
     }
 
     /** Returns whether any poll has received a response. */
@@ -87,11 +98,11 @@ final class Poller {
             boolean[] isFinalPoll = new boolean[1];
             ApiClient.Request poll = pollRequest(pollNumber, isFinalPoll);
             try {
-                String response = api.send(poll);
+                Map<String, Object> response = retries.send(poll);
                 hasLeft = isFinalPoll[0];
                 isIdentityInUse = false;
                 if (!hasLeft) {
-                    handleResponse(Json.read(response), poll.sentAt);
+                    handleResponse(response, poll.sentAt);
                 }
             } catch (ConflictException e) {
                 if (!isIdentityInUse) {
@@ -108,10 +119,19 @@ final class Poller {
 
     /** Sends an extra poll, which ends the pending long poll so that the cluster learns of the drain immediately. */
     void wakeUp() {
+        sendExtraPoll(false);
+    }
+
+    /** Ends the session that the first poll may have opened, although its response has not arrived. */
+    void leaveUnconfirmedSession() {
+        sendExtraPoll(executions.isEmpty());
+    }
+
+    private void sendExtraPoll(boolean isFinalPoll) {
         try {
-            String body = body(lastPollNumber.incrementAndGet(), false);
+            String body = body(lastPollNumber.incrementAndGet(), isFinalPoll);
             api.pool().send(api.pool().begin(() -> false), "POST", "/v1/poll", null, body, READ_TIMEOUT);
-        } catch (java.io.IOException e) {
+        } catch (IOException | SettingException e) {
             // The next regular poll reports the drain shortly afterwards.
             return;
         }
@@ -148,7 +168,10 @@ final class Poller {
 
     private void handleResponse(Map<String, Object> response, long sentAt) throws InterruptedException {
         Duration stopAfter = Json.duration(response, "stop_working_after");
-        leaseDeadline = sentAt + (stopAfter == null ? Duration.ofSeconds(7) : stopAfter).toNanos();
+        if (stopAfter != null) {
+            stopWorkingAfter = stopAfter;
+        }
+        leaseDeadline = sentAt + stopWorkingAfter.toNanos();
         hasResponse = true;
         owner.onResponse();
         Map<String, Object> limits = Json.object(response, "limits");
@@ -177,21 +200,6 @@ final class Poller {
             // Every job in this response was a duplicate, so the response is stale. Pause to avoid a busy loop if the
             // server keeps sending it.
             Thread.sleep(STALE_RESPONSE_DELAY_MS);
-        }
-    }
-
-    /** Hands an execution back to the cluster because it cannot be started here. */
-    void returnExecution(String execution, String reason) {
-        Map<String, Object> body = new LinkedHashMap<>(sessionFields);
-        body.put("executions", new ArrayList<>(Collections.singletonList(execution)));
-        body.put("reason", reason);
-        String json = Json.write(body);
-        try {
-            api.send(new ApiClient.Request(
-                    "POST", "/v1/return", null, () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(READ_TIMEOUT)));
-        } catch (UnavailableException e) {
-            // A later poll delivers the execution again, and it is returned then.
-            LOG.warn("cannot return execution " + execution + " to the cluster yet", e);
         }
     }
 }

@@ -20,6 +20,9 @@ public class RaftsmanException extends RuntimeException {
     /** Whether the request may have been applied. */
     private final boolean maybeDone;
 
+    /** The error response, or null if the failure has another cause. */
+    transient ErrorMapper.ErrorResponse response;
+
     RaftsmanException(String reason, String message, boolean retryable, boolean maybeDone, Throwable cause) {
         super(Secrets.redact(message), Secrets.redact(cause));
         this.reason = reason;
@@ -62,5 +65,15 @@ public class RaftsmanException extends RuntimeException {
      */
     public Map<String, String> fieldViolations() {
         return Collections.emptyMap();
+    }
+
+    /** Returns whether something other than the cluster, such as a proxy, sent the response. */
+    final boolean isForeign() {
+        return response != null && response.isForeign;
+    }
+
+    /** Returns the HTTP status, or 0 if there was no response. */
+    final int status() {
+        return response == null ? 0 : response.status;
     }
 }

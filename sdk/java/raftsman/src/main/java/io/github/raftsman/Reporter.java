@@ -1,200 +1,196 @@
 package io.github.raftsman;
 
 import java.time.Duration;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Collections;
+import java.util.Comparator;
+import java.util.Deque;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Collectors;
 
 /**
- * Sends log lines, progress and results to the cluster. Lines go first, because the cluster drops lines that arrive
- * after the result.
+ * Sends results to the cluster until it acknowledges them. A result changes only if the cluster rejects its content.
+ *
+ * <p>A batch that fails is split, and its halves wait in a queue while newer results go first. This finds a size that
+ * a proxy accepts, and isolates a result that cannot be delivered. Only the poll loop decides whether an error ends
+ * the TaskTracker.
  */
-final class Reporter implements Runnable {
+final class Reporter {
     private static final Log LOG = Log.of(TaskTracker.class);
     private static final Duration READ_TIMEOUT = Duration.ofSeconds(5);
-    private static final long RETRY_DELAY_MS = 1_000;
+    private static final Duration FOREVER = Duration.ofDays(36_500);
     private static final int RESULTS_MAX = 1_000;
     /** The size limit of one request, well below the 4 MiB that the cluster accepts. */
     private static final int CHARS_MAX = 2 << 20;
+    /** How long a result waits for its log lines. The cluster drops lines that arrive after the result. */
+    private static final Duration LINES_WAIT_MAX = Duration.ofSeconds(10);
 
     private final ExecutionTable executions;
     private final ApiClient api;
     private final Map<String, Object> sessionFields;
+    private final LogSender logs = new LogSender(fields -> send(request("report", fields)));
+    private final ThrottledLog failureLog = new ThrottledLog(LOG);
+    private final Deque<List<Completion>> postponed = new ArrayDeque<>();
+    private final Backoff backoff;
+    private long retryAt = MonotonicClock.now();
+    private volatile String lastFailure = "no response has arrived";
 
     /** {@code sessionFields} holds the node group, identity and start number that every request includes. */
     Reporter(ExecutionTable executions, ApiClient api, Map<String, Object> sessionFields) {
         this.executions = executions;
         this.api = api;
         this.sessionFields = sessionFields;
+        this.backoff = new Backoff(api.pool().count());
     }
 
-    @Override
-    public void run() {
+    String lastFailure() {
+        return lastFailure;
+    }
+
+    void run() throws InterruptedException {
+        while (executions.awaitUpdate(postponed.isEmpty() ? MonotonicClock.deadlineAfter(FOREVER) : retryAt)) {
+            deliverInBatches(executions.takeFinished());
+            if (!postponed.isEmpty() && MonotonicClock.hasPassed(retryAt) && deliver(postponed.remove())) {
+                backoff.reset();
+            }
+            if (executions.takeUpdate()) {
+                reportRunning();
+            }
+        }
+    }
+
+    private void reportRunning() {
         try {
-            while (executions.awaitUpdate()) {
-                try {
-                    report(executions.completions());
-                } catch (UnavailableException | AccessException e) {
-                    throw e;
-                } catch (RuntimeException e) {
-                    // For example, another process has the same identity. The poll loop decides whether this
-                    // TaskTracker continues.
-                    LOG.warn("cannot report results; retrying", e);
-                    Thread.sleep(RETRY_DELAY_MS);
-                }
+            if (logs.sendRunning(executions.running())) {
+                executions.signalUpdate();
             }
-        } catch (InterruptedException e) {
-            LOG.warn("result reporting stopped because its thread was interrupted", e);
-        } catch (UnavailableException | AccessException e) {
-            // The TaskTracker has stopped, or its poll loop is about to stop it.
-            return;
+        } catch (RaftsmanException e) {
+            warn("job log lines and progress", e);
+            executions.signalUpdate();
         }
     }
 
-    private void report(List<Completion> completions) {
-        sendLogs(completions, executions.running());
-        List<Completion> returned = new ArrayList<>();
-        List<Completion> results = new ArrayList<>();
+    private void deliverInBatches(List<Completion> completions) {
+        List<Completion> batch = new ArrayList<>();
         int chars = 0;
+        completions.sort(Comparator.comparing(Completion::returnReason).reversed());
         for (Completion completion : completions) {
-            chars += Json.text(completion.json, "result_base64", "").length();
-            if (completion.isReturned) {
-                returned.add(completion);
-            } else if (results.isEmpty() || (results.size() < RESULTS_MAX && chars < CHARS_MAX)) {
-                results.add(completion);
+            boolean isFull = batch.size() == RESULTS_MAX || chars >= CHARS_MAX;
+            if (isFull || (!batch.isEmpty() && !batch.get(0).returnReason().equals(completion.returnReason()))) {
+                deliver(batch);
+                batch = new ArrayList<>();
+                chars = 0;
             }
+            batch.add(completion);
+            chars += Json.text(completion.json, "result_base64", "").length()
+                    + Json.text(completion.json, "error", "").length();
         }
-        if (!returned.isEmpty()) {
-            returnExecutions(returned);
+        if (!batch.isEmpty()) {
+            deliver(batch);
         }
-        if (!results.isEmpty()) {
-            complete(results);
+    }
+
+    /** Makes one attempt, and returns whether it succeeded. */
+    private boolean deliver(List<Completion> batch) {
+        try {
+            sendLines(batch);
+            if (batch.get(0).isReturned) {
+                returnExecutions(batch);
+            } else {
+                complete(batch);
+            }
+            executions.acknowledge(batch);
+            return true;
+        } catch (RaftsmanException e) {
+            handleFailure(batch, e);
+            return false;
+        }
+    }
+
+    private void sendLines(List<Completion> batch) {
+        try {
+            logs.sendFinished(batch);
+        } catch (RaftsmanException e) {
+            if (batch.size() > 1 || !batch.get(0).isOlderThan(LINES_WAIT_MAX)) {
+                throw e;
+            }
         }
     }
 
     private void returnExecutions(List<Completion> returned) {
-        List<String> tokens = new ArrayList<>();
-        for (Completion completion : returned) {
-            tokens.add(completion.token);
-        }
         Map<String, Object> body = new LinkedHashMap<>();
-        body.put("executions", tokens);
-        body.put("reason", "INTERRUPTED");
-        send("return", body);
-        executions.acknowledge(returned);
+        body.put(
+                "executions",
+                returned.stream().map(completion -> completion.token).collect(Collectors.toList()));
+        body.put("reason", returned.get(0).returnReason());
+        send(request("return", body));
     }
 
-    private void complete(List<Completion> results) {
-        List<Map<String, Object>> resultsJson = new ArrayList<>();
-        for (Completion completion : results) {
-            resultsJson.add(completion.json);
-        }
-        try {
-            Map<String, Object> response =
-                    send("complete", Collections.<String, Object>singletonMap("results", resultsJson));
-            for (Map<String, Object> entry : Json.objects(response, "answers")) {
-                if (Json.text(entry, "outcome", "").equals("STALE")) {
-                    LOG.info("the result of execution " + entry.get("execution")
-                            + " is stale: another execution has taken over the run");
-                }
+    private void complete(List<Completion> batch) {
+        List<Map<String, Object>> results = new ArrayList<>();
+        batch.forEach(completion -> results.add(completion.json));
+        ApiClient.Request request = request("complete", Collections.singletonMap("results", results));
+        for (Map<String, Object> entry : Json.objects(send(request.expecting("answers", batch.size())), "answers")) {
+            if (Json.text(entry, "outcome", "").equals("STALE")) {
+                LOG.info("the result of execution " + entry.get("execution")
+                        + " is stale: another execution has taken over the run");
             }
-            executions.acknowledge(results);
-        } catch (InvalidRequestException e) {
-            handleRejection(results, e);
         }
     }
 
-    /**
-     * Handles a rejected batch by resending each result separately. A result that is rejected on its own is replaced by
-     * a failure that contains the error.
-     */
-    private void handleRejection(List<Completion> results, RaftsmanException cause) {
-        if (results.size() > 1) {
-            for (Completion completion : results) {
-                complete(Collections.singletonList(completion));
+    private void handleFailure(List<Completion> batch, RaftsmanException failure) {
+        boolean concernsContent = failure instanceof InvalidRequestException;
+        int half = batch.size() / 2;
+        if (half > 0) {
+            postponed.add(batch.subList(0, half));
+            postponed.add(batch.subList(half, batch.size()));
+            if (concernsContent) {
+                return;
             }
+        } else if (concernsContent && !failure.isForeign() && !batch.get(0).isReturned) {
+            replaceRejected(batch.get(0), failure);
             return;
+        } else {
+            postponed.add(batch);
         }
-        Completion completion = results.get(0);
+        lastFailure = failure.getMessage();
+        warn("results", failure);
+        if (MonotonicClock.hasPassed(retryAt)) {
+            retryAt = MonotonicClock.deadlineAfter(
+                    backoff.next(failure.response == null ? null : failure.response.retryAfter));
+        }
+    }
+
+    private void replaceRejected(Completion completion, RaftsmanException cause) {
         LOG.error("the cluster rejected the result of execution " + completion.token, cause);
         if (completion.isReplacement) {
-            executions.acknowledge(results);
+            executions.acknowledge(Collections.singletonList(completion));
         } else {
             executions.replace(completion.asRejected(cause.getMessage()));
         }
     }
 
-    private void sendLogs(List<Completion> completions, List<Execution> running) {
-        Map<String, LogBuffer> buffers = new LinkedHashMap<>();
-        for (Completion completion : completions) {
-            buffers.put(completion.token, completion.lines);
-        }
-        List<Map<String, Object>> progress = new ArrayList<>();
-        for (Execution execution : running) {
-            buffers.put(execution.token, execution.lines);
-            Map<String, Object> update = execution.takeProgress();
-            if (!update.isEmpty()) {
-                progress.add(update);
-            }
-        }
-        while (sendLogBatch(buffers, progress)) {
-            // A running job can log without end, so its remaining lines wait for the next round.
-            for (Execution execution : running) {
-                buffers.remove(execution.token);
-            }
-            progress.clear();
+    private void warn(String subject, RaftsmanException failure) {
+        if (!api.pool().isClosed()) {
+            failureLog.warn("cannot report " + subject + "; retrying: " + failure.getMessage());
         }
     }
 
-    /** Sends the next batch of lines of each execution. Returns whether there were any lines. */
-    private boolean sendLogBatch(Map<String, LogBuffer> buffers, List<Map<String, Object>> progress) {
-        List<Map<String, Object>> logs = new ArrayList<>();
-        Map<LogBuffer, Integer> sentCounts = new LinkedHashMap<>();
-        int chars = 0;
-        for (Map.Entry<String, LogBuffer> entry : buffers.entrySet()) {
-            List<Map<String, Object>> batch =
-                    chars < CHARS_MAX ? entry.getValue().nextBatch() : Collections.<Map<String, Object>>emptyList();
-            if (!batch.isEmpty()) {
-                Map<String, Object> lines = new LinkedHashMap<>();
-                lines.put("execution", entry.getKey());
-                lines.put("lines", batch);
-                logs.add(lines);
-                sentCounts.put(entry.getValue(), batch.size());
-                for (Map<String, Object> line : batch) {
-                    chars += line.get("text").toString().length();
-                }
-            }
-        }
-        if (logs.isEmpty() && progress.isEmpty()) {
-            return false;
-        }
-        Map<String, Object> body = new LinkedHashMap<>();
-        body.put("logs", logs);
-        body.put("progress", progress);
-        try {
-            send("report", body);
-        } catch (InvalidRequestException e) {
-            LOG.error("the cluster rejected job log lines; they are lost", e);
-        }
-        for (Map.Entry<LogBuffer, Integer> entry : sentCounts.entrySet()) {
-            entry.getKey().acknowledge(entry.getValue());
-        }
-        return !logs.isEmpty();
-    }
-
-    /** Sends a request and retries it until it gets a response or the TaskTracker stops. */
-    private Map<String, Object> send(String endpoint, Map<String, Object> fields) {
+    private ApiClient.Request request(String endpoint, Map<String, Object> fields) {
         Map<String, Object> body = new LinkedHashMap<>(sessionFields);
         body.putAll(fields);
         String json = Json.write(body);
-        return Json.read(api.send(new ApiClient.Request(
-                "POST",
-                "/v1/" + endpoint,
-                null,
-                () -> json,
-                READ_TIMEOUT,
-                MonotonicClock.deadlineAfter(Duration.ofDays(36_500)))));
+        return new ApiClient.Request(
+                "POST", "/v1/" + endpoint, null, () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(FOREVER));
+    }
+
+    /** Makes one attempt. After an outage or a proxy's error, the next attempt goes to another address. */
+    private Map<String, Object> send(ApiClient.Request request) {
+        request.isRetried = false;
+        request.retryRule = failure -> failure.isForeign() || PollRetries.isOutage(failure);
+        return api.sendForJson(request);
     }
 }

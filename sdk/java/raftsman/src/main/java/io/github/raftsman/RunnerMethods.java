@@ -8,7 +8,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Future;
-import java.util.function.Function;
+import java.util.function.BiFunction;
 
 /** Adapts methods with a signature that {@link JobRunnerItem} allows to {@link JobRunner}s. */
 final class RunnerMethods {
@@ -18,7 +18,7 @@ final class RunnerMethods {
      * Returns a function that creates the runner once the codec is known. The types come from {@code declared}, and
      * {@code invocable} is the same method on the bean, which may be a proxy.
      */
-    static Function<Payloads, JobRunner> of(Object bean, Method declared, Method invocable) {
+    static BiFunction<Payloads, Decoding, JobRunner> of(Object bean, Method declared, Method invocable) {
         Type payloadType = payloadType(declared);
         Type resultType = Payloads.requireConcrete(declared.getGenericReturnType(), declared);
         if (isAsynchronous(declared.getReturnType())) {
@@ -39,9 +39,9 @@ final class RunnerMethods {
         Class<?>[] parameters = declared.getParameterTypes();
         TypedRunner<Object, Object> call = (payload, job) -> call(bean, invocable, parameters, payload, job);
         if (isTyped(declared)) {
-            return payloads -> new ConvertingRunner(payloadType, resultType, call, payloads);
+            return (payloads, decoding) -> new ConvertingRunner(payloadType, resultType, call, payloads, decoding);
         }
-        return payloads -> job -> untypedResult(call.run(null, job));
+        return (payloads, decoding) -> job -> untypedResult(call.run(null, job));
     }
 
     private static boolean isAsynchronous(Class<?> returned) {

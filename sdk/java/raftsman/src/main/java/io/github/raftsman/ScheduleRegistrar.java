@@ -2,81 +2,198 @@ package io.github.raftsman;
 
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import java.util.stream.Collectors;
 
-/** Registers a TaskTracker's schedules in the background, and retries while the cluster is unavailable. */
-final class ScheduleRegistrar implements Runnable {
+/** Registers a TaskTracker's schedules in the background. With a schedule set, it then keeps declaring them. */
+final class ScheduleRegistrar {
     private static final Log LOG = Log.of(TaskTracker.class);
-    /** How long one round of attempts lasts. Each unsuccessful round logs a warning. */
+    /** How long one round of attempts lasts. */
     private static final Duration REQUEST_TIMEOUT = Duration.ofSeconds(30);
 
-    private static final long RETRY_DELAY_SECONDS = 1;
+    private static final Duration RETRY_DELAY_MIN = Duration.ofMillis(100);
+    private static final Duration RETRY_DELAY_MAX = Duration.ofSeconds(5);
 
-    private final List<Job> schedules;
+    private final List<Schedule> schedules;
+    private final String scheduleSet;
+    private final Duration pruneAfter;
+    private final Payloads payloads;
     private final JobClient client;
     private final Consumer<RaftsmanException> onRejection;
     private final CountDownLatch closed = new CountDownLatch(1);
+    private final ThrottledLog failureLog = new ThrottledLog(LOG);
+    /** These are not declared, so that pruning ends an earlier revision that is still active. */
+    private final Set<Schedule> skipped = new HashSet<>();
 
-    ScheduleRegistrar(
-            List<Job> schedules,
-            Access access,
-            List<JobMiddleware> middleware,
-            Consumer<RaftsmanException> onRejection) {
-        JobClient.Builder builder = JobClient.builder().access(access).requestTimeout(REQUEST_TIMEOUT);
-        middleware.forEach(builder::middleware);
+    ScheduleRegistrar(List<Schedule> schedules, TaskTracker.Builder config, Consumer<RaftsmanException> onRejection) {
+        JobClient.Builder builder = JobClient.builder().access(config.access).requestTimeout(REQUEST_TIMEOUT);
+        config.registry.middleware.forEach(builder::middleware);
         this.schedules = schedules;
+        this.scheduleSet = config.scheduleSet;
+        this.pruneAfter = config.pruneAfter;
+        this.payloads = config.registry.payloads;
         this.client = builder.build();
         this.onRejection = onRejection;
     }
 
-    @Override
-    public void run() {
-        List<String> rejections = new ArrayList<>();
+    void run() throws InterruptedException {
         try {
-            for (Job schedule : schedules) {
+            List<String> rejections = new ArrayList<>();
+            for (Schedule schedule : schedules) {
                 try {
-                    register(schedule);
+                    registerWithRetries(schedule);
                 } catch (RuntimeException e) {
-                    rejections.add("cannot register the schedule " + schedule.taskId() + ": " + e.getMessage());
+                    rejections.add("cannot register the schedule " + schedule.job.taskId() + ": " + e.getMessage());
                 }
             }
-        } catch (InterruptedException e) {
-            rejections.add("the registration of the schedules was interrupted");
+            if (!rejections.isEmpty() && isOpen()) {
+                String message = String.join("; ", rejections) + "; correct this, or turn the registration off";
+                onRejection.accept(new RaftsmanException("SCHEDULE_REJECTED", message, false, false, null));
+            } else if (scheduleSet != null) {
+                declareUntilClosed();
+            }
         } finally {
             client.close();
         }
-        if (!rejections.isEmpty() && closed.getCount() > 0) {
-            String message = String.join("; ", rejections) + "; correct this, or turn the registration off";
-            onRejection.accept(new RaftsmanException("SCHEDULE_REJECTED", message, false, false, null));
-        }
     }
 
-    private void register(Job schedule) throws InterruptedException {
-        while (closed.getCount() > 0) {
+    private void registerWithRetries(Schedule schedule) throws InterruptedException {
+        Backoff backoff = new Backoff(1);
+        while (isOpen()) {
             try {
-                SubmittedJob job = client.submit(schedule);
-                LOG.info("schedule " + schedule.taskId() + (job.isUnchanged() ? " is unchanged" : " is registered")
-                        + " (job " + job.jobId() + ')');
+                register(schedule);
                 return;
             } catch (RaftsmanException e) {
                 if (!isTemporary(e)) {
                     throw e;
                 }
-                if (!closed.await(RETRY_DELAY_SECONDS, TimeUnit.SECONDS)) {
-                    LOG.warn("schedule " + schedule.taskId() + " is not registered yet: " + e.getMessage(), null);
-                }
+                warn("schedule " + schedule.job.taskId() + " is not registered yet", e);
+                pause(backoff.next(null));
             }
         }
     }
 
-    /** A proxy in front of a cluster that is down responds with a 5xx status that has no reason. */
+    /** The poll loop ends the TaskTracker if the address is wrong or the token stays invalid. */
     private static boolean isTemporary(RaftsmanException e) {
-        return e instanceof UnavailableException
-                || e.isRetryable()
-                || e.reason().startsWith("HTTP_5");
+        return PollRetries.isOutage(e) || e.isRetryable() || e.isForeign() || e.status() == 401;
+    }
+
+    private void register(Schedule schedule) {
+        JobStatus stored = schedule.needsStoredJob() ? find(schedule.job) : null;
+        if (stored != null && schedule.hasFinishedAs(stored, payloads)) {
+            skip(schedule, "job " + stored.jobId() + " has finished");
+        } else {
+            submit(schedule, stored == null ? schedule.job : schedule.keepingEncodingOf(stored.job(), payloads));
+        }
+    }
+
+    private void submit(Schedule schedule, Job encoded) {
+        try {
+            SubmittedJob job = client.submit(encoded);
+            LOG.info("schedule " + schedule.job.taskId() + (job.isUnchanged() ? " is unchanged" : " is registered")
+                    + " (job " + job.jobId() + ')');
+        } catch (InvalidRequestException e) {
+            if (!Schedule.isPastItsEnd(e)) {
+                throw e;
+            }
+            skip(schedule, e.getMessage());
+        }
+    }
+
+    private JobStatus find(Job job) {
+        try {
+            return client.task(job.nodeGroup(), job.taskId()).status();
+        } catch (NotFoundException e) {
+            return null;
+        }
+    }
+
+    private void skip(Schedule schedule, String reason) {
+        skipped.add(schedule);
+        LOG.warn("schedule " + schedule.job.taskId() + " has no occurrence left and is skipped: " + reason, null);
+    }
+
+    private void declareUntilClosed() throws InterruptedException {
+        Duration retryDelay = RETRY_DELAY_MIN;
+        Duration renewAfter = RETRY_DELAY_MAX;
+        while (isOpen()) {
+            try {
+                renewAfter = Collections.max(Arrays.asList(declare(), RETRY_DELAY_MIN));
+                retryDelay = RETRY_DELAY_MIN;
+                pause(renewAfter);
+            } catch (RuntimeException e) {
+                warn("cannot declare the schedule set " + scheduleSet + "; retrying", e);
+                pause(retryDelay);
+                retryDelay = Collections.min(Arrays.asList(retryDelay.multipliedBy(2), renewAfter, RETRY_DELAY_MAX));
+            }
+        }
+    }
+
+    /** Returns the time until the next declaration. */
+    private Duration declare() {
+        Map<String, Object> body = new LinkedHashMap<>();
+        body.put(
+                "tasks",
+                schedules.stream()
+                        .filter(schedule -> !skipped.contains(schedule))
+                        .map(ScheduleRegistrar::task)
+                        .collect(Collectors.toList()));
+        if (pruneAfter != null) {
+            body.put("prune_after", Json.duration(pruneAfter));
+        }
+        Map<String, Object> response =
+                client.api().post("/v1/job-sets/" + Ids.encodePathSegment(scheduleSet) + "/declare", body, null);
+        for (Map<String, Object> task : Json.objects(response, "pruned")) {
+            LOG.info("schedule " + task.get("task_id") + " of node group " + task.get("node_group")
+                    + " was pruned, because no process of " + scheduleSet + " declares it");
+        }
+        for (Map<String, Object> missing : Json.objects(response, "missing")) {
+            schedules.stream()
+                    .filter(schedule ->
+                            missing.entrySet().containsAll(task(schedule).entrySet()))
+                    .forEach(this::registerAgain);
+        }
+        return Json.duration(response, "renew_after");
+    }
+
+    /** If this fails, the next declaration reports the schedule as missing again. */
+    private void registerAgain(Schedule schedule) {
+        LOG.info("schedule " + schedule.job.taskId() + " was pruned but is still declared; registering it again");
+        try {
+            submit(schedule, schedule.job);
+        } catch (RuntimeException e) {
+            warn("schedule " + schedule.job.taskId() + " is not registered yet", e);
+        }
+    }
+
+    private static Map<String, Object> task(Schedule schedule) {
+        Map<String, Object> task = new LinkedHashMap<>();
+        task.put("node_group", schedule.job.nodeGroup());
+        task.put("task_id", schedule.job.taskId());
+        return task;
+    }
+
+    private void warn(String problem, RuntimeException cause) {
+        if (isOpen()) {
+            failureLog.warn(problem + ": " + cause.getMessage());
+        }
+    }
+
+    private void pause(Duration delay) throws InterruptedException {
+        closed.await(delay.toMillis(), TimeUnit.MILLISECONDS);
+    }
+
+    private boolean isOpen() {
+        return closed.getCount() > 0;
     }
 
     void close() {

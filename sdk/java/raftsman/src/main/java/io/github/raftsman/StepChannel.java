@@ -10,6 +10,8 @@ import java.util.function.Supplier;
 
 /** The calls of one execution that concern workflows: it sends items and returned steps, and reads inputs. */
 final class StepChannel {
+    private static final ThrottledLog FAILURE_LOG = new ThrottledLog(Log.of(TaskTracker.class));
+
     /** The cluster's limits for one request. */
     private static final int BATCH_ITEMS_MAX = 1_000;
 
@@ -115,10 +117,23 @@ final class StepChannel {
 
     private void sendBatch() {
         if (!batch.isEmpty()) {
-            emit(Collections.<String, Object>singletonMap("items", batch));
-            committedItems += batch.size();
+            sendItems(batch);
             batch.clear();
             batchBytes = 0;
+        }
+    }
+
+    private void sendItems(List<Map<String, Object>> items) {
+        try {
+            emit(Collections.<String, Object>singletonMap("items", items));
+            committedItems += items.size();
+        } catch (InvalidRequestException e) {
+            if (!e.isForeign() || items.size() == 1) {
+                throw e;
+            }
+            // A proxy has a lower size limit than the cluster.
+            sendItems(items.subList(0, items.size() / 2));
+            sendItems(items.subList(items.size() / 2, items.size()));
         }
     }
 
@@ -162,6 +177,31 @@ final class StepChannel {
             return json;
         };
         long never = MonotonicClock.deadlineAfter(Duration.ofDays(36_500));
-        return api.send(new ApiClient.Request(json == null ? "GET" : "POST", path, null, attempt, READ_TIMEOUT, never));
+        ApiClient.Request request =
+                new ApiClient.Request(json == null ? "GET" : "POST", path, null, attempt, READ_TIMEOUT, never);
+        request.retryRule = failure -> {
+            boolean isRetried = shouldRetry(failure, path, json);
+            if (isRetried) {
+                FAILURE_LOG.warn(path + " failed and is retried: " + failure.getMessage());
+            }
+            return isRetried;
+        };
+        return api.send(request);
+    }
+
+    /** A rejected token must not fail the job. The poll loop stops the execution if the rejection lasts. */
+    private static boolean shouldRetry(RaftsmanException failure, String path, String json) {
+        if (failure.isForeign()) {
+            boolean canSplit = failure.status() == 413
+                    && json != null
+                    && Json.objects(Json.read(json), "items").size() > 1;
+            return !canSplit;
+        }
+        if (failure.status() == 403) {
+            // The cluster also denies steps outside may_spawn, and reading the feature level.
+            return path.equals("/v1/inputs")
+                    || (path.equals("/v1/emit") && !Json.read(json).containsKey("steps"));
+        }
+        return failure.status() == 401 || PollRetries.isOutage(failure);
     }
 }

@@ -93,7 +93,7 @@ final class SubmitBatcher {
     }
 
     private Map<String, Object> sendAlone(String json, long deadline) {
-        return Json.read(api.send(ApiClient.postRequest("/v1/jobs", OrderedIds.next(), json, deadline)));
+        return api.sendForJson(ApiClient.postRequest("/v1/jobs", OrderedIds.next(), json, deadline));
     }
 
     private static boolean mayRetry(long deadline) {
@@ -229,18 +229,7 @@ final class SubmitBatcher {
         }
 
         private void send(ApiClient.Request request) {
-            String response = api.send(request);
-            request.maybeDone = true;
-            try {
-                List<Map<String, Object>> received = Json.objects(Json.read(response), "results");
-                if (received.size() != jobs.size()) {
-                    throw new IllegalArgumentException(received.size() + " results for " + jobs.size() + " jobs");
-                }
-                results = received;
-            } catch (IllegalArgumentException e) {
-                throw new RaftsmanException(
-                        "INTERNAL", "invalid response to a batch: " + e.getMessage(), false, true, e);
-            }
+            results = Json.objects(api.sendForJson(request.expecting("results", jobs.size())), "results");
         }
     }
 

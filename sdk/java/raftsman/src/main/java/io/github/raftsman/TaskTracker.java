@@ -111,11 +111,19 @@ public final class TaskTracker implements AutoCloseable {
     /**
      * Returns whether the TaskTracker takes jobs. Use this for a readiness probe.
      *
-     * @return true only while it is connected, is not draining and has not failed
+     * @return the same as {@link WorkerHealth#isReady}
      */
     public boolean isHealthy() {
-        TaskTrackerSession current = session;
-        return current.isConnected() && !current.isDraining();
+        return health().isReady();
+    }
+
+    /**
+     * Returns the TaskTracker's liveness and readiness without sending a request. {@link HealthServer} serves them.
+     *
+     * @return the current health
+     */
+    public WorkerHealth health() {
+        return session.health();
     }
 
     /**
@@ -212,6 +220,8 @@ public final class TaskTracker implements AutoCloseable {
         final Map<String, String> labels = new LinkedHashMap<>();
         Access access = Access.fromEnvironment();
         boolean registersSchedules = true;
+        String scheduleSet;
+        Duration pruneAfter;
         String identity;
         int concurrency = 4;
         Integer blockedMax;
@@ -258,7 +268,7 @@ public final class TaskTracker implements AutoCloseable {
          */
         public Builder runner(String kind, JobRunner runner) {
             Objects.requireNonNull(runner, "runner");
-            registry.add(kind, payloads -> runner);
+            registry.add(kind, (payloads, decoding) -> runner);
             return this;
         }
 
@@ -357,9 +367,32 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
+         * Sets whether a payload that cannot be decoded fails only its attempt, so that a newer worker can take the
+         * retry. The job needs retries for this. Default: false, which fails the run permanently.
+         *
+         * @param retries true to report {@link Action#EXECUTE_EXCEPTION} for such payloads of all kinds
+         * @return this builder
+         */
+        public Builder retryUndecodable(boolean retries) {
+            registry.decoding = new Decoding(retries, registry.decoding.rejectsMissingFields);
+            return this;
+        }
+
+        /**
+         * Sets whether a payload is undecodable if it lacks a field; see {@link JsonCodec#checkFields}. Default: false.
+         *
+         * @param rejects true to check the payloads of all kinds
+         * @return this builder
+         */
+        public Builder rejectMissingFields(boolean rejects) {
+            registry.decoding = new Decoding(registry.decoding.retriesUndecodable, rejects);
+            return this;
+        }
+
+        /**
          * Declares a schedule, which the TaskTracker registers in the background at each start. Nothing changes if the
          * cluster has an identical one. The registration is retried while the cluster is unavailable. If it is rejected,
-         * the TaskTracker drains and fails with the reason {@code SCHEDULE_REJECTED}.
+         * the TaskTracker drains and fails with the reason {@code SCHEDULE_REJECTED}. A finished schedule is skipped.
          *
          * @param name a stable name, which becomes the task id
          * @param job a cron or repeat job; it takes the defaults of its kind's runner and the TaskTracker's node group
@@ -383,7 +416,9 @@ public final class TaskTracker implements AutoCloseable {
          */
         public <P> Builder schedule(
                 String name, JobDefinition<P, ?> definition, P payload, UnaryOperator<Job> options) {
-            return schedule(name, options.apply(definition.job(payload, registry.payloads)));
+            Job job = options.apply(definition.job(payload, registry.payloads));
+            registry.schedule(job.taskId(Objects.requireNonNull(name, "name")), definition.payloadType());
+            return this;
         }
 
         /**
@@ -394,6 +429,35 @@ public final class TaskTracker implements AutoCloseable {
          */
         public Builder registersSchedules(boolean registers) {
             this.registersSchedules = registers;
+            return this;
+        }
+
+        /**
+         * Enables pruning: the cluster cancels a schedule of this set once no running process has declared it for
+         * {@link #pruneAfter}. Default: none, so a schedule that is removed from the code keeps running.
+         *
+         * @param name the application's name, which no other application or job file uses as its set; null for none
+         * @return this builder
+         */
+        public Builder scheduleSet(String name) {
+            if (name != null && name.trim().isEmpty()) {
+                throw new SettingException("scheduleSet is empty; use the application's name");
+            }
+            this.scheduleSet = name;
+            return this;
+        }
+
+        /**
+         * Sets how long a schedule of the {@link #scheduleSet} must be undeclared before it is pruned. Default: 10 min.
+         *
+         * @param delay at least one second, or null for the default
+         * @return this builder
+         */
+        public Builder pruneAfter(Duration delay) {
+            if (delay != null && delay.compareTo(Duration.ofSeconds(1)) < 0) {
+                throw new SettingException("invalid pruneAfter " + Json.duration(delay) + "; use at least 1 s");
+            }
+            this.pruneAfter = delay;
             return this;
         }
 
@@ -536,6 +600,9 @@ public final class TaskTracker implements AutoCloseable {
          * @throws SettingException if a setting is invalid or no runner is registered
          */
         public TaskTracker build() {
+            if (pruneAfter != null && scheduleSet == null) {
+                throw new SettingException("pruneAfter is set without scheduleSet; set that to the application's name");
+            }
             return new TaskTracker(this);
         }
 

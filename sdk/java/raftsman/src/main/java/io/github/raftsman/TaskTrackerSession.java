@@ -109,19 +109,38 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         if (config.stopsWithProcess) {
             Runtime.getRuntime().addShutdownHook(shutdownHook);
         }
-        List<Job> schedules = config.registry.schedules(config.nodeGroup);
-        if (config.registersSchedules && !schedules.isEmpty()) {
-            registrar = new ScheduleRegistrar(schedules, config.access, config.registry.middleware, this::fail);
-            Threads.start(threadName("schedules"), registrar);
+        List<Schedule> schedules = config.registry.schedules(config.nodeGroup);
+        if (config.registersSchedules && (!schedules.isEmpty() || config.scheduleSet != null)) {
+            registrar = new ScheduleRegistrar(schedules, config, this::fail);
+            Threads.start(threadName("schedules"), essential(registrar::run));
         }
         Threads.start(threadName("poll"), this::poll);
-        Threads.start(threadName("report"), reporter);
-        Threads.start(threadName("watch"), this::watch);
+        Threads.start(threadName("report"), essential(reporter::run));
+        Threads.start(threadName("watch"), essential(this::watch));
         if (config.leaderListener != null) {
             leaderWatch = new LeaderWatch(api.pool(), config.leaderListener, threadName("leader"));
         }
         LOG.info("TaskTracker " + identity + " of node group " + config.nodeGroup + " started; JobTrackers: "
                 + api.pool());
+    }
+
+    private interface Task {
+        void run() throws InterruptedException;
+    }
+
+    /** Fails the TaskTracker if the task dies, because it would otherwise keep its session without doing its work. */
+    private Runnable essential(Task task) {
+        return () -> {
+            try {
+                task.run();
+            } catch (InterruptedException | RuntimeException | Error e) {
+                if (!api.pool().isClosed()) {
+                    String message = "the thread " + Thread.currentThread().getName() + " died of " + e
+                            + "; restart the process";
+                    fail(new RaftsmanException("INTERNAL", message, false, true, e));
+                }
+            }
+        };
     }
 
     private void poll() {
@@ -133,7 +152,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
                 failure = e;
                 LOG.error("TaskTracker " + identity + " stopped: the cluster rejected it", e);
             }
-        } catch (InterruptedException | RuntimeException e) {
+        } catch (InterruptedException | RuntimeException | Error e) {
             failure = new RaftsmanException(
                     "INTERNAL", "the TaskTracker stopped because of an internal error: " + e, false, true, e);
             LOG.error("TaskTracker " + identity + " stopped because of an internal error", e);
@@ -171,18 +190,13 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         }
     }
 
-    private void watch() {
-        try {
-            while (executions.awaitRunning()) {
-                for (Execution execution : executions.running()) {
-                    watch(execution);
-                }
-                watchBlocked();
-                Thread.sleep(20);
+    private void watch() throws InterruptedException {
+        while (executions.awaitRunning()) {
+            for (Execution execution : executions.running()) {
+                watch(execution);
             }
-        } catch (InterruptedException e) {
-            LOG.warn(
-                    "TaskTracker " + identity + " no longer enforces timeouts: its watchdog thread was interrupted", e);
+            watchBlocked();
+            Thread.sleep(20);
         }
     }
 
@@ -259,8 +273,12 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             if (!executions.awaitEmpty(drainDeadline + INTERRUPT_GRACE.toNanos())) {
                 returnUnfinished();
             }
-            Threads.start(threadName("leave"), poller::wakeUp);
-            // Do not wait if the TaskTracker never connected, because it has no session to leave.
+            if (poller.hasResponse()) {
+                Threads.start(threadName("leave"), poller::wakeUp);
+            } else if (stopped.getCount() > 0) {
+                Threads.start(threadName("leave"), poller::leaveUnconfirmedSession)
+                        .join(LEAVE_TIMEOUT.toMillis());
+            }
             if (!stopped.await(poller.hasResponse() ? LEAVE_TIMEOUT.toMillis() : 0, TimeUnit.MILLISECONDS)) {
                 LOG.warn(
                         "TaskTracker " + identity
@@ -293,6 +311,33 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
 
     boolean isConnected() {
         return poller.hasResponse() && !poller.isCutOff() && failure == null && stopped.getCount() > 0;
+    }
+
+    WorkerHealth health() {
+        RaftsmanException cause = failure;
+        return cause != null
+                ? new WorkerHealth(false, "failed: " + cause.getMessage())
+                : new WorkerHealth(true, whyNotReady());
+    }
+
+    private String whyNotReady() {
+        Duration limit = poller.stopWorkingAfter();
+        if (stopped.getCount() == 0) {
+            return "stopped";
+        }
+        if (isDraining) {
+            return "draining";
+        }
+        if (!poller.hasResponse()) {
+            return poller.explain("not connected yet");
+        }
+        if (poller.isCutOff()) {
+            return poller.explain("no poll has succeeded for " + Json.duration(limit));
+        }
+        if (executions.hasCompletionOlderThan(limit)) {
+            return "a result has been undeliverable for " + Json.duration(limit) + ": " + reporter.lastFailure();
+        }
+        return "";
     }
 
     RaftsmanException failure() {
@@ -357,10 +402,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     public boolean start(Map<String, Object> push, int logBytesMax) {
         JobRunner runner = runners.getOrDefault(Json.text(push, "kind", ""), fallbackRunner);
         Execution execution = new Execution(push, runner, logBytesMax, this);
-        if (runner == null) {
-            poller.returnExecution(execution.token, "UNKNOWN_KIND");
-            return true;
-        }
+
         if (isDraining) {
             // The next poll reports the drain and omits this execution, so the cluster runs it elsewhere.
             return true;
@@ -368,17 +410,20 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         if (!executions.add(execution)) {
             return false;
         }
+        if (runner == null) {
+            executions.complete(Completion.unstarted(execution, "UNKNOWN_KIND"));
+            return true;
+        }
         try {
-            threads.execute(() -> {
+            threads.execute(essential(() -> {
                 Completion completion = execution.run();
                 if (!execution.isAbandoned()) {
                     executions.complete(completion);
                 }
-            });
+            }));
         } catch (RejectedExecutionException | OutOfMemoryError e) {
             LOG.error("cannot start a thread for " + execution + "; returning it to the cluster", e);
-            executions.remove(execution);
-            poller.returnExecution(execution.token, "NO_SLOT");
+            executions.complete(Completion.unstarted(execution, "NO_SLOT"));
         }
         return true;
     }

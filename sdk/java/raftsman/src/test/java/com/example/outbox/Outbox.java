@@ -6,6 +6,7 @@ import io.github.raftsman.Job;
 import io.github.raftsman.JobClient;
 import io.github.raftsman.JobFilter;
 import io.github.raftsman.NotFoundException;
+import io.github.raftsman.RaftsmanException;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -15,7 +16,9 @@ import java.util.Map;
 import java.util.UUID;
 
 final class Outbox {
-    static final String TABLE = "CREATE TABLE outbox (id VARCHAR(36) PRIMARY KEY, job TEXT NOT NULL, error TEXT)";
+    static final String TABLE = "CREATE TABLE outbox (id VARCHAR(36) PRIMARY KEY, job TEXT NOT NULL, error TEXT,"
+            + " retry_at BIGINT DEFAULT 0 NOT NULL)";
+    private static final long POSTPONE_MS = 5_000;
 
     private Outbox() {}
 
@@ -28,11 +31,11 @@ final class Outbox {
                 job.toJson());
     }
 
-    /** Submits up to 100 rows and returns their number. The connection must be in auto-commit mode. */
+    /** Handles up to 100 rows and returns their number. The connection must be in auto-commit mode. */
     static int relay(Connection database, JobClient client) throws SQLException {
         Map<String, String> jobs = new LinkedHashMap<>();
-        try (PreparedStatement select =
-                        database.prepareStatement("SELECT id, job FROM outbox WHERE error IS NULL LIMIT 100");
+        String due = "SELECT id, job FROM outbox WHERE error IS NULL AND retry_at <= " + System.currentTimeMillis();
+        try (PreparedStatement select = database.prepareStatement(due + " ORDER BY retry_at LIMIT 100");
                 ResultSet rows = select.executeQuery()) {
             while (rows.next()) {
                 jobs.put(rows.getString("id"), rows.getString("job"));
@@ -48,6 +51,15 @@ final class Outbox {
                     update(database, "UPDATE outbox SET error = ? WHERE id = ?", e.getMessage(), row.getKey());
                     continue;
                 }
+            } catch (RaftsmanException e) {
+                if (!e.reason().equals("BUSY") && !e.reason().equals("PERMISSION_DENIED")) {
+                    throw e;
+                }
+                // A full or forbidden node group must not block the rows of other groups.
+                String sql = "UPDATE outbox SET retry_at = ? WHERE id = ?";
+                update(database, sql, System.currentTimeMillis() + POSTPONE_MS, row.getKey());
+                System.err.println("outbox row " + row.getKey() + " is postponed: " + e.getMessage());
+                continue;
             }
             update(database, "DELETE FROM outbox WHERE id = ?", row.getKey());
         }
@@ -66,10 +78,10 @@ final class Outbox {
         return !client.jobs(JobFilter.all().taskId(taskId)).isEmpty();
     }
 
-    private static void update(Connection database, String sql, String... values) throws SQLException {
+    private static void update(Connection database, String sql, Object... values) throws SQLException {
         try (PreparedStatement statement = database.prepareStatement(sql)) {
             for (int i = 0; i < values.length; i++) {
-                statement.setString(i + 1, values[i]);
+                statement.setObject(i + 1, values[i]);
             }
             statement.executeUpdate();
         }

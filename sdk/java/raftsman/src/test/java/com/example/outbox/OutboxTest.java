@@ -24,6 +24,7 @@ import java.sql.DriverManager;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.UUID;
@@ -215,5 +216,33 @@ class OutboxTest {
         assertTrue(assertThrows(UncheckedIOException.class, () -> DevCluster.start("./no-such-raftsman"))
                 .getMessage()
                 .contains("set RAFTSMAN_BINARY"));
+    }
+
+    @Test
+    void fullGroupDoesNotBlockOtherGroups() throws Exception {
+        String binary = System.getProperty("raftsman.binary");
+        try (DevCluster limited = DevCluster.start(binary);
+                JobClient relay = limited.client().requestTimeout(Duration.ZERO).build();
+                JobClient admin = limited.client().build();
+                Statement statement = database.createStatement()) {
+            admin.call("POST", "/v1/limits", "{\"changes\":[{\"name\":\"group_waiting_max\",\"value\":1}]}");
+            // The leader notices a full group shortly after the submit that fills it.
+            RaftsmanException full = assertThrows(RaftsmanException.class, () -> {
+                while (true) {
+                    relay.submit(echo.nodeGroup("full"));
+                    Thread.sleep(20);
+                }
+            });
+            assertEquals("BUSY", full.reason());
+            Outbox.add(database, echo.nodeGroup("full"));
+            String postponed = onlyRowId();
+            Outbox.add(database, echo.nodeGroup("free"));
+            assertEquals(2, Outbox.relay(database, relay));
+            assertEquals(postponed, onlyRowId());
+            admin.call("POST", "/v1/limits", "{\"changes\":[{\"name\":\"group_waiting_max\",\"value\":10000}]}");
+            statement.execute("UPDATE outbox SET retry_at = 0");
+            assertEquals(1, Outbox.relay(database, admin));
+            assertEquals(0, rows());
+        }
     }
 }

@@ -44,7 +44,7 @@ class ElectionTest {
     void start() throws IOException {
         for (int i = 0; i < 3; i++) {
             FakeJobTracker node = new FakeJobTracker();
-            node.on(SUBMIT, any -> Response.ok(node.address()));
+            node.on(SUBMIT, any -> accepted(node.address()));
             nodes.add(node);
         }
         frozen = nodes.get(0);
@@ -101,7 +101,7 @@ class ElectionTest {
         frozen.await("jobs");
         events.add(available(third.address(), 2));
         assertEquals(third.address(), result(repeatable));
-        thawed.complete(Response.ok("late"));
+        thawed.complete(accepted("late"));
         assertEquals("late", result(last));
     }
 
@@ -110,7 +110,7 @@ class ElectionTest {
         stream(second, frozen.address()).add(available(frozen.address(), 1));
         frozen.on(SUBMIT, any -> {
             LockSupport.parkNanos(ROUND_TRIP.toNanos());
-            return Response.ok("slow");
+            return accepted("slow");
         });
         int sent = 0;
         for (; sent < 3 || second.requests.isEmpty(); sent++) {
@@ -122,7 +122,7 @@ class ElectionTest {
 
     @Test
     void leaderHeaderIsFollowedUnlessTheLeaderWasUnreachable() throws Exception {
-        thawed.complete(Response.ok("follower").with(ConnectionPool.LEADER_HEADER, third.address()));
+        thawed.complete(accepted("follower").with(ConnectionPool.LEADER_HEADER, third.address()));
         assertEquals("follower", result(submit(LONG)));
         assertEquals(third.address(), result(submit(LONG)));
         third.on(SUBMIT, any -> null);
@@ -134,7 +134,7 @@ class ElectionTest {
 
     @Test
     void requestMayBeDoneIfTheJobTrackerExitsAfterReceivingIt() throws Exception {
-        frozen.on(SUBMIT, any -> Response.ok("{}"));
+        frozen.on(SUBMIT, any -> accepted("1.0"));
         result(submit(LONG));
         frozen.on(SUBMIT, this::exit);
         assertTrue(assertThrows(UnavailableException.class, () -> api.send(request(Duration.ZERO)))
@@ -168,6 +168,10 @@ class ElectionTest {
     }
 
     private static String result(Future<String> response) throws Exception {
-        return response.get(20, TimeUnit.SECONDS);
+        return Json.text(Json.read(response.get(20, TimeUnit.SECONDS)), "job_id", "");
+    }
+
+    private static Response accepted(String jobId) {
+        return Response.ok("{\"outcome\":\"ACCEPTED\",\"job_id\":\"" + jobId + "\"}");
     }
 }

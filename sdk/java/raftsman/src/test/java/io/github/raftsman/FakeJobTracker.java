@@ -86,8 +86,9 @@ final class FakeJobTracker implements AutoCloseable {
 
         /** Builds an error response in the JobTracker's format. */
         static Response error(int status, String reason, boolean isRetryable) {
-            String detail = "{\"@type\":\"type.googleapis.com/google.rpc.ErrorInfo\",\"reason\":\"" + reason
-                    + "\",\"metadata\":{\"retryable\":\"" + isRetryable + "\"}}";
+            String detail =
+                    "{\"@type\":\"type.googleapis.com/google.rpc.ErrorInfo\",\"domain\":\"raftsman\",\"reason\":\""
+                            + reason + "\",\"metadata\":{\"retryable\":\"" + isRetryable + "\"}}";
             return new Response(
                     status,
                     "{\"error\":{\"code\":" + status + ",\"message\":\"scripted error\",\"details\":[" + detail
@@ -102,7 +103,7 @@ final class FakeJobTracker implements AutoCloseable {
         server.start();
         on("POST /v1/poll", this::poll);
         on("POST /v1/complete", this::complete);
-        on("POST /v1/report", any -> Response.ok("{}"));
+        on("POST /v1/report", any -> Response.ok("{\"logs\":[]}"));
         on("POST /v1/return", any -> Response.ok("{}"));
     }
 
@@ -149,6 +150,7 @@ final class FakeJobTracker implements AutoCloseable {
     }
 
     private static void stream(HttpExchange exchange, BlockingQueue<String> events) throws IOException {
+        exchange.getResponseHeaders().set("content-type", "text/event-stream");
         exchange.sendResponseHeaders(200, 0);
         try {
             while (true) {

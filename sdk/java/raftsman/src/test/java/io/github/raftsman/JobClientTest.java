@@ -4,11 +4,14 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTimeoutPreemptively;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.raftsman.FakeJobTracker.RecordedRequest;
 import io.github.raftsman.FakeJobTracker.Response;
 import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -129,7 +132,7 @@ class JobClientTest {
                 SUBMIT,
                 new Response(
                         400,
-                        "{\"error\":{\"message\":\"invalid job\",\"details\":[{\"reason\":\"INVALID_ARGUMENT\"},"
+                        "{\"error\":{\"message\":\"invalid job\",\"details\":[{\"domain\":\"raftsman\",\"reason\":\"INVALID_ARGUMENT\"},"
                                 + violation + "]}}"));
         InvalidRequestException error = assertThrows(InvalidRequestException.class, () -> client.submit(Job.of("k")));
         assertEquals("has 3 fields; give 6", error.fieldViolations().get("cron.expression"));
@@ -257,5 +260,18 @@ class JobClientTest {
         respondWith("GET /v1/jobs?top_level_only=true&page_size=200", Response.ok("{\"jobs\":[{\"spec\":{}}]}"));
         assertEquals(
                 1, client.jobs(JobFilter.all().topLevelOnly().topLevelOnly()).size());
+    }
+
+    @Test
+    void requestEndsIfTheServerNeverReadsIt() throws IOException {
+        try (ServerSocket stalled = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
+                JobClient once = JobClient.builder()
+                        .addresses("127.0.0.1:" + stalled.getLocalPort())
+                        .requestTimeout(Duration.ZERO)
+                        .build()) {
+            Job large = Job.of("k").payload(new byte[8 << 20]);
+            assertTimeoutPreemptively(
+                    Duration.ofSeconds(50), () -> assertThrows(UnavailableException.class, () -> once.submit(large)));
+        }
     }
 }

@@ -71,12 +71,12 @@ class SchedulesTest {
     void registrationIsRetriedUntilTheClusterAcceptsIt() throws Exception {
         AtomicInteger attempts = new AtomicInteger();
         try (FakeJobTracker cluster = new FakeJobTracker()) {
-            // The client itself does not retry a 502, so the second request comes from the registrar.
+            // The client itself does not retry a 404, so the second request comes from the registrar.
             cluster.on(
                     "POST /v1/jobs",
                     any -> attempts.incrementAndGet() == 1
-                            ? new FakeJobTracker.Response(502, "Bad Gateway")
-                            : FakeJobTracker.Response.ok("{\"job_id\":\"1.0\"}"));
+                            ? new FakeJobTracker.Response(404, "Not Found")
+                            : FakeJobTracker.Response.ok("{\"job_id\":\"1.0\",\"outcome\":\"ACCEPTED\"}"));
             try (TaskTracker tracker = start(cluster)) {
                 cluster.await("jobs");
                 assertEquals(

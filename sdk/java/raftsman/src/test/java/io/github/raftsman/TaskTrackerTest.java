@@ -10,6 +10,9 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.github.raftsman.FakeJobTracker.RecordedRequest;
 import io.github.raftsman.FakeJobTracker.Response;
 import java.io.IOException;
+import java.net.HttpURLConnection;
+import java.net.Proxy;
+import java.net.URI;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -206,7 +209,7 @@ class TaskTrackerTest {
     @Test
     void logLinesAreNumberedAndResentUntilAcknowledgedBeforeTheResult() throws InterruptedException {
         AtomicInteger failures = new AtomicInteger(2);
-        jobTracker.on("POST /v1/report", any -> failures.getAndDecrement() > 0 ? null : Response.ok("{}"));
+        jobTracker.on("POST /v1/report", any -> failures.getAndDecrement() > 0 ? null : Response.ok("{\"logs\":[]}"));
         jobTracker.push("7", "k", "");
         tracker = builder()
                 .bizLogLevel(LogLevel.INFO)
@@ -375,5 +378,38 @@ class TaskTrackerTest {
                 assertFalse(thread.isAlive(), thread.getName());
             }
         }
+    }
+
+    @Test
+    void deadReporterThreadFailsTheProbes() throws Exception {
+        tracker = TaskTracker.builder("probed")
+                .addresses(jobTracker.address())
+                .stopsWithProcess(false)
+                .runner(job -> null)
+                .build();
+        jobTracker.stopWorkingAfter = "1h";
+        try (HealthServer probes = HealthServer.start(tracker, "127.0.0.1:0")) {
+            assertEquals(Arrays.asList(200, 503), probe(probes));
+            assertTrue(tracker.start().awaitSession(Duration.ofSeconds(30)));
+            assertEquals(Arrays.asList(200, 200), probe(probes));
+            Thread.getAllStackTraces().keySet().stream()
+                    .filter(thread -> thread.getName().equals("raftsman-probed-report"))
+                    .forEach(Thread::interrupt);
+            assertThrows(RaftsmanException.class, tracker::join);
+            assertEquals(Arrays.asList(503, 503), probe(probes));
+            assertThrows(SettingException.class, () -> HealthServer.start(tracker, "127.0.0.1:" + probes.port()));
+        }
+    }
+
+    private static List<Integer> probe(HealthServer server) throws IOException {
+        List<Integer> statuses = new ArrayList<>();
+        for (String path : Arrays.asList("/livez", "/readyz")) {
+            HttpURLConnection connection = (HttpURLConnection) URI.create("http://127.0.0.1:" + server.port() + path)
+                    .toURL()
+                    .openConnection(Proxy.NO_PROXY);
+            statuses.add(connection.getResponseCode());
+            connection.disconnect();
+        }
+        return statuses;
     }
 }

@@ -54,7 +54,7 @@ class WorkflowTest {
     @Test
     void nothingIsSentUntilTheFeatureLevelIs9() throws InterruptedException {
         jobTracker.on("GET /v1/cluster", any -> Response.error(403, "PERMISSION_DENIED", false));
-        jobTracker.on("POST /v1/clients", any -> Response.ok("{\"feature_level\":8}"));
+        jobTracker.on("POST /v1/clients", any -> Response.ok("{\"client_id\":\"1.0\",\"feature_level\":8}"));
         jobTracker.on("POST /v1/jobs", any -> Response.ok("{\"job_id\":\"1.0\",\"outcome\":\"ACCEPTED\"}"));
         Job workflow = Job.workflow(Step.of("a"), Step.of("b", "k").shards(2).itemsFrom("a"));
         try (JobClient client = JobClient.connect(jobTracker.address())) {
@@ -84,7 +84,7 @@ class WorkflowTest {
     void itemsAreRetriedInNumberedBatchesBeforeTheSteps() throws InterruptedException {
         jobTracker.on("POST /v1/emit", request -> {
             emits.add(request.body);
-            return emits.size() == 1 ? Response.error(429, "BUSY", true) : Response.ok("{}");
+            return emits.size() == 1 ? Response.error(429, "BUSY", true) : Response.ok("{\"items\":0}");
         });
         Map<String, Object> result = run(job -> {
             job.emit(Collections.nCopies(1_001, "x"));

@@ -9,6 +9,7 @@ import com.github.ltsopensource.tasktracker.runner.ClassRunnerFactory;
 import com.github.ltsopensource.tasktracker.runner.JobRunner;
 import com.github.ltsopensource.tasktracker.runner.RunnerFactory;
 import com.github.ltsopensource.tasktracker.runner.RunnerOfCluster;
+import io.github.raftsman.WorkerHealth;
 import io.github.raftsman.lts.ClusterTracker;
 
 /** A worker that executes the jobs of one node group. */
@@ -22,8 +23,9 @@ public class TaskTracker extends AbstractClientNode<TaskTrackerNode, TaskTracker
         if (runnerFactory == null) {
             throw new ConfigPropertiesIllegalException("the TaskTracker has no runner: call setJobRunnerClass or setRunnerFactory");
         }
-        tracker = new ClusterTracker(settings);
-        tracker.start(new RunnerOfCluster(runnerFactory, bizLoggerLevel, tracker.jobs()), bizLoggerLevel);
+        ClusterTracker created = new ClusterTracker(settings);
+        created.start(new RunnerOfCluster(runnerFactory, bizLoggerLevel, created.jobs()), bizLoggerLevel);
+        tracker = created;
     }
 
     @Override
@@ -61,5 +63,13 @@ public class TaskTracker extends AbstractClientNode<TaskTrackerNode, TaskTracker
 
     public void setRunnerFactory(RunnerFactory factory) {
         runnerFactory = factory;
+    }
+
+    /** Returns the liveness and readiness of a TaskTracker that has been started. LTS has no such method. */
+    public WorkerHealth raftsmanHealth() {
+        if (tracker == null) {
+            throw new IllegalStateException("the TaskTracker is not started: call start()");
+        }
+        return tracker.health();
     }
 }

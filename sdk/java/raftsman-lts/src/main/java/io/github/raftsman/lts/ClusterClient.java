@@ -105,6 +105,8 @@ public final class ClusterClient implements AutoCloseable {
         boolean isOutcomeUnknown;
         /** Whether the cluster responded with BUSY, which may concern only one node group. */
         boolean isBusy;
+        /** Whether a proxy responded or the token was invalid, so that the cluster has not checked the jobs. */
+        boolean isUndelivered;
 
         private void add(Job job, RaftsmanException failure) {
             LOGGER.warn("job {} was not submitted: {}", job.getTaskId(), failure.getMessage());
@@ -112,6 +114,8 @@ public final class ClusterClient implements AutoCloseable {
             response.addFailedJob(job);
             isOutcomeUnknown |= failure.maybeDone();
             isBusy |= failure.reason().equals("BUSY");
+            // A request that is too large for a proxy would block the later ones forever.
+            isUndelivered |= failure.reason().matches("HTTP_(?!413).*|UNAUTHENTICATED");
             if (!isTransient()) {
                 response.setMsg(failure.getMessage());
                 response.setCode(code(failure));

@@ -4,10 +4,12 @@ import com.github.ltsopensource.core.cluster.NodeType;
 import com.github.ltsopensource.core.constant.Level;
 import com.github.ltsopensource.core.exception.LtsRuntimeException;
 import io.github.raftsman.Access;
+import io.github.raftsman.HealthServer;
 import io.github.raftsman.JobClient;
 import io.github.raftsman.JobRunner;
 import io.github.raftsman.LogLevel;
 import io.github.raftsman.TaskTracker;
+import io.github.raftsman.WorkerHealth;
 import java.io.IOException;
 
 /** Implements LTS's TaskTracker on top of the Raftsman SDK. Internal; not an API for applications. */
@@ -20,7 +22,8 @@ public final class ClusterTracker implements AutoCloseable {
     private final String identity;
     private final JobClient client;
     private NodeWatch watch;
-    private TaskTracker tracker;
+    private volatile TaskTracker tracker;
+    private HealthServer probes;
 
     public ClusterTracker(NodeSettings settings) {
         this.settings = settings;
@@ -55,8 +58,20 @@ public final class ClusterTracker implements AutoCloseable {
                 .concurrency(settings.workThreads)
                 .bizLogLevel(level == Level.NO ? LogLevel.ERROR : LogLevel.valueOf(level.name()))
                 .runner(runner);
-        tracker = (directory == null ? builder : builder.resultsDir(directory.results())).start();
+        tracker = (directory == null ? builder : builder.resultsDir(directory.results())).build();
+        String healthAddress = settings.configs.get(NodeSettings.HEALTH_ADDRESS);
+        try {
+            probes = healthAddress == null ? null : HealthServer.start(tracker, healthAddress);
+        } catch (RuntimeException e) {
+            close();
+            throw e;
+        }
+        tracker.start();
         watch = NodeWatch.start(client, NodeType.TASK_TRACKER, settings, identity);
+    }
+
+    public WorkerHealth health() {
+        return tracker.health();
     }
 
     public void concurrency(int concurrency) {
@@ -84,6 +99,9 @@ public final class ClusterTracker implements AutoCloseable {
             watch.close();
         }
         tracker.close();
+        if (probes != null) {
+            probes.close();
+        }
         client.close();
         try {
             if (directory != null) {

@@ -23,9 +23,12 @@ public final class NodeSettings {
     private static final Logger LOGGER = LoggerFactory.getLogger(NodeSettings.class);
     /** LTS's default for the cluster-wide retry limit. */
     private static final int RETRIES_MAX = 10;
+    /** The setting with the host and port on which a TaskTracker serves its health probes. */
+    static final String HEALTH_ADDRESS = "raftsman.health.address";
     /** The LTS settings that still have an effect. */
     private static final Set<String> SUPPORTED = Collections.unmodifiableSet(new HashSet<>(Arrays.asList(
-            ExtConfig.JOB_MAX_RETRY_TIMES, ExtConfig.JOB_TRACKER_JOB_RETRY_INTERVAL_MILLIS, ExtConfig.TASK_TRACKER_JOB_RESULT_FAIL_STORE_CLOSE)));
+            ExtConfig.JOB_MAX_RETRY_TIMES, ExtConfig.JOB_TRACKER_JOB_RETRY_INTERVAL_MILLIS, ExtConfig.TASK_TRACKER_JOB_RESULT_FAIL_STORE_CLOSE,
+            HEALTH_ADDRESS)));
 
     private static final Set<String> ALREADY_LOGGED = Collections.newSetFromMap(new ConcurrentHashMap<String, Boolean>());
 

@@ -216,7 +216,7 @@ public final class SavedJobs implements AutoCloseable {
                     continue;
                 }
                 ClusterClient.SubmitResult result = send(file);
-                if (result.isTransient()) {
+                if (result.isTransient() || result.isUndelivered) {
                     if (!result.isBusy) {
                         return;
                     }
@@ -229,7 +229,7 @@ public final class SavedJobs implements AutoCloseable {
     private ClusterClient.SubmitResult send(Path file) throws IOException {
         Submit submit = read(file);
         ClusterClient.SubmitResult result = attempt(submit);
-        if (result.isTransient()) {
+        if (result.isTransient() || result.isUndelivered) {
             Submit remaining = submit.remaining(result);
             if (remaining != submit) {
                 save(remaining, file); // Reusing the file name preserves its position in the order.

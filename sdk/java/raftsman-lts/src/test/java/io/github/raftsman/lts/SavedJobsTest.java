@@ -24,6 +24,7 @@ import java.util.Map;
 import java.util.Scanner;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
@@ -40,6 +41,7 @@ class SavedJobsTest {
     private final BlockingQueue<String> accepted = new LinkedBlockingQueue<>();
     private volatile boolean isDown;
     private volatile boolean isFull = true;
+    private final AtomicInteger proxyErrors = new AtomicInteger();
     private HttpServer server;
     private RetryJobClient client;
 
@@ -88,6 +90,15 @@ class SavedJobsTest {
     }
 
     @Test
+    void a_proxy_error_does_not_discard_saved_submits() throws InterruptedException {
+        isDown = true;
+        client.submitJob(job("free", "a"));
+        proxyErrors.set(1);
+        isDown = false;
+        assertAccepted("a");
+    }
+
+    @Test
     @DisabledOnOs(OS.WINDOWS)
     void only_the_owner_can_read_new_and_existing_files() throws IOException {
         client.submitJob(job("full", "f1"));
@@ -130,6 +141,8 @@ class SavedJobsTest {
         List<Map<String, Object>> jobs = JsonFields.objects(JsonFields.read(body), "jobs");
         if (isDown) {
             reject(exchange, 503, "NO_LEADER");
+        } else if (proxyErrors.getAndDecrement() > 0) {
+            respond(exchange, 404, "<html>no route</html>");
         } else if (isFull && jobs.stream().anyMatch(job -> "full".equals(JsonFields.text(job, "node_group")))) {
             reject(exchange, 429, "BUSY");
         } else {
@@ -143,7 +156,7 @@ class SavedJobsTest {
     private static void reject(HttpExchange exchange, int status, String reason) throws IOException {
         exchange.getResponseHeaders().add("retry-after", "60");
         exchange.getResponseHeaders().add("x-raftsman-outcome", "not-applied");
-        respond(exchange, status, "{\"error\":{\"message\":\"no\",\"details\":[{\"reason\":\"" + reason + "\"}]}}");
+        respond(exchange, status, "{\"error\":{\"message\":\"no\",\"details\":[{\"domain\":\"raftsman\",\"reason\":\"" + reason + "\"}]}}");
     }
 
     private static void respond(HttpExchange exchange, int status, String json) throws IOException {

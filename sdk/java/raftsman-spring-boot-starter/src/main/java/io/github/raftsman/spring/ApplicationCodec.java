@@ -69,4 +69,9 @@ final class ApplicationCodec implements JsonCodec {
     public Object decode(byte[] json, Type type) throws IOException {
         return delegate.get().decode(json, type);
     }
+
+    @Override
+    public void checkFields(byte[] json, Type type) throws IOException {
+        delegate.get().checkFields(json, type);
+    }
 }

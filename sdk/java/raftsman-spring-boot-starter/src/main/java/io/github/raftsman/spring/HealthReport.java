@@ -1,6 +1,7 @@
 package io.github.raftsman.spring;
 
 import io.github.raftsman.TaskTracker;
+import io.github.raftsman.WorkerHealth;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
@@ -17,6 +18,10 @@ record HealthReport(String status, Map<String, Object> details) {
         if (tracker.failure() != null) {
             details.put("error", tracker.failure().toString());
         }
-        return new HealthReport(tracker.isHealthy() ? "UP" : "DOWN", details);
+        WorkerHealth health = tracker.health();
+        if (!health.isReady()) {
+            details.put("reason", health.reason());
+        }
+        return new HealthReport(health.isReady() ? "UP" : "DOWN", details);
     }
 }

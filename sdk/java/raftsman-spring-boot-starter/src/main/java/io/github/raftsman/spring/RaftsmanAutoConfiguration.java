@@ -1,20 +1,27 @@
 package io.github.raftsman.spring;
 
 import io.github.raftsman.FeedbackHandler;
+import io.github.raftsman.HealthServer;
 import io.github.raftsman.JobClient;
 import io.github.raftsman.JobMiddleware;
 import io.github.raftsman.TaskTracker;
+import java.time.Duration;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.BeanFactoryAware;
 import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
+import org.springframework.context.annotation.Lazy;
 import org.springframework.core.env.Environment;
 
 /** Creates the Raftsman beans. A {@link JobClient} or {@link TaskTracker} bean of the application takes precedence. */
@@ -24,6 +31,9 @@ import org.springframework.core.env.Environment;
 public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     private ConfigurableListableBeanFactory beanFactory;
     private RunnerBeans runners;
+
+    @Autowired
+    private ApplicationEventPublisher events;
 
     /** Called by Spring. */
     public RaftsmanAutoConfiguration() {}
@@ -84,6 +94,12 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
         beans.getBeanProvider(JobMiddleware.class).orderedStream().forEach(builder::middleware);
         builder.codec(ApplicationCodec.in(beans))
                 .registersSchedules(isEnabled("raftsman.tasktracker.register-schedules"));
+        Binder binder = Binder.get(beans.getBean(Environment.class));
+        binder.bind("raftsman.tasktracker.retry-undecodable", Boolean.class).ifBound(builder::retryUndecodable);
+        binder.bind("raftsman.tasktracker.reject-missing-fields", Boolean.class).ifBound(builder::rejectMissingFields);
+        binder.bind("raftsman.tasktracker.schedule-set", String.class)
+                .ifBound(name -> builder.scheduleSet(name.isEmpty() ? null : name));
+        binder.bind("raftsman.tasktracker.prune-after", Duration.class).ifBound(builder::pruneAfter);
         settings.labels().forEach(builder::label);
         // No shutdown hook: Spring stops the TaskTracker before it destroys the beans that jobs use.
         builder.stopsWithProcess(false)
@@ -118,7 +134,18 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
                 properties.client().nodeGroup(),
                 worker,
                 client.getIfAvailable(),
-                handler.getIfAvailable());
+                handler.getIfAvailable(),
+                isEnabled("raftsman.tasktracker.affects-liveness") ? events : event -> {});
+    }
+
+    /** Serves the probes of a worker that has no web server. */
+    @Bean(destroyMethod = "close")
+    @Lazy(false)
+    @ConditionalOnProperty("raftsman.tasktracker.health-address")
+    HealthServer raftsmanHealthServer(ObjectProvider<TaskTracker> tracker, Environment environment) {
+        TaskTracker worker = tracker.getIfAvailable();
+        String address = environment.getRequiredProperty("raftsman.tasktracker.health-address");
+        return worker == null || address.isEmpty() ? null : HealthServer.start(worker, address);
     }
 
     private boolean waitsForReady() {

@@ -9,7 +9,10 @@ import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.DisposableBean;
+import org.springframework.boot.availability.AvailabilityChangeEvent;
+import org.springframework.boot.availability.LivenessState;
 import org.springframework.boot.context.event.ApplicationReadyEvent;
+import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.EnvironmentAware;
 import org.springframework.context.SmartLifecycle;
@@ -35,6 +38,7 @@ public final class RaftsmanLifecycle
     private final TaskTracker tracker;
     private final JobClient client;
     private final FeedbackHandler handler;
+    private final ApplicationEventPublisher livenessEvents;
     /** The bean factory of the application whose ready event is awaited, or null if there is nothing to wait for. */
     private BeanFactory awaitedApplication;
 
@@ -43,6 +47,7 @@ public final class RaftsmanLifecycle
     private volatile boolean isRunning;
     private boolean isDestroyed;
     private boolean isKeptAlive;
+    private boolean isReportedBroken;
     private int starts;
 
     RaftsmanLifecycle(
@@ -50,7 +55,9 @@ public final class RaftsmanLifecycle
             String nodeGroup,
             TaskTracker tracker,
             JobClient client,
-            FeedbackHandler handler) {
+            FeedbackHandler handler,
+            ApplicationEventPublisher livenessEvents) {
+        this.livenessEvents = livenessEvents;
         this.awaitedApplication = awaitedApplication;
         this.nodeGroup = nodeGroup;
         this.tracker = tracker;
@@ -82,6 +89,8 @@ public final class RaftsmanLifecycle
 
     @Override
     public synchronized void onApplicationEvent(ApplicationReadyEvent event) {
+        // Spring Boot has just reported the application as live, which hides a failure during the startup.
+        publishLiveness();
         // The events of child contexts arrive here too.
         if (event.getApplicationContext().getBeanFactory() == awaitedApplication) {
             awaitedApplication = null;
@@ -103,6 +112,7 @@ public final class RaftsmanLifecycle
                 tracker.start();
             } else {
                 tracker.restart();
+                publishLiveness();
             }
             keepAlive();
         }
@@ -150,11 +160,22 @@ public final class RaftsmanLifecycle
                 try {
                     tracker.join();
                 } catch (RaftsmanException alreadyLogged) {
+                    publishLiveness();
                     exitIfOnlyAWorker(startingThread);
                 }
             } while (awaitRestart(start));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
+        }
+    }
+
+    /** Only a restart repairs a failed TaskTracker, so it fails the application's liveness probe. */
+    private synchronized void publishLiveness() {
+        boolean isBroken = tracker != null && !tracker.health().isLive();
+        if (isRunning && (isBroken || isReportedBroken)) {
+            isReportedBroken = isBroken;
+            AvailabilityChangeEvent.publish(
+                    livenessEvents, this, isBroken ? LivenessState.BROKEN : LivenessState.CORRECT);
         }
     }
 

@@ -2,15 +2,22 @@ package io.github.raftsman.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.raftsman.Action;
+import io.github.raftsman.HealthServer;
 import io.github.raftsman.Job;
 import io.github.raftsman.JobClient;
 import io.github.raftsman.JobCron;
 import io.github.raftsman.JobRunnerItem;
 import io.github.raftsman.JobTester;
+import io.github.raftsman.Result;
 import io.github.raftsman.TaskTracker;
+import java.time.Duration;
 import org.aopalliance.intercept.MethodInterceptor;
+import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 import org.springframework.aop.framework.autoproxy.BeanNameAutoProxyCreator;
+import org.springframework.boot.availability.ApplicationAvailabilityBean;
+import org.springframework.boot.availability.LivenessState;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 
 /** Tests which beans are created. No server listens at the address, which must delay neither startup nor shutdown. */
@@ -193,5 +200,66 @@ class AutoConfigurationTest {
                         .getFailure()
                         .rootCause()
                         .hasMessageContaining("kind k already has a runner"));
+    }
+
+    record Order(String customer) {}
+
+    static class Orders {
+        @JobRunnerItem("plain")
+        public void plain(Order order) {}
+
+        @JobRunnerItem(value = "strict", rejectMissingFields = true)
+        public void strict(Order order) {}
+    }
+
+    @Test
+    void decodingOptionsComeFromPropertiesAndAnnotations() {
+        assertEmptyOrder("plain", Action.EXECUTE_SUCCESS);
+        assertEmptyOrder("plain", Action.EXECUTE_FAILED, "raftsman.tasktracker.reject-missing-fields=true");
+        assertEmptyOrder("strict", Action.EXECUTE_EXCEPTION, "raftsman.tasktracker.retry-undecodable=true");
+    }
+
+    private void assertEmptyOrder(String kind, Action action, String... properties) {
+        application.withBean(Orders.class).withPropertyValues(properties).run(context -> {
+            Result result = JobTester.of(context.getBean(TaskTracker.class))
+                    .run(Job.of(kind).payload("{}"))
+                    .result();
+            assertThat(result.action()).isEqualTo(action);
+            assertThat(result.error().contains("customer")).isEqualTo(action != Action.EXECUTE_SUCCESS);
+        });
+    }
+
+    @Test
+    void pruneAfterNeedsAScheduleSet() {
+        ApplicationContextRunner pruning =
+                application.withBean(Runners.class).withPropertyValues("raftsman.tasktracker.prune-after=5m");
+        pruning.run(context -> assertThat(context).getFailure().hasMessageContaining("without scheduleSet"));
+        pruning.withPropertyValues("raftsman.tasktracker.schedule-set=shop")
+                .run(context -> assertThat(context).hasNotFailed());
+    }
+
+    @Test
+    void failedTaskTrackerBreaksLivenessUntilItIsRestarted() {
+        application
+                .withBean(Runners.class)
+                .withBean(ApplicationAvailabilityBean.class)
+                .withPropertyValues(
+                        "raftsman.tasktracker.node-group=live",
+                        "raftsman.tasktracker.health-address=127.0.0.1:0",
+                        "local.server.port=0")
+                .run(context -> {
+                    assertThat(context.getBean(HealthServer.class).port()).isPositive();
+                    ApplicationAvailabilityBean availability = context.getBean(ApplicationAvailabilityBean.class);
+                    assertThat(availability.getState(LivenessState.class)).isNull();
+                    Thread.getAllStackTraces().keySet().stream()
+                            .filter(thread -> thread.getName().equals("raftsman-live-watch"))
+                            .forEach(Thread::interrupt);
+                    Awaitility.await()
+                            .atMost(Duration.ofMinutes(1))
+                            .until(() -> availability.getState(LivenessState.class) == LivenessState.BROKEN);
+                    context.stop();
+                    context.start();
+                    assertThat(availability.getLivenessState()).isEqualTo(LivenessState.CORRECT);
+                });
     }
 }

@@ -1,5 +1,6 @@
 package io.github.raftsman.internal;
 
+import java.math.BigDecimal;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -39,6 +40,7 @@ public final class JsonReader {
 
     private enum Scalars {
         TYPED,
+        EXACT,
         TEXT
     }
 
@@ -59,6 +61,11 @@ public final class JsonReader {
     /** Parses like {@link #read}, but returns numbers, booleans and verbatim values as their source text. */
     public static Object readScalarsAsText(String json) {
         return new JsonReader(json, Scalars.TEXT).readDocument();
+    }
+
+    /** Parses an application's JSON, in which no name is special. Numbers become {@link BigDecimal}s. */
+    public static Object readExact(String json) {
+        return new JsonReader(json, Scalars.EXACT).readDocument();
     }
 
     private Object readDocument() {
@@ -145,7 +152,8 @@ public final class JsonReader {
                 }
                 String name = text();
                 expect(':');
-                boolean isBytes = (name.equals("payload") || name.equals("result")) && peek() != '"';
+                boolean isBytes =
+                        scalars != Scalars.EXACT && (name.equals("payload") || name.equals("result")) && peek() != '"';
                 object.put(name, isBytes ? verbatim() : value());
             } while (skip(','));
             expect('}');
@@ -200,6 +208,9 @@ public final class JsonReader {
         }
         String digits = json.substring(start, position);
         try {
+            if (scalars == Scalars.EXACT) {
+                return new BigDecimal(digits);
+            }
             // Numbers that may not fit in a long are rounded to a double. No field that the SDK reads is that large.
             boolean fits = isInteger && digits.length() < 19;
             return scalar(digits, fits ? (Object) Long.valueOf(digits) : (Object) Double.valueOf(digits));

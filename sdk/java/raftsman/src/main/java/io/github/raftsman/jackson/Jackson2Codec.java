@@ -1,8 +1,14 @@
 package io.github.raftsman.jackson;
 
+import com.fasterxml.jackson.annotation.JsonSetter;
+import com.fasterxml.jackson.annotation.Nulls;
+import com.fasterxml.jackson.core.JsonGenerator;
+import com.fasterxml.jackson.core.util.JsonGeneratorDelegate;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.ObjectReader;
+import com.fasterxml.jackson.databind.ObjectWriter;
 import com.fasterxml.jackson.databind.SerializationFeature;
 import io.github.raftsman.JsonCodec;
 import java.io.IOException;
@@ -12,6 +18,10 @@ import java.util.Objects;
 /** A codec that uses Jackson 2 ({@code com.fasterxml.jackson}). */
 public final class Jackson2Codec implements JsonCodec {
     private final ObjectMapper mapper;
+
+    // These copies are made on first use, when the application has finished configuring its mapper.
+    private volatile ObjectMapper decoder;
+    private volatile ObjectMapper fieldChecker;
 
     /**
      * Creates a codec with the modules on the class path. It ignores unknown properties, so that an older worker can
@@ -38,13 +48,95 @@ public final class Jackson2Codec implements JsonCodec {
         JavaType declared = mapper.constructType(type);
         // Only a container needs its declared type, for the type ids of its elements. Otherwise the declared type would
         // hide the properties of a subclass.
-        return (declared.isContainerType() ? mapper.writerFor(declared) : mapper.writer()).writeValueAsBytes(value);
+        ObjectWriter writer = declared.isContainerType() ? mapper.writerFor(declared) : mapper.writer();
+
+        if (!mapper.getFactory().getFormatName().equals("JSON")) {
+            return writer.writeValueAsBytes(value);
+        }
+        SortingBuffer buffer = new SortingBuffer();
+        try (JsonGenerator generator = new SortingGenerator(mapper.getFactory().createGenerator(buffer), buffer)) {
+            writer.writeValue(generator, value);
+        }
+        return buffer.toByteArray();
     }
 
     @Override
     public Object decode(byte[] json, Type type) throws IOException {
-        return mapper.readerFor(mapper.constructType(type))
-                .with(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
-                .readValue(json);
+        if (decoder == null) {
+            decoder = withNullAsEmpty();
+        }
+        ObjectReader reader = reader(decoder, type);
+        ObjectReader strict = reader.without(DeserializationFeature.ACCEPT_FLOAT_AS_INT);
+        return WholeNumbers.decode(json, strict::readValue, reader::readValue);
+    }
+
+    @Override
+    public void checkFields(byte[] json, Type type) throws IOException {
+        if (fieldChecker == null) {
+            fieldChecker = withNullAsEmpty().copy().registerModule(Jackson2FieldCheck.module());
+        }
+        reader(fieldChecker, type).readValue(json);
+    }
+
+    private static ObjectReader reader(ObjectMapper source, Type type) {
+        ObjectReader reader =
+                source.readerFor(source.constructType(type)).with(DeserializationFeature.FAIL_ON_TRAILING_TOKENS);
+        // Times keep their offset, unless the application has chosen a zone other than Jackson's default.
+        return reader.getConfig().getTimeZone().getID().equals("UTC")
+                ? reader.without(DeserializationFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE)
+                : reader;
+    }
+
+    /** The application's own rules for null take precedence. */
+    private ObjectMapper withNullAsEmpty() {
+        if (mapper.getDeserializationConfig().getDefaultSetterInfo().nonDefaultValueNulls() != null) {
+            return mapper;
+        }
+        ObjectMapper copy;
+        try {
+            copy = mapper.copy();
+        } catch (IllegalStateException subclassWithoutCopy) {
+            return mapper;
+        }
+        for (Class<?> collection : FieldRules.COLLECTIONS) {
+            if (copy.configOverride(collection).getSetterInfo() == null) {
+                copy.configOverride(collection).setSetterInfo(JsonSetter.Value.forValueNulls(Nulls.AS_EMPTY));
+            }
+        }
+        return copy;
+    }
+
+    /** Reports to the buffer where collections start and end. */
+    private static final class SortingGenerator extends JsonGeneratorDelegate {
+        private final SortingBuffer buffer;
+
+        SortingGenerator(JsonGenerator generator, SortingBuffer buffer) {
+            super(generator);
+            this.buffer = buffer;
+        }
+
+        @Override
+        public void writeStartArray(Object value, int size) throws IOException {
+            super.writeStartArray(value, size);
+            buffer.started(value, getOutputContext());
+        }
+
+        @Override
+        public void writeStartObject(Object value) throws IOException {
+            super.writeStartObject(value);
+            buffer.started(value, getOutputContext());
+        }
+
+        @Override
+        public void writeEndArray() throws IOException {
+            buffer.ending(getOutputContext(), delegate);
+            super.writeEndArray();
+        }
+
+        @Override
+        public void writeEndObject() throws IOException {
+            buffer.ending(getOutputContext(), delegate);
+            super.writeEndObject();
+        }
     }
 }

@@ -1,0 +1,142 @@
+package io.github.raftsman;
+
+import io.github.raftsman.internal.JsonReader;
+import java.lang.reflect.Type;
+import java.time.Instant;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+
+/** A schedule that the application declares, and its comparison with the job that the cluster has stored. */
+final class Schedule {
+
+    final Job job;
+    /** The payload's type, or {@code byte[]} if the application encoded the payload itself. */
+    final Type payloadType;
+
+    Schedule(Job job, Type payloadType) {
+        this.job = job;
+        this.payloadType = payloadType;
+    }
+
+    /** Returns whether the registration depends on the stored job. */
+    boolean needsStoredJob() {
+        return job.json().containsKey("repeat") || job.payload().length > 0 || payloadType == String.class;
+    }
+
+    /** Keeps the stored bytes and media type if they mean the same value, because any change restarts a schedule. */
+    Job keepingEncodingOf(Job stored, Payloads payloads) {
+        if (!hasSamePayload(stored, payloads)) {
+            return job;
+        }
+        boolean wasUnlabelled = payloadType == String.class
+                && job.contentType().equals(Texts.MEDIA_TYPE)
+                && stored.contentType().equals("application/octet-stream");
+        return (wasUnlabelled ? job.contentType(stored.contentType()) : job).payload(stored.payload());
+    }
+
+    /** Returns whether this interval schedule has run to its end. The cluster would start it again from now. */
+    boolean hasFinishedAs(JobStatus status, Payloads payloads) {
+        Job stored = status.job();
+        return job.json().containsKey("repeat")
+                && hasReachedItsEnd(status.json())
+                && timing(job).equals(timing(stored))
+                && job.kind().equals(stored.kind())
+                && stored.params().entrySet().containsAll(job.params().entrySet())
+                && hasSamePayload(stored, payloads);
+    }
+
+    /** Returns whether the cluster rejected the schedule only because it has no occurrence left. */
+    static boolean isPastItsEnd(RaftsmanException rejection) {
+        Map<String, String> fields = rejection.fieldViolations();
+        return !fields.isEmpty()
+                && fields.values().stream()
+                        .allMatch(text -> text.contains("leaves no occurrence") || text.contains("never fires after"));
+    }
+
+    /** The job's state cannot tell, because a cancelled or pruned schedule shows the state of its last run. */
+    private boolean hasReachedItsEnd(Map<String, Object> status) {
+        if (status.get("end_time") == null) {
+            return false;
+        }
+        Map<String, Object> repeat = Json.object(job.json(), "repeat");
+        long count = Json.number(repeat, "count", 0);
+        Instant last = Json.instant(Json.object(status, "run"), "planned_time");
+        Instant end = Json.instant(job.json(), "end_time");
+        return (count > 0 && occurrences(status) >= count)
+                || (last != null
+                        && end != null
+                        && !last.plus(Json.duration(repeat, "interval")).isBefore(end));
+    }
+
+    /** The counts cover only retained runs, so the number of the last run is a second lower bound. */
+    private static long occurrences(Map<String, Object> status) {
+        Map<String, Object> counts = Json.object(status, "counts");
+        long retained = counts.keySet().stream()
+                .mapToLong(state -> Json.number(counts, state, 0))
+                .sum();
+        String runId = Json.text(Json.object(status, "run"), "run_id", "");
+        long numbered = runId.isEmpty() ? 0 : Long.parseLong(runId.substring(runId.indexOf('/') + 1)) + 1;
+        return Math.max(retained, numbered + Json.number(counts, "skipped", 0));
+    }
+
+    private static List<Object> timing(Job job) {
+        Map<String, Object> repeat = Json.object(job.json(), "repeat");
+        return Arrays.asList(
+                Json.duration(repeat, "interval"),
+                Math.max(0, Json.number(repeat, "count", 0)),
+                Json.instant(repeat, "first_time"),
+                Json.instant(job.json(), "start_time"),
+                Json.instant(job.json(), "end_time"));
+    }
+
+    private boolean hasSamePayload(Job stored, Payloads payloads) {
+        byte[] ours = job.payload();
+        byte[] theirs = stored.payload();
+        if (Arrays.equals(ours, theirs)) {
+            return true;
+        }
+        try {
+            return Texts.isJsonType(job.contentType())
+                    && (isSameJson(ours, theirs) || differsInSetOrder(ours, theirs, payloads));
+        } catch (IllegalArgumentException | RaftsmanException undecodable) {
+            return false;
+        }
+    }
+
+    /** Only the type distinguishes a set from a list. */
+    private boolean differsInSetOrder(byte[] ours, byte[] theirs, Payloads payloads) {
+        // Decoding ignores unknown fields, so it would not notice that one was removed.
+        if (!Payloads.isJson(payloadType) || !Objects.equals(withoutOrder(parse(ours)), withoutOrder(parse(theirs)))) {
+            return false;
+        }
+        Object our = payloads.decode(ours, payloadType);
+        Object their = payloads.decode(theirs, payloadType);
+        return Objects.equals(our, their)
+                || isSameJson(payloads.encode(our, payloadType), payloads.encode(their, payloadType));
+    }
+
+    /** Replaces each array with the counts of its members. */
+    private static Object withoutOrder(Object json) {
+        Map<Object, Object> result = new HashMap<>();
+        if (json instanceof Map) {
+            ((Map<?, ?>) json).forEach((name, value) -> result.put(name, withoutOrder(value)));
+        } else if (json instanceof List) {
+            ((List<?>) json)
+                    .forEach(member -> result.merge(withoutOrder(member), 1, (count, one) -> (Integer) count + 1));
+        } else {
+            return json;
+        }
+        return result;
+    }
+
+    private static boolean isSameJson(byte[] one, byte[] other) {
+        return Objects.equals(parse(one), parse(other));
+    }
+
+    private static Object parse(byte[] json) {
+        return JsonReader.readExact(Texts.decode(json));
+    }
+}
