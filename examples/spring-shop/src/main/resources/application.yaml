@@ -4,6 +4,9 @@ raftsman.tasktracker:
   node-group: spring-shop
   concurrency: 4
   copy-logs: true
+  schedule-set: spring-shop
+# Each submit makes one attempt, because the relay repeats it and must not wait for a full node group.
+raftsman.client.request-timeout: 0s
 spring.sql.init.mode: always
 ---
 spring.config.activate.on-profile: web

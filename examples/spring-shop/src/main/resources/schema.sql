@@ -23,6 +23,9 @@ create table if not exists shop_outbox (
     error text
 );
 
-create index if not exists shop_outbox_pending on shop_outbox (created_at) where error is null;
+-- The relay postpones a row while its node group is full.
+alter table shop_outbox add column if not exists due_at timestamptz not null default now();
+
+create index if not exists shop_outbox_due on shop_outbox (due_at) where error is null;
 
 insert into shop_product (sku, stock) values ('paddle', 100000) on conflict do nothing;

@@ -6,6 +6,7 @@ import io.github.raftsman.Job;
 import io.github.raftsman.JobClient;
 import io.github.raftsman.JobFilter;
 import io.github.raftsman.NotFoundException;
+import io.github.raftsman.RaftsmanException;
 import java.util.List;
 import java.util.UUID;
 import org.slf4j.Logger;
@@ -27,7 +28,8 @@ class OutboxRelay {
 
     /** SKIP LOCKED lets several relays share the rows. */
     private static final String NEXT_BATCH =
-            "select id, job from shop_outbox where error is null order by created_at limit 200 for update skip locked";
+            "select id, job from shop_outbox where error is null and due_at <= now()"
+                    + " order by due_at limit 200 for update skip locked";
 
     private final JdbcClient database;
     private final JobClient client;
@@ -68,6 +70,16 @@ class OutboxRelay {
             LOG.error("outbox row {} was rejected and stays in the table", row.id(), rejection);
             database.sql("update shop_outbox set error = ? where id = ?")
                     .params(rejection.getMessage(), row.id())
+                    .update();
+            return false;
+        } catch (RaftsmanException failure) {
+            if (!failure.reason().equals("BUSY") && !failure.reason().equals("PERMISSION_DENIED")) {
+                throw failure;
+            }
+            // A full or forbidden node group must not block the rows of other groups.
+            LOG.warn("outbox row {} is postponed: {}", row.id(), failure.getMessage());
+            database.sql("update shop_outbox set due_at = now() + interval '5 seconds' where id = ?")
+                    .param(row.id())
                     .update();
             return false;
         }
