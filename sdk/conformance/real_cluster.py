@@ -7,6 +7,7 @@ import argparse
 import shutil
 import sys
 import tempfile
+import time
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -45,6 +46,7 @@ def run_part(part: str, sdks: list[Sdk], raftsman: Path, words: Sequence[str] = 
         print(f"{part}: no case applies to these drivers", flush=True)
         return True
     folder = Path(tempfile.mkdtemp(prefix=f"raftsman-{part}-"))
+    started_at = time.monotonic()
     try:
         with time_limit(part, PART_SECONDS_MAX):
             if part in ("values", "schedules"):
@@ -54,6 +56,7 @@ def run_part(part: str, sdks: list[Sdk], raftsman: Path, words: Sequence[str] = 
     except (AssertionError, ProcessExitedError) as error:
         print(f"FAILED {part}: {error}", flush=True)
         passed = False
+    print(f"{part}: {time.monotonic() - started_at:.0f} s", flush=True)
     if passed:
         shutil.rmtree(folder)
     else:

@@ -7,10 +7,18 @@ import ssl
 import urllib.error
 import urllib.request
 from base64 import b64decode, b64encode
+from dataclasses import dataclass
 
 from suite.driver import Json
 
 from .program import TIMEOUT_SECONDS
+
+
+@dataclass
+class FloatText:
+    """A JSON number in its original spelling."""
+
+    text: str
 
 
 class Api:
@@ -30,7 +38,7 @@ class Api:
         request = urllib.request.Request(f"{self._url}/v1/{path}", None if body is None else json.dumps(body).encode(), self._headers)
         try:
             with self._opener.open(request, timeout=TIMEOUT_SECONDS) as response:
-                return dict(json.load(response))
+                return dict(json.load(response, parse_float=FloatText))
         except urllib.error.HTTPError as error:
             raise AssertionError(f"{path} returned {error.code}: {error.read().decode()}") from None
 
@@ -53,4 +61,12 @@ def stored_text(message: Json, field: str) -> str:
     if f"{field}_base64" in message:
         return b64decode(message[f"{field}_base64"]).decode()
     value = message.get(field, "")
-    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    return value if isinstance(value, str) else compact_json(value)
+
+
+def compact_json(value: object) -> str:
+    if isinstance(value, dict):
+        return "{" + ",".join(f"{compact_json(key)}:{compact_json(item)}" for key, item in value.items()) + "}"
+    if isinstance(value, list):
+        return "[" + ",".join(map(compact_json, value)) + "]"
+    return value.text if isinstance(value, FloatText) else json.dumps(value, ensure_ascii=False)

@@ -22,11 +22,17 @@ class Nginx:
     def __init__(self, cluster: RealCluster, clients: list[str]) -> None:
         self.cluster, self.folder = cluster, cluster.folder
         self.ports = {client: reserve_port() for client in clients}
+        # The clients trust only this separate CA. Otherwise the Rust SDK would discover the JobTrackers and bypass nginx.
+        self.tls_folder = self.folder / "nginx-tls"
+        self.tls_folder.mkdir()
+        for arguments in (["ca", "create"], ["cert", "create", HOST]):
+            cluster.command("tls", *arguments, "--directory", str(self.tls_folder))
         (self.folder / "nginx.conf").write_text(self._configuration(), encoding="utf-8")
         self.start()
 
     def start(self) -> None:
-        self.process = self.cluster.processes.spawn("nginx", find_binary(), "-e", "stderr", "-c", self.folder / "nginx.conf")
+        # Linux shares the CPU between sessions, and each driver has its own. Without one, nginx would starve on a busy host.
+        self.process = self.cluster.processes.spawn("nginx", find_binary(), "-e", "stderr", "-c", self.folder / "nginx.conf", start_new_session=True)
         for port in self.ports.values():
             self.cluster.processes.wait_for_port(port)
 
@@ -36,7 +42,9 @@ class Nginx:
         self.cluster.processes.wait_for_exit(self.process)
 
     def environment(self, client: str) -> dict[str, str]:
-        return {**self.cluster.environment, "RAFTSMAN_ADDR": f"https://{HOST}:{self.ports[client]}"}
+        ca_file = str(self.tls_folder / "ca.pem")
+        return {**self.cluster.environment, "RAFTSMAN_ADDR": f"https://{HOST}:{self.ports[client]}", "RAFTSMAN_CA_FILE": ca_file,
+                "NODE_EXTRA_CA_CERTS": ca_file}
 
     def count_responses(self, client: str, status: int, path_prefix: str) -> int:
         return read_log(self.folder / "access.log").count(f"port={self.ports[client]} {status} {path_prefix}")
@@ -46,7 +54,7 @@ class Nginx:
         replacements = {
             **{f"n{number}:5870": address for number, address in enumerate(self.cluster.clients, 1)},
             "listen 443 ssl http2;": " ".join(f"listen {HOST}:{port} ssl http2;" for port in self.ports.values()),
-            "/etc/nginx/tls/raftsman": str(self.folder / HOST),
+            "/etc/nginx/tls/raftsman": str(self.tls_folder / HOST),
             "/etc/raftsman/tls": str(self.folder),
             "jobtrackers.example.com": "localhost",
         }

@@ -57,7 +57,8 @@ def readers_of(case: Json, row: Json) -> set[str]:
 
 def payload_of(language: str, case_name: str) -> Encoding:
     """Returns the payload that the released SDK sent for a value."""
-    [row] = (row for row in rows_of(case_name) if row["content_type"] and language in row["written_by"])
+    row = next((row for row in rows_of(case_name) if row["content_type"] and language in row["written_by"]), None)
+    assert row, f"no payload of {language} is recorded for {case_name}; {ADVICE}"
     return encoding_of(row)
 
 

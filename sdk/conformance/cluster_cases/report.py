@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
@@ -22,12 +21,11 @@ def run_cases(title: str, cases: Cases, words: Sequence[str] = (), concurrency: 
             return False
         return True
 
-    started_at = time.monotonic()
     pool = ThreadPoolExecutor(concurrency)
     try:
         results = list(pool.map(passes, [name for name in cases if all(word in name for word in words)]))
     finally:
         # After an interrupt, the caller must stop the cluster at once, which also ends the running cases.
         pool.shutdown(wait=False, cancel_futures=True)
-    print(f"{title}: {sum(results)} of {len(results)} cases passed, {time.monotonic() - started_at:.0f} s", flush=True)
+    print(f"{title}: {sum(results)} of {len(results)} cases passed", flush=True)
     return bool(results) and all(results)

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
-from python_kit import reserve_address
 from suite.driver import Sdk
 from suite.real import JOBTRACKERS, RealCluster
 
@@ -19,13 +18,12 @@ from .workload import HELD_JOBS, Workload
 JOBS = 1000
 JOBS_PER_RESTART = JOBS // (JOBTRACKERS + 2)
 JOBS_WHILE_DOWN = 50
+# On a busy host, a restart can outlast the default lease, after which jobs rightly run again.
+CONFIGURATION = '[scheduler]\nstop_working_after = "60s"\nreclaim_after = "70s"\n'
 
 
 def run(sdks: list[Sdk], raftsman: Path, folder: Path) -> bool:
-    cluster = RealCluster(raftsman, folder)
-    # Nothing listens on these addresses. Otherwise the Rust SDK would discover the JobTrackers and bypass nginx.
-    cluster.advertised = [reserve_address() for _ in range(JOBTRACKERS)]
-    with cluster, contextlib.ExitStack() as stack:
+    with RealCluster(raftsman, folder, CONFIGURATION) as cluster, contextlib.ExitStack() as stack:
         nginx = Nginx(cluster, [sdk.name for sdk in sdks])
         workloads = [stack.enter_context(Workload(sdk, cluster, nginx.environment(sdk.name))) for sdk in sdks]
         leader = cluster.wait_for_leader()

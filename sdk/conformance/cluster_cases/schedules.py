@@ -47,6 +47,10 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str]) -> 
         return run_cases("schedules", cases, words, CONCURRENCY)
 
 
+class MismatchError(Exception):
+    """A schedule is not yet in its expected state."""
+
+
 class Application:
     """The workers of one case, with a node group and a schedule set of their own. Each step calls the method that `do` names."""
 
@@ -142,16 +146,18 @@ class Application:
             # These numbers only grow, so waiting cannot help.
             assert all(actual[key] <= expected.get(key, actual[key]) for key in ("jobs", "revision", "runs")), difference
             if not expected.items() <= actual.items():
-                raise LookupError(difference)
+                raise MismatchError(difference)
             return True
 
         self._wait(matches, f"{name} is as expected")
 
     def _observe(self, name: str) -> Json:
-        jobs = self.api.call(f"jobs?node_group={self.group}&task_id={name}")["jobs"]
+        # The list leaves out the numbers of runs.
+        listed = self.api.call(f"jobs?node_group={self.group}&task_id={name}")["jobs"]
+        jobs = [self.api.call(f"jobs/{job['job_id']}")["job"] for job in listed]
         if not jobs:
             return {"jobs": 0, "revision": 0, "runs": 0, "active": False}
-        return {"jobs": len(jobs), "revision": jobs[-1]["revision"], "runs": sum(job.get("counts", {}).get("succeeded", 0) for job in jobs),
+        return {"jobs": len(jobs), "revision": jobs[-1]["revision"], "runs": sum(job["counts"]["succeeded"] for job in jobs),
                 "state": jobs[-1]["state"], "active": "end_time" not in jobs[-1]}
 
     def _definition(self, name: str) -> Json:
@@ -170,7 +176,7 @@ class Application:
         return program
 
     def _wait(self, condition: Callable[[], bool], description: str) -> None:
-        wait_until(condition, description, timeout_seconds=TIMEOUT_SECONDS, pause_seconds=0.1, tolerate=(LookupError,), check=self._check_workers)
+        wait_until(condition, description, timeout_seconds=TIMEOUT_SECONDS, pause_seconds=0.2, tolerate=(MismatchError,), check=self._check_workers)
 
     def _check_workers(self) -> None:
         for worker in self.workers.values():

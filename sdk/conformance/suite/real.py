@@ -29,13 +29,12 @@ TIMEOUT = 60.0
 class RealCluster:
     """Stops its processes at the end of its `with` block."""
 
-    def __init__(self, raftsman: Path, folder: Path) -> None:
+    def __init__(self, raftsman: Path, folder: Path, configuration: str = "# all defaults\n") -> None:
         self.raftsman, self.folder = raftsman, folder
         self.clients = [reserve_address() for _ in range(JOBTRACKERS)]
         self.peers = [reserve_address() for _ in range(JOBTRACKERS)]
-        self.advertised = self.clients
         # An explicit file keeps the JobTrackers from reading the host's configuration.
-        (folder / "raftsman.toml").write_text("# all defaults\n")
+        (folder / "raftsman.toml").write_text(configuration)
         self.token = ""
         self.processes = Processes(folder)
         self.jobtrackers: list[Process] = []
@@ -81,7 +80,6 @@ class RealCluster:
         name = f"n{number + 1}"
         words = [self.raftsman, "jobtracker", "--config", self.folder / "raftsman.toml", "--node-name", name, "--data-dir", self.folder / name,
                  "--join", ",".join(self.peers), "--listen-client", self.clients[number], "--listen-peer", self.peers[number],
-                 "--set", f"node.advertise_client={self.advertised[number]}",
                  # The tests must also pass on a nearly full disk.
                  "--set", "limits.disk_free_min_percent=0", "--set", "auth.mode=token"]
         for key, value in {"client_mode": "require", "peer_mode": "require", "ca_file": self.folder / "ca.pem",
@@ -121,7 +119,7 @@ class RealCluster:
     def leader(self) -> int | None:
         status = self.get("/v1/cluster")
         leaders = [node["client_address"] for node in status["nodes"] if node.get("role") == "LEADER"]
-        return self.advertised.index(leaders[0]) if leaders else None
+        return self.clients.index(leaders[0]) if leaders else None
 
     def wait_for_leader(self) -> int:
         # The list keeps node 0 from counting as false.
