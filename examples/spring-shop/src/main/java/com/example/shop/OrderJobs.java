@@ -12,7 +12,8 @@ import org.springframework.transaction.annotation.Transactional;
 class OrderJobs {
     private static final String FULFIL_KIND = "order.fulfil";
 
-    static final JobDefinition<FulfilOrder, Void> FULFIL = JobDefinition.of(FULFIL_KIND, FulfilOrder.class, Void.class);
+    static final JobDefinition<FulfilOrder, Void> FULFIL = JobDefinition.of(FULFIL_KIND, FulfilOrder.class, Void.class)
+            .defaults(job -> job.nodeGroup("spring-shop"));
 
     private final JdbcClient database;
 

@@ -1,5 +1,6 @@
 package com.example.shop;
 
+import io.github.raftsman.AccessException;
 import io.github.raftsman.ConflictException;
 import io.github.raftsman.InvalidRequestException;
 import io.github.raftsman.Job;
@@ -88,6 +89,14 @@ class OutboxRelay {
     /** The earlier submit may have been rejected, in a batch that was rolled back before it recorded the error. */
     private boolean exists(Job job, String key) {
         String taskId = job.taskId() != null ? job.taskId() : key;
-        return !client.jobs(JobFilter.all().taskId(taskId)).isEmpty();
+        JobFilter filter = JobFilter.all().nodeGroup(job.nodeGroup()).taskId(taskId);
+        try {
+            return !client.jobs(filter).isEmpty();
+        } catch (AccessException e) {
+            if (!e.reason().equals("PERMISSION_DENIED")) {
+                throw e;
+            }
+            return false;
+        }
     }
 }

@@ -1,5 +1,6 @@
 package com.example.outbox;
 
+import io.github.raftsman.AccessException;
 import io.github.raftsman.ConflictException;
 import io.github.raftsman.InvalidRequestException;
 import io.github.raftsman.Job;
@@ -75,7 +76,15 @@ final class Outbox {
     /** A job without a task id of its own gets the idempotency key as its task id. */
     private static boolean exists(JobClient client, Job job, String key) {
         String taskId = job.taskId() != null ? job.taskId() : key;
-        return !client.jobs(JobFilter.all().taskId(taskId)).isEmpty();
+        JobFilter filter = JobFilter.all().nodeGroup(job.nodeGroup()).taskId(taskId);
+        try {
+            return !client.jobs(filter).isEmpty();
+        } catch (AccessException e) {
+            if (!e.reason().equals("PERMISSION_DENIED")) {
+                throw e;
+            }
+            return false;
+        }
     }
 
     private static void update(Connection database, String sql, Object... values) throws SQLException {
