@@ -305,3 +305,10 @@ def test_empty_and_ambiguous_payloads_survive_a_real_cluster(raftsman_cluster: D
     with tracker:
         jobs = [JobClient().submit(echo, value) for value in values]
         assert [job.result(30) for job in jobs] == [repr(value) for value in values]
+
+
+def test_numbers_keep_their_spelling_in_a_real_cluster(raftsman_cluster: DevCluster) -> None:
+    client = JobClient(node_group="spelling")
+    for number in ("1e+21", "1e21", "1e+16", "1e-7", "1e-07", "0.00001", "-0.0", "1.10"):
+        data = f"[{number}]".encode()
+        assert decode_field(client.submit("k", data, content_type="application/json").info().all["spec"], "payload") == data

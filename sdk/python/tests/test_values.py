@@ -120,7 +120,7 @@ def test_decoded_field_has_the_exact_bytes_that_were_sent() -> None:
     payload = {"a": 1e-7, "b": 1.5e-5, "c": 1e16, "e": '1e-07 "é"', "d": [None, -2.5]}
     assert (
         decode_field({"payload": payload}, "payload")
-        == '{"a":1e-7,"b":0.000015,"c":1e16,"e":"1e-07 \\"é\\"","d":[null,-2.5]}'.encode()
+        == '{"a":1e-7,"b":0.000015,"c":1e+16,"e":"1e-07 \\"é\\"","d":[null,-2.5]}'.encode()
     )
     assert decode_field({"payload": {"binary_bytes": 1}, "payload_base64": "/w=="}, "payload") == b"\xff"
     assert decode_field({}, "payload") == b""

@@ -190,11 +190,19 @@ class Decoder:
         arguments = self._arguments(value, fields, path)
         instance = kind(**(_pydantic_models.rename_keys(arguments, kind) if hasattr(kind, "__pydantic_fields__") else arguments))
         for field in fields:
-            if not field.init and field.name in value and not _has_value(instance, field.name, value[field.name]):
-                member = self._field(value[field.name], field, path)
-                with contextlib.suppress(AttributeError):  # The field may be a read-only property.
-                    object.__setattr__(instance, field.name, member)
+            if not field.init and field.name in value:
+                self._restore(instance, field, value[field.name], path)
         return instance
+
+    def _restore(self, instance: Any, field: Field, value: Any, path: str) -> None:
+        """Sets a field with `init=False`. It is always converted, so that the fit does not depend on a generated default."""
+        if _has_value(instance, field.name, value):
+            with contextlib.suppress(ValueError):
+                self._field(value, field, path)
+            return
+        member = self._field(value, field, path)
+        with contextlib.suppress(AttributeError):  # The field may be a read-only property.
+            object.__setattr__(instance, field.name, member)
 
     def _named_tuple(self, value: Any, target: Any, path: str) -> Any:
         fields = fields_of(target)

@@ -123,9 +123,9 @@ def encode_field(field: str, data: bytes) -> dict[str, str]:
         return {f"{field}_base64": base64.b64encode(data).decode()}
 
 
-#: The end of a number with an exponent. Searching for it is much faster than visiting every token.
-_EXPONENT = re.compile(r"e[+-]\d+(?:[,\]}]|$)")
-_TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|-?[\d.]+e[+-]\d+')
+#: The end of a number with a negative exponent. Searching for it is much faster than visiting every token.
+_EXPONENT = re.compile(r"e-\d+(?:[,\]}]|$)")
+_TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|-?[\d.]+e-\d+')
 _encode_parsed = json.JSONEncoder(ensure_ascii=False, check_circular=False, separators=(",", ":")).encode
 
 
