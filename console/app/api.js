@@ -32,7 +32,7 @@ export const loginRequired = signal(false)
 /** @typedef {{session_id: string, name: string, subject: string, method: string, role: string, node_groups?: string[], available_roles?: string[], create_time: string, expire_time: string}} LoginSession */
 /**
  * The user's identity and permissions, or null until they are loaded. `asked` is true if authentication is enabled.
- * @type {import('@preact/signals').Signal<{asked?: boolean, name?: string, role?: string, rights?: string[], node_groups?: string[], kinds?: string[], login_session?: LoginSession} | null>}
+ * @type {import('@preact/signals').Signal<{asked?: boolean, name?: string, role?: string, roles?: string[], rights?: string[], node_groups?: string[], kinds?: string[], login_session?: LoginSession} | null>}
  */
 export const caller = signal(null)
 /** Whether the last request reached the JobTracker. */

@@ -4,6 +4,7 @@ import { caller, parseError, PREFIX, queryString } from '../app/api.js'
 import { html } from '../app/html.js'
 import { t } from '../app/i18n.js'
 import { currentUrl } from '../app/route.js'
+import { roleNames } from './permissions.js'
 
 /** @typedef {{consoles?: {url: string}[], proxy?: {logout_url: string}, problem?: string}} LoginOptions */
 
@@ -102,7 +103,7 @@ function LogoutButton({ leave = () => location.reload() }) {
     preferRole('')
     leave()
   }
-  return html`<button type="button" class="ghost account" title=${`${caller.value?.name}: ${caller.value?.role?.toLowerCase()}`} onClick=${logout}>${t('logout', { name: caller.value?.name })}</button>`
+  return html`<button type="button" class="ghost account" title=${`${caller.value?.name}: ${roleNames(caller.value)}`} onClick=${logout}>${t('logout', { name: caller.value?.name })}</button>`
 }
 
 /** @param {{session: import('../app/api.js').LoginSession}} props */

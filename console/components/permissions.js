@@ -7,10 +7,16 @@ import { notify } from './notifications.js'
 
 /** @typedef {'SUBMIT' | 'OPERATE' | 'ADMINISTER'} Permission */
 
+/** Older JobTrackers report only one role. @param {{role?: string, roles?: string[]} | null} holder a token or the caller */
+export const rolesOf = (holder) => holder?.roles ?? [holder?.role ?? '']
+
+/** @param {{role?: string, roles?: string[]} | null} holder */
+export const roleNames = (holder) => rolesOf(holder).join(', ').toLowerCase()
+
 /** Returns why the user lacks a permission, or an empty string if the user has it. @param {Permission} permission */
 export function missingPermission(permission) {
-  const { asked: authEnabled, name = '', role = '', rights = [] } = caller.value ?? {}
-  return !authEnabled || rights.includes(permission) ? '' : t('denied.role', { name, role: role.toLowerCase(), required: t(`requires.${permission}`) })
+  const { asked: authEnabled, name = '', rights = [] } = caller.value ?? {}
+  return !authEnabled || rights.includes(permission) ? '' : t(rolesOf(caller.value).length > 1 ? 'denied.roles' : 'denied.role', { name, role: roleNames(caller.value), required: t(`requires.${permission}`) })
 }
 
 /** Returns why the user's restricted token cannot access cluster-wide data, or an empty string if it is unrestricted. */

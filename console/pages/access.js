@@ -7,7 +7,7 @@ import { queryParam, setQuery, urlWith } from '../app/route.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Card, Code, EmptyState, Filter, Heading, LoadError, Table, Time } from '../components/common.js'
 import { LoginSessions } from '../components/login-sessions.js'
-import { Button } from '../components/permissions.js'
+import { Button, roleNames, rolesOf } from '../components/permissions.js'
 import { confirm, perform } from '../components/notifications.js'
 
 /** Ordered from most to least privileged. The last role is the default. */
@@ -20,8 +20,8 @@ const hasExpired = (/** @type {any} */ token) => Boolean(token.expire_time) && D
  * @param {any[]} tokens
  */
 function possiblyOwnTokens(tokens) {
-  const { asked: authEnabled, name, role, login_session } = caller.value ?? {}
-  return tokens.filter((token) => authEnabled && !login_session && token.name === name && token.role === role && !token.node_groups?.length && !token.kinds?.length && !hasExpired(token))
+  const { asked: authEnabled, name, login_session } = caller.value ?? {}
+  return tokens.filter((token) => authEnabled && !login_session && token.name === name && roleNames(token) === roleNames(caller.value) && !token.node_groups?.length && !token.kinds?.length && !hasExpired(token))
 }
 
 /** @param {any} token @param {any[]} own */
@@ -43,7 +43,7 @@ export default function Access() {
   const scopeCell = (/** @type {string[]} */ names = []) => (names.length ? names.join(', ') : html`<span class="muted">${t('all')}</span>`)
   const columns = [
     { label: t('name'), class: 'main-cell', by: (/** @type {any} */ token) => token.name, cell: (/** @type {any} */ token) => html`<b>${token.name}</b> <span class="muted id">${token.token_id}</span>` },
-    { label: t('role'), by: (/** @type {any} */ token) => ROLES.indexOf(token.role), cell: (/** @type {any} */ token) => html`<span title=${enumLabel('role', token.role)}>${token.role.toLowerCase()}</span>` },
+    { label: t('role'), by: (/** @type {any} */ token) => ROLES.indexOf(token.role), cell: (/** @type {any} */ token) => html`<span title=${rolesOf(token).map((role) => enumLabel('role', role)).join('; ')}>${roleNames(token)}</span>` },
     { label: t('menu.groups'), cell: (/** @type {any} */ token) => scopeCell(token.node_groups) },
     { label: t('kinds'), cell: (/** @type {any} */ token) => scopeCell(token.kinds) },
     { label: t('token.created.at'), class: 'time', by: (/** @type {any} */ token) => token.create_time, cell: (/** @type {any} */ token) => html`<${Time} at=${token.create_time} /> <span class="muted">${token.created_by || t('audit.anybody')}</span>` },
@@ -85,7 +85,9 @@ function TokenForm({ onCreated }) {
     const values = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.target))))
     const lines = (/** @type {string} */ text) => text.split('\n').map((line) => line.trim()).filter(Boolean)
     const name = values.name.trim()
-    const body = { name, role: values.role, node_groups: lines(values.node_groups), kinds: lines(values.kinds), lifetime: values.lifetime.trim() || undefined }
+    // Each of the other roles includes the lesser ones, so only this one is worth adding.
+    const roles = values.executes ? { roles: [values.role, 'TASKTRACKER'] } : { role: values.role }
+    const body = { name, ...roles, node_groups: lines(values.node_groups), kinds: lines(values.kinds), lifetime: values.lifetime.trim() || undefined }
     setBusy(true)
     setFailure(null)
     const onRejected = (/** @type {any} */ error) => {
@@ -104,7 +106,7 @@ function TokenForm({ onCreated }) {
       ${field('name', t('name'), html`<input ref=${nameInput} name="name" required maxlength="64" autocomplete="off" spellcheck=${false} />`, t('token.name.hint'))}
       ${field('role', t('role'), html`<select name="role">${ROLES.map((role) => html`<option value=${role} selected=${role === 'VIEWER'}>${role.toLowerCase()}: ${enumLabel('role', role)}</option>`)}</select>`)}
       ${field('lifetime', t('lifetime'), html`<input name="lifetime" autocomplete="off" />`, t('lifetime.hint'))}
-    </div><div class="fields">
+    </div><label class="check"><input type="checkbox" name="executes" /> ${t('token.executes')}</label><div class="fields">
       ${field('node_groups', t('menu.groups'), html`<textarea name="node_groups" rows="2" spellcheck=${false}></textarea>`, t('scope.hint'))}
       ${field('kinds', t('kinds'), html`<textarea name="kinds" rows="2" spellcheck=${false}></textarea>`, t('scope.hint'))}
     </div>

@@ -11,7 +11,7 @@ import { calendarUrl } from '../components/schedule.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
 
 /** Audit actions are named after CLI commands, such as `job cancel`. The filter selects by the first word. */
-const ACTION_GROUPS = ['job', 'apply', 'group', 'gate', 'calendar', 'tasktracker', 'feedback', 'alarm', 'auth', 'cluster', 'node', 'snapshot']
+const ACTION_GROUPS = ['job', 'apply', 'schedule', 'group', 'gate', 'calendar', 'tasktracker', 'feedback', 'alarm', 'auth', 'cluster', 'node', 'snapshot']
 
 /** @param {any} record */
 const actorOf = (record) => (record.token_id ? record.by : enumLabel('audit', record.by))

@@ -147,6 +147,7 @@ export default function Job() {
             [t('gate'), spec.gate && html`<${GateLink} group=${spec.node_group} gate=${spec.gate} />`],
             [t('gate.declared'), spec.gate?.limits && describeLimits(spec.gate.limits)],
             [t('job.set'), job.job_set],
+            [t('schedule.set'), job.schedule_set],
             [t('notify'), notifyConditions(spec.notify)],
             [t('priority'), spec.priority ?? 100],
             [t('retry.policy'), retryPolicy(spec.retry)],

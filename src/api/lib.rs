@@ -107,7 +107,7 @@ async fn serve_port(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::
                 .max_encoding_message_size(SESSION_BYTES_MAX),
         )
         .add_service(
-            ScheduleServiceServer::new(services::schedule::ScheduleHandler(tracker.clone()))
+            ScheduleServiceServer::new(services::schedule::ScheduleHandler::new(tracker.clone()))
                 .max_decoding_message_size(request_bytes_max),
         )
         .add_service(WorkflowServiceServer::new(services::workflow::WorkflowHandler(tracker.clone())))

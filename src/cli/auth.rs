@@ -24,7 +24,7 @@ pub(super) struct AuthCommand {
 
 #[derive(Debug, Subcommand)]
 enum Subcommands {
-    /// Show the identity and role of your token
+    /// Show the identity and roles of your token
     ///
     /// Example:
     ///   raftsman auth whoami
@@ -45,13 +45,14 @@ enum Subcommands {
     /// Examples:
     ///   raftsman auth create shop --role submitter -g trade --kind order.ship
     ///   raftsman auth create w1 --role tasktracker -g trade --for 90d -o id > token
+    ///   raftsman auth create app --role tasktracker --role submitter -g trade
     #[command(verbatim_doc_comment)]
     Create {
         /// Human-readable name of the token
         name: String,
-        /// Role of the token: admin, operator, submitter, tasktracker or viewer
-        #[arg(long, value_parser = str::parse::<Role>)]
-        role: Role,
+        /// Role of the token: admin, operator, submitter, tasktracker or viewer; repeatable
+        #[arg(long = "role", value_name = "ROLE", required = true, value_parser = str::parse::<Role>)]
+        roles: Vec<Role>,
         /// Only allow access to this node group; repeatable
         #[arg(short = 'g', long = "node-group", visible_alias = "group", value_name = "GROUP")]
         groups: Vec<String>,
@@ -114,6 +115,9 @@ enum Subcommands {
     },
 }
 
+/// The feature level of tokens with several roles.
+const SEVERAL_ROLES_LEVEL: u32 = 14;
+
 const COLUMNS: [Column; 9] = [
     column("TOKEN"),
     column("NAME"),
@@ -146,16 +150,24 @@ impl AuthCommand {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         match self.subcommand {
             Subcommands::Whoami => whoami(global).await,
-            Subcommands::Create { name, role, groups, kinds, lifetime } => {
-                let request = pb::CreateTokenRequest {
+            Subcommands::Create { name, mut roles, groups, kinds, lifetime } => {
+                roles.dedup();
+                let mut request = pb::CreateTokenRequest {
                     name,
-                    role: pb::Role::from(role).into(),
+                    role: pb::Role::Unspecified.into(),
+                    roles: roles.into_iter().map(|role| pb::Role::from(role).into()).collect(),
                     node_groups: groups,
                     kinds,
                     lifetime: lifetime.map(duration),
                     idempotency: new_idempotency(),
                 };
                 let client = global.connect.client().await?;
+                // Older servers know only `role`.
+                if let [role] = request.roles[..] {
+                    (request.role, request.roles) = (role, Vec::new());
+                } else {
+                    client.require_feature_level(SEVERAL_ROLES_LEVEL, "tokens with several roles").await?;
+                }
                 let call = async |via, request| service(via).create_token(request).await;
                 print_created(global, client.call(request, call).await?)
             }
@@ -196,11 +208,10 @@ async fn whoami(global: &GlobalOptions) -> CommandResult {
     if !caller.asked {
         print_stderr(format_args!("authentication is disabled on this cluster: every caller is an admin"));
     }
-    let role = role(caller.role());
     let json = json::to_json(&caller);
     let cells = vec![
         caller.name.clone(),
-        role.into(),
+        roles(caller.role(), caller.roles()),
         joined_or_all(&caller.node_groups),
         joined_or_all(&caller.kinds),
     ];
@@ -222,7 +233,7 @@ async fn list(global: &GlobalOptions) -> CommandResult {
         let cells = vec![
             token.token_id.clone(),
             token.name.clone(),
-            role(token.role()).into(),
+            roles(token.role(), token.roles()),
             joined_or_all(&token.node_groups),
             joined_or_all(&token.kinds),
             time(token.expire_time),
@@ -314,6 +325,11 @@ fn time(at: Option<prost_types::Timestamp>) -> String {
 
 fn joined_or_all(names: &[String]) -> String {
     if names.is_empty() { "all".into() } else { names.join(",") }
+}
+
+/// Older servers return only the first role.
+fn roles(first: pb::Role, all: impl Iterator<Item = pb::Role>) -> String {
+    std::iter::once(first).chain(all.skip(1)).map(role).collect::<Vec<_>>().join(",")
 }
 
 fn role(role: pb::Role) -> &'static str {

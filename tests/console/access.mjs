@@ -76,6 +76,15 @@ admin('a viewer gets a token that is shown once, and works until it is revoked',
   }
 })
 
+admin('a token can both submit and execute jobs', async ({ page, click, sees }) => {
+  await click('New token')
+  await page.getByRole('textbox', { name: 'Name', exact: true }).fill('worker')
+  await page.getByLabel('Role').selectOption('SUBMITTER')
+  await page.getByLabel('Can also execute jobs').check()
+  await click('Create token')
+  await sees('submitter, tasktracker', rowOf(page, 'worker'))
+})
+
 admin('who would revoke his own token is warned', async ({ page, click, sees }, { call }) => {
   await click('Revoke first')
   await sees('You are logged in with this token', page.getByRole('dialog'))

@@ -14,7 +14,7 @@ use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
-use raftsman_domain::{Kind, NodeGroup, Principal, Right, id_of_token};
+use raftsman_domain::{Kind, NodeGroup, Principal, Right, Role, id_of_token};
 use raftsman_jobtracker::{AuthError, Caller, CallerContext, CommandError, JobTracker};
 use raftsman_net::listener::ConnectionInfo;
 use raftsman_protocol::limits::REQUEST_BYTES_MAX;
@@ -267,10 +267,12 @@ fn check_right(caller: &Caller, right: Right) -> Result<(), RpcError> {
         Right::Operate => "has the role operator or admin",
         Right::Administer => "has the role admin",
     };
+    let roles: Vec<&str> = caller.roles().map(Role::as_str).collect();
+    let noun = if roles.len() == 1 { "role" } else { "roles" };
     let text = format!(
-        "{} has the role {}; this call requires a token that {required}",
+        "{} has the {noun} {}; this call requires a token that {required}",
         caller.describe(),
-        caller.role
+        roles.join(" and ")
     );
     Err(RpcError::not_applied(Reason::PermissionDenied, text))
 }

@@ -95,7 +95,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
             | "Trigger" | "Delete" | "Update" | "DismissRun",
         )
         | ("SelectionService", "ActOnJobs")
-        | ("ScheduleService", "PruneJobs" | "RollbackJob")
+        | ("ScheduleService", "PruneJobs" | "DeclareSchedules" | "RollbackJob")
         | ("WorkflowService", "Backfill")
         | ("JobClientService", "Listen" | "Hear") => submit,
         ("TaskTrackerService", "Session" | "Poll" | "Report" | "Complete" | "Return" | "Emit" | "ReadInputs") => work,
@@ -186,7 +186,7 @@ pub(crate) fn checks_group_in_handler(service: &str, method: &str) -> bool {
         (service, method),
         ("TaskTrackerService", "Session")
             | ("JobClientService", "Listen" | "Hear")
-            | ("ScheduleService", "ListJobSet" | "ListSchedules")
+            | ("ScheduleService", "DeclareSchedules" | "ListJobSet" | "ListSchedules")
             | ("GateService", "ListGates")
             | ("CalendarService", "GetCalendarMonth")
     )

@@ -4,7 +4,7 @@
 use parking_lot::Mutex;
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::leader::LeaderHandle;
-use raftsman_raft::{LEADER_REPLACED, Leader};
+use raftsman_raft::{LEADER_REPLACED, Leader, Member};
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
@@ -27,6 +27,12 @@ pub(crate) struct RemoteLeader<'a> {
 impl RemoteLeader<'_> {
     pub(crate) fn channel(&self) -> Channel {
         self.channel.clone()
+    }
+
+    /// Sends the caller's address ahead of a call that may be audited.
+    pub(crate) async fn announce<T>(&self, request: &mut Request<T>) {
+        let member = Member { id: self.leader.id, node: self.leader.node.clone() };
+        peer_calls::announce(self.tracker, &member, request).await;
     }
 
     /// Awaits a forwarded call, but not beyond the replacement of a leader that has stopped responding.

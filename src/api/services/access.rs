@@ -7,7 +7,7 @@ use raftsman_jobtracker::{Caller, Committed, JobTracker, TokenText};
 use raftsman_protocol::pb::access_service_server::AccessService;
 use raftsman_protocol::{Reason, RpcError, pb, read_duration, timestamp};
 use raftsman_state_machine::schema::level;
-use raftsman_state_machine::schema::token::{NewToken, SetToken, TokenRow};
+use raftsman_state_machine::schema::token::{NewToken, SetToken, TokenExtension, TokenRow};
 use raftsman_state_machine::{Command, Reply, StateMachine};
 use tonic::{Request, Response, Status};
 
@@ -28,11 +28,12 @@ impl AccessService for AccessHandler {
         request: Request<pb::GetCallerRequest>,
     ) -> Result<Response<pb::GetCallerResponse>, Status> {
         let caller = caller(&request);
-        let rights = Right::ALL.into_iter().filter(|right| caller.role.has(*right));
+        let rights = Right::ALL.into_iter().filter(|right| caller.has(*right));
         Ok(Response::new(pb::GetCallerResponse {
             rights: rights.map(|right| pb::Right::from(right).into()).collect(),
             asked: self.0.requires_authentication(),
             role: pb::Role::from(caller.role).into(),
+            roles: roles_to_wire(caller.roles()),
             node_groups: to_strings(&caller.scope.groups),
             kinds: to_strings(&caller.scope.kinds),
             login_session: caller.login_session().and_then(|id| login_sessions::get(&self.0, id)),
@@ -104,6 +105,7 @@ pub(crate) async fn create_first_token(tracker: &JobTracker) -> Result<String, S
         hash,
         expires: None,
         by: "cluster init".into(),
+        extension: TokenExtension::default(),
     };
     let key = IdempotencyKey::of(None, "create_token", &pb::CreateTokenRequest::default())?;
     create(tracker, &key, new).await.map(|created| created.secret)
@@ -122,6 +124,9 @@ async fn create(
     }
     let text = TokenText::generate();
     let new = new(text.hash());
+    if !new.extension.other_roles.is_empty() {
+        require_level(tracker, level::TOKEN_ROLES, "a token with several roles")?;
+    }
     let row = TokenRow { token: new.clone(), created: tracker.now(), used: None };
     let (done, _) = propose_token_change(tracker, key, SetToken::Create(text.id.clone(), new)).await?;
     if done.replayed {
@@ -161,9 +166,7 @@ fn new_token(
     created_by: String,
 ) -> Result<impl FnOnce([u8; 32]) -> NewToken, Vec<FieldError>> {
     let mut problems = Vec::new();
-    let role = request.role().to_domain().ok_or_else(|| {
-        FieldError::new("role", "is missing; give ADMIN, OPERATOR, SUBMITTER, TASKTRACKER or VIEWER")
-    });
+    let role = parse_roles(&request);
     let name = Identity::new(request.name).map_err(|error| FieldError { field: "name".into(), ..error });
     let mut groups = Vec::new();
     for group in request.node_groups {
@@ -187,14 +190,41 @@ fn new_token(
         Err(problem) => Err(FieldError::new("lifetime", problem)),
     });
     match (role, name, expires.transpose()) {
-        (Ok(role), Ok(name), Ok(expires)) if problems.is_empty() => {
-            Ok(move |hash| NewToken { name, role, scope, hash, expires, by: created_by })
-        }
+        (Ok((role, other_roles)), Ok(name), Ok(expires)) if problems.is_empty() => Ok(move |hash| NewToken {
+            name,
+            role,
+            scope,
+            hash,
+            expires,
+            by: created_by,
+            extension: TokenExtension { other_roles },
+        }),
         (role, name, expires) => {
             problems.extend(role.err().into_iter().chain(name.err()).chain(expires.err()));
             Err(problems)
         }
     }
+}
+
+/// Returns the most privileged role and the others, without duplicates.
+fn parse_roles(request: &pb::CreateTokenRequest) -> Result<(Role, Vec<Role>), FieldError> {
+    const CHOICES: &str = "give ADMIN, OPERATOR, SUBMITTER, TASKTRACKER or VIEWER";
+    // An older server would ignore `roles`, and create a token with `role` alone.
+    if request.role != 0 && request.roles.iter().any(|role| *role != request.role) {
+        return Err(FieldError::new("role", "cannot be combined with roles; list every role in roles"));
+    }
+    let parse = |number: &i32| pb::Role::try_from(*number).ok()?.to_domain();
+    let listed: Option<Vec<Role>> = request.roles.iter().map(parse).collect();
+    let mut given =
+        listed.ok_or_else(|| FieldError::new("roles", format!("has an unknown role; {CHOICES}")))?;
+    given.extend(parse(&request.role));
+    let mut roles = Role::ALL.into_iter().filter(|role| given.contains(role));
+    let first = roles.next().ok_or_else(|| FieldError::new("role", format!("is missing; {CHOICES}")))?;
+    Ok((first, roles.collect()))
+}
+
+fn roles_to_wire(roles: impl Iterator<Item = Role>) -> Vec<i32> {
+    roles.map(|role| pb::Role::from(role).into()).collect()
 }
 
 fn token_to_wire(id: &TokenId, row: &TokenRow) -> pb::Token {
@@ -203,6 +233,7 @@ fn token_to_wire(id: &TokenId, row: &TokenRow) -> pb::Token {
         token_id: id.to_string(),
         name: token.name.to_string(),
         role: pb::Role::from(token.role).into(),
+        roles: roles_to_wire(token.roles()),
         node_groups: to_strings(&token.scope.groups),
         kinds: to_strings(&token.scope.kinds),
         create_time: Some(timestamp(*created)),

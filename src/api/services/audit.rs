@@ -13,6 +13,7 @@ use raftsman_state_machine::schema::audit::{
 use raftsman_state_machine::schema::gate::GateChange;
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::{FIELDS, LimitUnit};
+use raftsman_state_machine::schema::schedule_set::MembershipChange;
 use raftsman_state_machine::schema::workflow::StepChoices;
 use raftsman_state_machine::{AuditFilter, AuditView, Rows};
 use tonic::{Request, Response, Status};
@@ -21,8 +22,8 @@ use super::job::listing::FilterErrors;
 use crate::common::handler_support::{read_rows, require_level};
 use crate::common::pagination::{self, FilterFingerprint};
 
-/// How many jobs the description of a prune names.
-const PRUNED_JOBS_SHOWN_MAX: usize = 20;
+/// How many jobs the description of a change to a set names.
+const TASKS_SHOWN_MAX: usize = 20;
 
 pub(crate) struct AuditHandler(pub(crate) JobTracker);
 
@@ -124,7 +125,10 @@ fn outcome(event: &AuditEvent) -> String {
             TaskTrackerAuditEvent::Slots(None) => "concurrency override removed".into(),
         },
         AuditEvent::Token(_, TokenAuditEvent::Created { name, role, scope, expires }) => {
-            describe_token(name.as_str(), *role, scope, *expires)
+            describe_token(name.as_str(), &[*role], scope, *expires)
+        }
+        AuditEvent::Token(_, TokenAuditEvent::CreatedWithRoles { name, roles, scope, expires }) => {
+            describe_token(name.as_str(), roles, scope, *expires)
         }
         AuditEvent::Token(_, TokenAuditEvent::Revoked { name }) => format!("was {name}"),
         AuditEvent::Alarm(_, _, Some(until)) => format!("until {until}"),
@@ -132,7 +136,10 @@ fn outcome(event: &AuditEvent) -> String {
         AuditEvent::Limits(set) => set.iter().map(describe_limit_change).collect::<Vec<_>>().join(", "),
         AuditEvent::Note(note) => note.detail.clone(),
         AuditEvent::JobsApplied { created, updated, .. } => format!("{created} created, {updated} updated"),
-        AuditEvent::JobsPruned { tasks, .. } => describe_pruned_jobs(tasks),
+        AuditEvent::JobsPruned { tasks, .. } => format!("removed {}", describe_tasks(tasks)),
+        AuditEvent::ScheduleSet { change, tasks, .. } => {
+            describe_membership_change(change, &describe_tasks(tasks))
+        }
         AuditEvent::StepsRetried { run, steps, .. } => describe_retried_steps(*run, steps),
         AuditEvent::TargetSet { .. } | AuditEvent::TargetDeleted { .. } => String::new(),
         AuditEvent::Gate(_, _, change) => match change {
@@ -189,16 +196,26 @@ fn describe_retried_steps(run: RunId, steps: &StepChoices) -> String {
     format!("runs as {run}{}{}", clause("reruns", &steps.rerun), clause("skips", &steps.skip))
 }
 
-fn describe_pruned_jobs(tasks: &[(NodeGroup, TaskId)]) -> String {
-    let (shown, others) = tasks.split_at(tasks.len().min(PRUNED_JOBS_SHOWN_MAX));
+fn describe_tasks(tasks: &[(NodeGroup, TaskId)]) -> String {
+    let (shown, others) = tasks.split_at(tasks.len().min(TASKS_SHOWN_MAX));
     let names: Vec<String> = shown.iter().map(|(group, task)| format!("{group}/{task}")).collect();
     match others.len() {
-        0 => format!("removed {}", names.join(", ")),
-        more => format!("removed {} and {more} more", names.join(", ")),
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names.join(", ")),
     }
 }
 
-fn describe_token(name: &str, role: Role, scope: &Scope, expires: Option<Timestamp>) -> String {
+fn describe_membership_change(change: &MembershipChange, tasks: &str) -> String {
+    match change {
+        MembershipChange::Join { prune_after } => format!("declared {tasks} with prune_after {prune_after}"),
+        MembershipChange::Transfer(to) => format!("moved {tasks} to schedule set {}", to.set),
+        MembershipChange::Prune { undeclared_for } => {
+            format!("removed {tasks}, undeclared for {undeclared_for}")
+        }
+    }
+}
+
+fn describe_token(name: &str, roles: &[Role], scope: &Scope, expires: Option<Timestamp>) -> String {
     let names = |label: &str, names: Vec<String>| match names.is_empty() {
         true => String::new(),
         false => format!(", {label} {}", names.join(" ")),
@@ -206,7 +223,8 @@ fn describe_token(name: &str, role: Role, scope: &Scope, expires: Option<Timesta
     let groups = names("node groups", scope.groups.iter().map(ToString::to_string).collect());
     let kinds = names("kinds", scope.kinds.iter().map(ToString::to_string).collect());
     let expires = expires.map(|expires| format!(", until {expires}")).unwrap_or_default();
-    format!("{name}, {role}{groups}{kinds}{expires}")
+    let roles = roles.iter().map(|role| role.as_str()).collect::<Vec<_>>().join(" and ");
+    format!("{name}, {roles}{groups}{kinds}{expires}")
 }
 
 fn describe_limit_change(set: &AuditedLimitChange) -> String {

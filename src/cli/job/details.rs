@@ -73,6 +73,7 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Owner:", spec.owner.clone()),
         ("Tags:", spec.tags.join(", ")),
         ("Job set:", job.job_set.clone()),
+        ("Schedule set:", job.schedule_set.clone()),
         ("Parent:", job.parent.as_ref().map(parent_text).unwrap_or_default()),
         ("Steps:", steps_text(job, &spec)),
         ("Sharding:", sharding_text(&spec)),

@@ -135,7 +135,7 @@ impl Findings {
             let Some(text) = entry.value.text() else {
                 return self.reject(path, entry.at, entry.value.is_not("base64 text"));
             };
-            if entry.value.is_null() {
+            if entry.value.is_null() || !uses_companion(parent, field.name()) {
                 return None;
             }
             return match from_base64(&text.split_ascii_whitespace().collect::<String>()) {
@@ -147,10 +147,7 @@ impl Findings {
         let Some(field) = descriptor.get_field_by_name(&entry.key) else {
             return self.reject(path, entry.at, unknown_field_problem(&descriptor, &entry.key));
         };
-        // As in the API, the base64 companion field holds the exact bytes and takes precedence.
-        let has_companion =
-            || parent.entry(&format!("{}{BASE64}", entry.key)).is_some_and(|found| !found.value.is_null());
-        if matches!(field.kind(), Kind::Bytes) && has_companion() {
+        if matches!(field.kind(), Kind::Bytes) && uses_companion(parent, &entry.key) {
             return None;
         }
         let (field, value) = match short_form(&field, &entry.value) {
@@ -219,6 +216,13 @@ impl Findings {
             Err(problem) => self.reject(path, node.at, problem),
         }
     }
+}
+
+/// As in the API, the base64 companion of a bytes field takes precedence, unless it is empty and the field has a value.
+fn uses_companion(parent: &Node, name: &str) -> bool {
+    let given = |name: &str| parent.entry(name).map(|found| &found.value).filter(|value| !value.is_null());
+    given(&format!("{name}{BASE64}"))
+        .is_some_and(|companion| companion.text() != Some("") || given(name).is_none())
 }
 
 /// Expands `shards: auto`, `tolerate: all`, `shift: +4`, and `after` with one name instead of a list.

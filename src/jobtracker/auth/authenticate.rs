@@ -34,7 +34,9 @@ pub struct Caller {
     /// The caller's identity in the audit log.
     pub who: Principal,
     pub name: String,
+    /// The most privileged role, which the audit log records.
     pub role: Role,
+    other_roles: Vec<Role>,
     pub scope: Scope,
     /// `None` if the caller's access cannot end while this node runs.
     pub validity: Option<CredentialValidity>,
@@ -55,6 +57,7 @@ impl Caller {
             who: Principal::Anybody,
             name: String::new(),
             role: Role::Admin,
+            other_roles: Vec::new(),
             scope: Scope::default(),
             validity: None,
             presented_token: presented.map(Into::into),
@@ -62,7 +65,11 @@ impl Caller {
     }
 
     pub fn has(&self, right: Right) -> bool {
-        self.role.has(right)
+        self.roles().any(|role| role.has(right))
+    }
+
+    pub fn roles(&self) -> impl Iterator<Item = Role> {
+        std::iter::once(self.role).chain(self.other_roles.iter().copied())
     }
 
     /// Returns the id of the caller's session if the caller is a person who logged in through single sign-on.
@@ -200,6 +207,7 @@ impl JobTracker {
             who: Principal::Token { id: token.id.clone(), name: name.clone(), role },
             name,
             role,
+            other_roles: row.token.extension.other_roles.clone(),
             scope: row.token.scope.clone(),
             validity: Some(self.auth().used.track(Credential::Token(token.id))),
             presented_token: Some(presented.trim().into()),

@@ -140,7 +140,15 @@ impl JobTracker {
         let text = TokenText::generate_for_login_session();
         let by = serde_json::to_string(&details).expect("the details are plain data");
         let expires = Some(self.now() + sso.session_lifetime);
-        let token = NewToken { name: name.clone(), role, scope, hash: text.hash(), expires, by };
+        let token = NewToken {
+            name: name.clone(),
+            role,
+            scope,
+            hash: text.hash(),
+            expires,
+            by,
+            extension: Default::default(),
+        };
         let context = on_behalf_of(&text.id, &token, from);
         let stored = context.run(self.change_session(SetToken::Create(text.id.clone(), token))).await;
         stored.map_err(|error| SessionError::Unavailable(Reason::NoLeader, format!("{error}; try again")))?;

@@ -1760,6 +1760,10 @@ pub struct StoredJob {
     /// Set if a step of a workflow created the job.
     #[prost(message, optional, tag = "20")]
     pub parent: ::core::option::Option<Parent>,
+    /// The schedule set of the application that declares this job in its code, and prunes it once it no longer does. Only
+    /// GetJob and ListSchedules return it.
+    #[prost(string, tag = "21")]
+    pub schedule_set: ::prost::alloc::string::String,
 }
 /// Explains why a waiting, ready or suspended job is not executing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5047,7 +5051,7 @@ pub struct Token {
     /// The human-readable name of the token.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// The role that the token grants.
+    /// The first of `roles`.
     #[prost(enumeration = "Role", tag = "3")]
     pub role: i32,
     /// The node groups to which the token is restricted. Empty means all node groups.
@@ -5068,6 +5072,9 @@ pub struct Token {
     /// The time at which the token was last used, accurate to one hour.
     #[prost(message, optional, tag = "9")]
     pub last_use_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// All roles that the token grants, in the order of the enum. Older servers return only `role`.
+    #[prost(enumeration = "Role", repeated, tag = "10")]
+    pub roles: ::prost::alloc::vec::Vec<i32>,
 }
 /// The session of a person who logged in through single sign-on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5115,7 +5122,7 @@ pub struct GetCallerResponse {
     /// The name of the caller's token.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// The caller's role.
+    /// The first of `roles`.
     #[prost(enumeration = "Role", tag = "3")]
     pub role: i32,
     /// The node groups to which the caller is restricted. Empty means all node groups.
@@ -5124,12 +5131,15 @@ pub struct GetCallerResponse {
     /// The job kinds to which the caller is restricted. Empty means all kinds.
     #[prost(string, repeated, tag = "5")]
     pub kinds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The permissions that the caller's role grants.
+    /// The permissions that the caller's roles grant.
     #[prost(enumeration = "Right", repeated, tag = "6")]
     pub rights: ::prost::alloc::vec::Vec<i32>,
     /// Set if the caller is a person who logged in through single sign-on. `name` is then the person's name.
     #[prost(message, optional, tag = "7")]
     pub login_session: ::core::option::Option<LoginSession>,
+    /// All roles of the caller, in the order of the enum. Older servers return only `role`.
+    #[prost(enumeration = "Role", repeated, tag = "8")]
+    pub roles: ::prost::alloc::vec::Vec<i32>,
 }
 /// Request message for AccessService.CreateToken.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5137,7 +5147,7 @@ pub struct CreateTokenRequest {
     /// A human-readable name for the token: 1 to 64 printable characters.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// The role that the token grants.
+    /// The role that the token grants. For several roles, set `roles` instead.
     #[prost(enumeration = "Role", tag = "2")]
     pub role: i32,
     /// Restricts the token to these node groups, at most 100. Empty means all node groups.
@@ -5153,6 +5163,10 @@ pub struct CreateTokenRequest {
     /// again.
     #[prost(message, optional, tag = "6")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// The roles whose permissions the token combines. Leave `role` unset, so that an older server rejects the request.
+    /// More than one role requires feature level 14.
+    #[prost(enumeration = "Role", repeated, tag = "7")]
+    pub roles: ::prost::alloc::vec::Vec<i32>,
 }
 /// Response message for AccessService.CreateToken.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7189,7 +7203,7 @@ pub struct AuditRecord {
     /// The public id of the caller's token or login session.
     #[prost(string, tag = "4")]
     pub token_id: ::prost::alloc::string::String,
-    /// The caller's role at the time of the operation.
+    /// The caller's role at the time of the operation. Of several roles, it is the most privileged one.
     #[prost(enumeration = "Role", tag = "5")]
     pub role: i32,
     /// The caller's network address.
@@ -15233,6 +15247,37 @@ pub struct PruneJobsResponse {
     #[prost(message, optional, tag = "2")]
     pub committed: ::core::option::Option<Committed>,
 }
+/// Request message for ScheduleService.DeclareSchedules.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeclareSchedulesRequest {
+    /// The name of the application's schedule set: 1 to 64 printable characters. Job files may use the same name, because
+    /// neither prunes the jobs of the other.
+    #[prost(string, tag = "1")]
+    pub job_set: ::prost::alloc::string::String,
+    /// The schedules of this process, at most 10,000. Each active periodic job among them joins the set, unless it belongs
+    /// to job files or to another set. The list may be empty.
+    #[prost(message, repeated, tag = "2")]
+    pub tasks: ::prost::alloc::vec::Vec<TaskKey>,
+    /// How long a member must be undeclared before it is pruned, from 1 second to 30 days. Defaults to 10 minutes. If the
+    /// member was declared with a longer time, that one applies. The time starts again after a leader change, and after
+    /// no process has called for three times `renew_after`.
+    #[prost(message, optional, tag = "3")]
+    pub prune_after: ::core::option::Option<::prost_types::Duration>,
+}
+/// Response message for ScheduleService.DeclareSchedules.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeclareSchedulesResponse {
+    /// The schedules that this call has ended. Their runs that are due, executing or waiting for a retry finish.
+    #[prost(message, repeated, tag = "1")]
+    pub pruned: ::prost::alloc::vec::Vec<TaskKey>,
+    /// The declared schedules that were pruned earlier. Submit them again. Schedules that have finished, or that were
+    /// cancelled or deleted, are not listed.
+    #[prost(message, repeated, tag = "2")]
+    pub missing: ::prost::alloc::vec::Vec<TaskKey>,
+    /// The time to wait before the next call: a fifth of `prune_after`, and at most 30 seconds.
+    #[prost(message, optional, tag = "3")]
+    pub renew_after: ::core::option::Option<::prost_types::Duration>,
+}
 /// Request message for ScheduleService.ListJobSet.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListJobSetRequest {
@@ -15672,6 +15717,34 @@ pub mod schedule_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "PruneJobs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
+        /// Reports the schedules that a process has in its code, and prunes those that no process of the application has
+        /// declared for `prune_after`. Submit the schedules first, and repeat this call until the process stops. It is always
+        /// safe to retry. Requires feature level 14.
+        pub async fn declare_schedules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeclareSchedulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeclareSchedulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/DeclareSchedules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.ScheduleService", "DeclareSchedules"),
+                );
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
         /// Lists the members of a job set, ordered by node group and task id.
         pub async fn list_job_set(
             &mut self,
@@ -15801,6 +15874,16 @@ pub mod schedule_service_server {
             request: tonic::Request<super::PruneJobsRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::PruneJobsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Reports the schedules that a process has in its code, and prunes those that no process of the application has
+        /// declared for `prune_after`. Submit the schedules first, and repeat this call until the process stops. It is always
+        /// safe to retry. Requires feature level 14.
+        fn declare_schedules(
+            &self,
+            request: tonic::Request<super::DeclareSchedulesRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DeclareSchedulesResponse>,
             tonic::Status,
         >> + std::marker::Send;
         /// Lists the members of a job set, ordered by node group and task id.
@@ -15990,6 +16073,52 @@ pub mod schedule_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::unary::Method::new(PruneJobsSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.ScheduleService/DeclareSchedules" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeclareSchedulesSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::DeclareSchedulesRequest>
+                    for DeclareSchedulesSvc<T> {
+                        type Response = super::DeclareSchedulesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeclareSchedulesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::declare_schedules(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(DeclareSchedulesSvc(inner));
                         let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -17379,6 +17508,11 @@ pub struct PollRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// True while the TaskTracker has no room for new executions, for example because it shares its slots with other node
+    /// groups. Unlike with `draining`, it keeps its sticky keys and takes part in broadcasts. Executions that were already
+    /// dispatched still arrive. An older JobTracker rejects or ignores this field.
+    #[prost(bool, tag = "12")]
+    pub full: bool,
 }
 /// The jobs and instructions for a TaskTracker. The response also acknowledges the poll as a heartbeat: a quorum
 /// confirmed the leader after the poll arrived.

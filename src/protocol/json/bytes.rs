@@ -15,7 +15,7 @@ use serde_json::{Number, Value, json};
 use super::Json;
 
 /// A double represents every integer up to this value exactly. JavaScript and jq parse numbers as doubles.
-const DOUBLE_EXACT_MAX: u64 = 1 << 53;
+pub(super) const DOUBLE_EXACT_MAX: u64 = 1 << 53;
 
 pub(super) fn read(json: &str) -> Result<Bytes, String> {
     if !json.starts_with('"') {
@@ -47,8 +47,12 @@ pub fn bytes_to_json(bytes: &[u8]) -> (Json, bool) {
     let (minified, is_canonical) = minify(text);
     let reserialized = value.to_string();
     // A duplicate member is lost in parsing, which changes the length. Reordered members do not change it.
-    let round_trips =
-        is_canonical && minified == text && reserialized.len() == minified.len() && !value.is_string();
+    // Many clients cannot tell `null` from an absent field, and in an update it resets the payload.
+    let round_trips = is_canonical
+        && minified == text
+        && reserialized.len() == minified.len()
+        && !value.is_string()
+        && !value.is_null();
     if reserialized == minified {
         return (value.into(), round_trips);
     }

@@ -8,6 +8,7 @@ mod bytes;
 #[doc(hidden)]
 pub mod direct;
 mod enum_names;
+mod integers;
 mod members;
 mod read;
 mod tree;

@@ -19,7 +19,7 @@ use serde_json::value::RawValue;
 
 use super::members::{Members, excerpt, items, members, type_name};
 use super::write::{WellKnownType, entry_value};
-use super::{BASE64, bytes, enum_names};
+use super::{BASE64, bytes, enum_names, integers};
 use crate::limits::{DEPTH_MAX, ENTRIES_MAX, items_max, too_many_bytes, too_many_items};
 use crate::{RpcError, duration, timestamp};
 
@@ -181,13 +181,15 @@ impl Reader {
             }
             let at = if at.is_empty() { excerpt(name).into() } else { format!("{at}.{}", excerpt(name)) };
             let (field, value) = if let Some(field) = descriptor.get_field_by_name(name) {
-                // The base64 companion field holds the exact bytes and takes precedence.
-                if matches!(field.kind(), Kind::Bytes) && members.contains_key(&format!("{name}{BASE64}")) {
+                if matches!(field.kind(), Kind::Bytes) && uses_companion(members, name) {
                     continue;
                 }
                 let value = self.field(&field, &at, json, &mut lists);
                 (field, value)
             } else if let Some(field) = base64_target(message, name) {
+                if json.get() == "null" || !uses_companion(members, field.name()) {
+                    continue;
+                }
                 let value = self.text(&at, json).and_then(|text| {
                     let read = bytes::from_base64(&text);
                     self.or_reject(&at, read.map(Value::Bytes))
@@ -331,6 +333,15 @@ impl Reader {
     }
 }
 
+/// Whether a bytes field is read from its base64 companion. The companion holds the exact bytes and takes precedence, except
+/// that serializers write an unset member as `null` or `""`, which must not discard the value beside it.
+fn uses_companion(members: &Members<'_>, name: &str) -> bool {
+    members.get(&format!("{name}{BASE64}")).is_some_and(|companion| {
+        !matches!(companion.get(), "null" | "\"\"")
+            || members.get(name).is_none_or(|json| json.get() == "null")
+    })
+}
+
 /// Describes a name that is not a field of the message, and suggests a similar field name if there is one.
 #[doc(hidden)]
 pub fn unknown_field_problem(message: &MessageDescriptor, name: &str) -> String {
@@ -362,6 +373,18 @@ pub fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
     fn number<T: std::str::FromStr>(text: &str, value: impl Fn(T) -> Value) -> Result<Value, String> {
         text.parse().map(value).map_err(|_| format!("is {text}, which is not a number in this field's range"))
     }
+    fn integer<T: std::str::FromStr + TryFrom<i64>>(
+        text: &str,
+        value: fn(T) -> Value,
+    ) -> Result<Value, String> {
+        number(text, value).or_else(|problem| match integers::from_float_text(text) {
+            Some(whole) => T::try_from(whole).map(value).map_err(|_| problem),
+            None if text.parse::<f64>().is_ok() && text.contains(['.', 'e', 'E']) => {
+                Err(format!("is {text}; expected an integer, without a fraction or an exponent"))
+            }
+            None => Err(problem),
+        })
+    }
     match kind {
         Kind::String => Ok(Value::String(text.into())),
         Kind::Bytes => Ok(Value::Bytes(text.as_bytes().to_vec().into())),
@@ -369,10 +392,10 @@ pub fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
             text.parse().map(Value::Bool).map_err(|_| format!("is {text:?}; expected true or false"))
         }
         Kind::Enum(enum_type) => enum_names::read(enum_type, text).map(Value::EnumNumber),
-        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => number(text, Value::I32),
-        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => number(text, Value::I64),
-        Kind::Uint32 | Kind::Fixed32 => number(text, Value::U32),
-        Kind::Uint64 | Kind::Fixed64 => number(text, Value::U64),
+        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => integer(text, Value::I32),
+        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => integer(text, Value::I64),
+        Kind::Uint32 | Kind::Fixed32 => integer(text, Value::U32),
+        Kind::Uint64 | Kind::Fixed64 => integer(text, Value::U64),
         Kind::Float => number(text, Value::F32),
         Kind::Double => number(text, Value::F64),
         Kind::Message(descriptor) => {

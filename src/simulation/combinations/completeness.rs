@@ -108,6 +108,6 @@ pub(super) fn may_edit(command: &Command) -> bool {
         | C::SilenceAlarm(_) | C::RaiseLevel(_) | C::SetToken(_) | C::Note(_) | C::Purge(_) | C::Dismiss(_)
         | C::PruneJobs(_) | C::TriggerWith(_) | C::SetTarget(_) | C::SetJobAlarms(_) | C::Emit(_)
         | C::RetrySteps(_) | C::TrackerOnlineWith(_) | C::ChangeGate(_) | C::SetCalendar(_)
-        | C::StopWorkflow(_) | C::TrackerStopping(_) => false,
+        | C::StopWorkflow(_) | C::TrackerStopping(_) | C::ChangeScheduleSet(_) => false,
     }
 }

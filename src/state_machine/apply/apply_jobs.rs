@@ -90,7 +90,7 @@ fn execute(
     }
     let create = |change: &mut Change<'_>| match definition.extension.suspended || plan.suspends == Some(true)
     {
-        true => create_suspended(change, command, spec),
+        true => submit::create_suspended(change, spec, Requester::of(&command.request, &reason(command))),
         false => submit::create_job(change, spec),
     };
     let (outcome, id) = match (step, &plan.stored) {
@@ -173,26 +173,6 @@ fn rename(
     record(change, command, (id, old), &spec)?;
     change.put_task_key(&spec, id)?;
     update::revise(change, id, old, &spec)
-}
-
-/// Creates a job that is suspended from the start, so that not even its first occurrence becomes due.
-fn create_suspended(
-    change: &mut Change<'_>,
-    command: &ApplyJobs,
-    spec: &Arc<JobSpec>,
-) -> Result<JobId, BaseError> {
-    let (id, now) = (JobId(change.new_id()), change.now());
-    change.put_new_job(id, JobRow { suspended: Some(now), ..start::first_revision(now, Arc::clone(spec)) });
-    change.put_task_key(spec, id)?;
-    change.count(&spec.node_group, |group| group.submitted += 1)?;
-    change.log_job(id, LoggedOperation::Suspended, Requester::of(&command.request, &reason(command)))?;
-    start::start_schedule(
-        change,
-        id,
-        spec,
-        start::StartingPoint { suspended: true, ..start::StartingPoint::new_job() },
-    )?;
-    Ok(id)
 }
 
 /// Writes the job's next revision to the job log and the revision history.

@@ -9,6 +9,7 @@ mod audited;
 mod biz_log;
 mod cancel;
 mod change_gate;
+mod change_schedule_set;
 mod client_open;
 mod common;
 mod complete;
@@ -56,7 +57,7 @@ mod update;
 use raftsman_domain::Labels;
 
 use super::schema::command::Command;
-use super::schema::level::{GATES, JOB_SETS, WORKFLOWS};
+use super::schema::level::{GATES, JOB_SETS, SCHEDULE_SETS, WORKFLOWS};
 use super::schema::reply::Reply;
 use super::schema::workflow::StepChoices;
 use super::tables::base_store::BaseError;
@@ -135,6 +136,8 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::ChangeGate(_) | Command::SetCalendar(_) if change.feature_level() < GATES => Ok(Reply::Done),
         Command::ChangeGate(it) => change_gate::apply(change, it),
         Command::SetCalendar(set) => set_calendar::apply(change, set),
+        Command::ChangeScheduleSet(_) if change.feature_level() < SCHEDULE_SETS => Ok(Reply::Done),
+        Command::ChangeScheduleSet(it) => change_schedule_set::apply(change, it),
         // A note describes an operation that has already happened. Its `Audited` wrapper writes the audit
         // record.
         Command::Note(_) => Ok(Reply::Done),

@@ -1,7 +1,7 @@
 //! Removes jobs from a job set and ends their schedules. Unlike a cancellation, it lets every run finish that is due,
 //! executing or waiting for a retry. It ends only jobs that the set applied.
 
-use raftsman_domain::{NodeGroup, TaskId};
+use raftsman_domain::{JobId, NodeGroup, TaskId};
 
 use super::cancel;
 use super::common::idempotency;
@@ -66,12 +66,23 @@ fn end_schedule(
     // A due one-shot revision that waits for the runs of older revisions counts as a due run.
     let now = change.now();
     let is_due = change.job(id)?.is_some_and(|job| job.spec.one_shot_due(now) == Some(now));
-    let recurrence = Recurrence::Stopped { restart: false };
-    if is_due || row.recurrence == recurrence {
+    if is_due || row.recurrence == (Recurrence::Stopped { restart: false }) {
         return Ok(false);
     }
-    change.log_job(id, LoggedOperation::Cancelled, Requester::of(&command.request, &reason(command)))?;
-    end::store_or_end_recurrence(change, id, PeriodicRow { recurrence, ..PeriodicRow::clone(&row) })?;
+    stop_recurrence(change, id, &row, Requester::of(&command.request, &reason(command)))?;
+    Ok(true)
+}
+
+/// Ends the schedule of a job whose due occurrences are settled.
+pub(super) fn stop_recurrence(
+    change: &mut Change<'_>,
+    id: JobId,
+    row: &PeriodicRow,
+    requester: Requester,
+) -> Result<(), BaseError> {
+    change.log_job(id, LoggedOperation::Cancelled, requester)?;
+    let recurrence = Recurrence::Stopped { restart: false };
+    end::store_or_end_recurrence(change, id, PeriodicRow { recurrence, ..row.clone() })?;
     // Nothing would resume the held runs of an on-demand job, and they would be stale if it returned.
     if change.job(id)?.is_some_and(|job| job.spec.is_on_demand()) {
         for (run, live) in change.active_runs(id)? {
@@ -80,7 +91,7 @@ fn end_schedule(
             }
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Cancels a one-shot job whose time has not come. Returns whether it did.

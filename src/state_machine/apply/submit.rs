@@ -9,10 +9,10 @@ use crate::apply::common::{audit_records, idempotency};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::workflow::replacement;
 use crate::lifecycle::{active, gates, occurrences, revision, revision_history, start, suspension};
-use crate::schema::command::Submit;
+use crate::schema::command::{RequestKey, Submit};
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
-use crate::schema::level::{COMPOSITION, EXTENSIONS, GATES};
+use crate::schema::level::{COMPOSITION, EXTENSIONS, GATES, SCHEDULE_SETS};
 use crate::schema::reply::{Reply, SubmitReply};
 use crate::schema::row::{
     ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
@@ -110,7 +110,21 @@ fn unchanged_revision(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<
 }
 
 fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
+    if spec.on_conflict == OnConflict::Replace && restores_suspended_schedule(change, spec)? {
+        let requester = Requester::of(&RequestKey::None, "it was suspended when it was pruned");
+        return create_suspended(change, spec, requester).map(SubmitReply::Accepted);
+    }
     create_job(change, spec).map(SubmitReply::Accepted)
+}
+
+/// Whether the last job with this task key was pruned while it was suspended. Rolling a deploy back must not resume it.
+fn restores_suspended_schedule(change: &Change<'_>, spec: &JobSpec) -> Result<bool, BaseError> {
+    if !spec.is_periodic() || change.feature_level() < SCHEDULE_SETS {
+        return Ok(false);
+    }
+    let (group, task) = (&spec.node_group, &spec.task_id);
+    let Some(member) = change.set_member(group, task)? else { return Ok(false) };
+    Ok(member.extension.pruned_while_suspended && change.task_key(group, task)? == Some(member.job))
 }
 
 /// Creates a job and starts its schedule. No active job may hold its task key.
@@ -121,6 +135,26 @@ pub(super) fn create_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result
     change.count(&spec.node_group, |group| group.submitted += 1)?;
     start::start_schedule(change, job, spec, start::StartingPoint::new_job())?;
     Ok(job)
+}
+
+/// Creates a job that is suspended from the start, so that not even its first occurrence becomes due.
+pub(super) fn create_suspended(
+    change: &mut Change<'_>,
+    spec: &Arc<JobSpec>,
+    requester: Requester,
+) -> Result<JobId, BaseError> {
+    let (id, now) = (JobId(change.new_id()), change.now());
+    change.put_new_job(id, JobRow { suspended: Some(now), ..start::first_revision(now, Arc::clone(spec)) });
+    change.put_task_key(spec, id)?;
+    change.count(&spec.node_group, |group| group.submitted += 1)?;
+    change.log_job(id, LoggedOperation::Suspended, requester)?;
+    start::start_schedule(
+        change,
+        id,
+        spec,
+        start::StartingPoint { suspended: true, ..start::StartingPoint::new_job() },
+    )?;
+    Ok(id)
 }
 
 /// Settles the due occurrences of the existing job first, unless its schedule continues. That can end the job,

@@ -5,15 +5,19 @@ use crate::schema::revision::REVISIONS_MAX;
 use crate::schema::run_summary::{ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX};
 use crate::schema::target::TARGETS_MAX;
 
-/// A member's job has its key, was moved, or is gone. The row of a pruned job is one that retention will find.
+/// A member's job has its key, was moved, or is gone. A row without a job set is one that retention will find.
 pub(super) fn members_refer_to_their_jobs(rows: &AllRows, violations: &mut Vec<Violation>) {
     for ((group, task), member) in &rows.members {
-        let is_pruned = member.set.is_none();
+        let is_declared = member.extension.declared_by.is_some();
+        let ends_with_job = member.set.is_none();
         let problem = match rows.jobs.get(&member.job) {
-            None if is_pruned => "was pruned and is gone, but its membership remains",
+            _ if is_declared && (member.set.is_some() || member.extension.pruned_while_suspended) => {
+                "belongs to a schedule set, but is also recorded as applied or pruned"
+            }
+            None if ends_with_job => "is in no job set and is gone, but its membership remains",
             None => continue,
             // A job that has left its member behind by a move can be renamed in its new node group.
-            Some(job) if job.spec.task_id != *task && (is_pruned || job.revision == member.revision) => {
+            Some(job) if job.spec.task_id != *task && (ends_with_job || job.revision == member.revision) => {
                 "is a member under another task id"
             }
             Some(job) if job.revision < member.revision => {
@@ -22,8 +26,8 @@ pub(super) fn members_refer_to_their_jobs(rows: &AllRows, violations: &mut Vec<V
             Some(job) if job.spec.node_group != *group && job.revision == member.revision => {
                 "is in another node group, but has not changed since it was applied"
             }
-            Some(job) if is_pruned && (job.spec.node_group != *group || !job.may_have_details()) => {
-                "was pruned, but retention will never remove its membership"
+            Some(job) if ends_with_job && (job.spec.node_group != *group || !job.may_have_details()) => {
+                "is in no job set, but retention will never remove its membership"
             }
             Some(_) if member.definition.is_none() => "is recorded as deleted but exists",
             Some(_) => continue,

@@ -234,7 +234,7 @@ impl Planner<'_, '_> {
             && (it.work != Work::Changed || it.is_expired)
         {
             let (set, definition) = (Some(self.set.clone()), member.definition.or(Some(it.hash)));
-            let row = SetMemberRow { set, definition, extension: it.recorded, ..member.clone() };
+            let row = SetMemberRow { set, definition, extension: it.recorded.clone(), ..member.clone() };
             return Ok((ApplyOutcome::Ended, Step::Keep(row)));
         }
         let is_pruned = |job: &StoredJob| member.is_some_and(|row| row.set.is_none() && row.job == job.id);
@@ -266,7 +266,13 @@ impl Planner<'_, '_> {
 
     fn membership(&self, job: &StoredJob, it: &Situation) -> SetMemberRow {
         let (set, definition) = (Some(self.set.clone()), Some(it.hash));
-        SetMemberRow { set, job: job.id, revision: job.row.revision, definition, extension: it.recorded }
+        SetMemberRow {
+            set,
+            job: job.id,
+            revision: job.row.revision,
+            definition,
+            extension: it.recorded.clone(),
+        }
     }
 }
 
@@ -344,7 +350,8 @@ impl Situation {
         let renamed_from = pending_rename(rows, definition)?;
         let (group, task) =
             (&definition.spec.node_group, renamed_from.as_ref().unwrap_or(&definition.spec.task_id));
-        let member = rows.set_member(group, task)?;
+        // For job files, the member of a schedule set is like any other submitted job.
+        let member = rows.set_member(group, task)?.filter(|row| row.extension.declared_by.is_none());
         let holder = rows.find_job(group, task)?;
         let mut stored = holder.map(|id| StoredJob::read(rows, id)).transpose()?.flatten();
         let (mut second_copy, mut is_released) = (None, false);
@@ -374,7 +381,7 @@ impl Situation {
             None => created.clone(),
         };
         let hash = definition_hash(&created);
-        let before = member.as_ref().map(|member| member.extension).unwrap_or_default();
+        let before = member.as_ref().map(|member| member.extension.clone()).unwrap_or_default();
         let is_suspended_by_hand = match stored.as_ref().filter(|job| job.is_active()) {
             Some(job) => job.row.suspended.is_some() && !before.declared_suspended,
             None => before.pruned_while_suspended,
@@ -383,6 +390,7 @@ impl Situation {
             work: (rows.meta().feature_level >= COMPOSITION).then(|| work_hash(&created)),
             declared_suspended: definition.extension.suspended && !is_suspended_by_hand,
             pruned_while_suspended: false,
+            declared_by: None,
         };
         let work = member
             .as_deref()
@@ -407,7 +415,7 @@ impl Situation {
 
     /// Returns the value for [`JobPlan::suspends`]. Files resume only a job that they declared suspended.
     fn suspends(&self, outcome: &ApplyOutcome) -> Option<bool> {
-        let before = self.member.as_ref().map(|member| member.extension).unwrap_or_default();
+        let before = self.member.as_ref().map(|member| member.extension.clone()).unwrap_or_default();
         let is_declared = self.recorded.declared_suspended;
         match outcome {
             ApplyOutcome::Created => (is_declared || before.pruned_while_suspended).then_some(true),

@@ -14,6 +14,7 @@ pub mod references;
 pub(crate) mod resolution;
 pub mod revisions;
 pub(crate) mod run_history;
+pub mod schedule_set;
 pub(crate) mod step_output;
 pub mod steps;
 pub(crate) mod stop_reason;

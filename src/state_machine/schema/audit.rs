@@ -12,6 +12,7 @@ use raftsman_domain::{
 use serde::{Deserialize, Serialize};
 
 use super::gate::GateChange;
+use super::schedule_set::MembershipChange;
 use super::workflow::StepChoices;
 
 /// An audit record of an operation that changed something.
@@ -65,6 +66,12 @@ pub enum AuditEvent {
     Gate(NodeGroup, GateName, GateChange),
     /// A calendar got this revision, or was deleted if it is `None`.
     Calendar(CalendarName, Option<u64>),
+    /// These schedules joined the set of an application, moved to another set or were pruned.
+    ScheduleSet {
+        set: JobSet,
+        change: MembershipChange,
+        tasks: Vec<(NodeGroup, TaskId)>,
+    },
 }
 
 /// The identifiers of a job at the time of the operation. The job may have been purged since.
@@ -123,6 +130,7 @@ pub enum TaskTrackerAuditEvent {
 pub enum TokenAuditEvent {
     Created { name: Identity, role: Role, scope: Scope, expires: Option<Timestamp> },
     Revoked { name: Identity },
+    CreatedWithRoles { name: Identity, roles: Vec<Role>, scope: Scope, expires: Option<Timestamp> },
 }
 
 /// A change of one cluster limit.
@@ -159,7 +167,7 @@ pub enum NoteKind {
 }
 
 impl NoteKind {
-    /// Returns the audit action name, which is the CLI subcommand that performs the operation.
+    /// Returns the audit action name, which is the CLI subcommand that performs the operation, if there is one.
     pub fn action_name(self) -> &'static str {
         match self {
             NoteKind::NodeAdded => "cluster add",
@@ -190,7 +198,7 @@ impl AuditRange {
 }
 
 impl AuditEvent {
-    /// Returns the audit action name, which is the CLI subcommand that performs the operation.
+    /// Returns the audit action name, which is the CLI subcommand that performs the operation, if there is one.
     pub fn action_name(&self) -> &'static str {
         match self {
             AuditEvent::Job(_, event) => match event {
@@ -218,10 +226,13 @@ impl AuditEvent {
                 TaskTrackerAuditEvent::Slots(_) => "tasktracker slots",
             },
             AuditEvent::Token(id, event) if id.is_login_session() => match event {
-                TokenAuditEvent::Created { .. } => "auth login",
+                TokenAuditEvent::Created { .. } | TokenAuditEvent::CreatedWithRoles { .. } => "auth login",
                 TokenAuditEvent::Revoked { .. } => "auth logout",
             },
-            AuditEvent::Token(_, TokenAuditEvent::Created { .. }) => "auth create",
+            AuditEvent::Token(
+                _,
+                TokenAuditEvent::Created { .. } | TokenAuditEvent::CreatedWithRoles { .. },
+            ) => "auth create",
             AuditEvent::Token(_, TokenAuditEvent::Revoked { .. }) => "auth revoke",
             AuditEvent::Alarm(_, _, Some(_)) => "alarm silence",
             AuditEvent::Alarm(_, _, None) => "alarm unsilence",
@@ -229,6 +240,8 @@ impl AuditEvent {
             AuditEvent::Note(note) => note.kind.action_name(),
             AuditEvent::JobsApplied { .. } => "apply",
             AuditEvent::JobsPruned { .. } => "apply --prune",
+            AuditEvent::ScheduleSet { change: MembershipChange::Prune { .. }, .. } => "schedule prune",
+            AuditEvent::ScheduleSet { .. } => "schedule declare",
             AuditEvent::TargetSet { .. } => "alarm target set",
             AuditEvent::TargetDeleted { .. } => "alarm target delete",
             AuditEvent::StepsRetried { .. } => "job retry",
@@ -251,6 +264,7 @@ impl AuditEvent {
             | AuditEvent::Note(_)
             | AuditEvent::JobsApplied { .. }
             | AuditEvent::JobsPruned { .. }
+            | AuditEvent::ScheduleSet { .. }
             | AuditEvent::TargetSet { .. }
             | AuditEvent::TargetDeleted { .. } => None,
         }
@@ -272,7 +286,9 @@ impl AuditEvent {
             AuditEvent::Alarm(rule, Some(subject), _) => format!("{rule} {subject}"),
             AuditEvent::Limits(_) => String::new(),
             AuditEvent::Note(note) => note.node.clone(),
-            AuditEvent::JobsApplied { set, .. } | AuditEvent::JobsPruned { set, .. } => set.to_string(),
+            AuditEvent::JobsApplied { set, .. }
+            | AuditEvent::JobsPruned { set, .. }
+            | AuditEvent::ScheduleSet { set, .. } => set.to_string(),
             AuditEvent::TargetSet { name } | AuditEvent::TargetDeleted { name } => name.to_string(),
             AuditEvent::Gate(_, name, _) => name.to_string(),
             AuditEvent::Calendar(name, _) => name.to_string(),

@@ -23,6 +23,7 @@ use super::guard::Guard;
 use super::job_alarm::SetJobAlarms;
 use super::job_set::{ApplyJobs, PruneJobs};
 use super::limits::{Limits, PURGE_MAX};
+use super::schedule_set::ChangeScheduleSet;
 use super::stats::{Histogram, JobTrackerStats, QueueDepth, TrackerStats};
 use super::target::SetTarget;
 use super::token::SetToken;
@@ -95,6 +96,7 @@ pub enum Command {
     /// Like `Terminate`, but the cleanup steps of a workflow still run.
     StopWorkflow(Terminate),
     TrackerStopping(TrackerStopping),
+    ChangeScheduleSet(ChangeScheduleSet),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.

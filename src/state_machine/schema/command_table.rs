@@ -16,7 +16,8 @@ use raftsman_domain::extension::Extension as _;
 use super::command::{JobRef, RequestKey, RetryTarget, RunRef, SetAlarms, Update};
 use super::job_set::JobDefinition;
 use super::level::{
-    AUDIT, BACKUPS, COMPOSITION, DEDUP, EXTENSIONS, FIRST, GATES, JOB_SETS, PURGE, TOKENS, WORKFLOWS,
+    AUDIT, BACKUPS, COMPOSITION, DEDUP, EXTENSIONS, FIRST, GATES, JOB_SETS, PURGE, SCHEDULE_SETS, TOKENS,
+    WORKFLOWS,
 };
 use super::token::SetToken;
 use super::workflow::RetrySteps;
@@ -139,7 +140,7 @@ command_table! {
     RaiseLevel         43   FIRST       No            Request     Unneeded       No     No;
     // `Deduplicated` is audited if the command that it wraps is.
     Deduplicated       44   DEDUP       Yes           Request     OwnKey         No     No;
-    SetToken           45   TOKENS      No            Request     Wrapped        Yes    No;
+    SetToken           45   TOKENS      Yes           Request     Wrapped        Yes    No;
     Audited            46   AUDIT       Yes           Request     Unneeded       No     No;
     Note               47   AUDIT       No            Request     Unneeded       Yes    No;
     Purge              48   PURGE       No            Completion  Unneeded       No     No;
@@ -159,6 +160,7 @@ command_table! {
     SetCalendar        70   GATES       Yes           Request     Wrapped        Yes    No;
     StopWorkflow       75   COMPOSITION No            Request     OwnKey         Yes    Target;
     TrackerStopping    80   COMPOSITION No            Completion  Unneeded       No     No;
+    ChangeScheduleSet  81   SCHEDULE_SETS No          Request     Unneeded       Yes    Custom;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -238,7 +240,10 @@ impl Command {
             Command::Emit(emit) => emit.steps.as_ref().map_or(FIRST, |steps| steps.level()),
             Command::Deduplicated(deduplicated) => deduplicated.inner.level(),
             Command::Audited(audited) => audited.inner.level(),
-            Command::Update(Update { patch: None, .. }) | commands_with!(field_levels, No) => FIRST,
+            Command::SetToken(SetToken::Create(_, token)) => token.extension.level(),
+            Command::SetToken(SetToken::Revoke(_) | SetToken::Used(_))
+            | Command::Update(Update { patch: None, .. })
+            | commands_with!(field_levels, No) => FIRST,
         };
         self.kind().properties().level.max(of_fields)
     }
@@ -297,6 +302,7 @@ impl Command {
             Command::Submit(_)
             | Command::ApplyJobs(_)
             | Command::PruneJobs(_)
+            | Command::ChangeScheduleSet(_)
             | commands_with!(scope, No) => return None,
         })
     }

@@ -1,5 +1,7 @@
 //! Job sets: the commands that make jobs match their files, and the row that records what was last applied.
 
+pub mod schedule_set;
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -7,6 +9,7 @@ use raftsman_domain::extension::{Extension as _, extension};
 use raftsman_domain::{GateLimits, GateName, JobId, JobSet, JobSpec, NodeGroup, TaskId};
 use serde::{Deserialize, Serialize};
 
+use self::schedule_set::Declarer;
 use super::command::RequestKey;
 
 /// The maximum number of jobs in one [`ApplyJobs`] or [`PruneJobs`].
@@ -112,7 +115,7 @@ pub enum ApplyRefusal {
 /// What was last applied under a task key. It outlives the job, so that an ended job is not created again.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SetMemberRow {
-    /// `None` once the job was pruned. Such a row is removed together with the job.
+    /// `None` if the job was pruned or belongs to a schedule set. Such a row is removed together with the job.
     pub set: Option<JobSet>,
     pub job: JobId,
     /// The job's revision after it was last applied.
@@ -126,7 +129,6 @@ pub struct SetMemberRow {
 
 extension! {
     /// Further fields of a [`SetMemberRow`].
-    #[derive(Copy)]
     pub struct MemberExtension {
         /// A hash of what runs and when. If it is set, it alone decides whether an ended job is created again.
         [tag 1, level 13] work: Option<u64> = None,
@@ -134,6 +136,14 @@ extension! {
         [tag 2, level 13] declared_suspended: bool = false,
         /// Whether the job was suspended by other means when it was pruned. If it returns, it is suspended again.
         [tag 3, level 13] pruned_while_suspended: bool = false,
+        /// The application that declares the job in its code. Job files that apply the job take it over.
+        [tag 4, level 14] declared_by: Option<Declarer> = None,
+    }
+}
+
+impl SetMemberRow {
+    pub fn is_pruned(&self) -> bool {
+        self.set.is_none() && self.extension.declared_by.is_none()
     }
 }
 

@@ -22,6 +22,7 @@
 //! | 11 | The size of finished runs is counted and limited; `Expire` purges log lines in bulk |
 //! | 12 | Silences and routes of the alarms `slow_disk` and `backup_stale`; the audit actions of a restore and a recovery |
 //! | 13 | Data, halts and deadlines cross nested workflows; conditional and optional steps; on-demand jobs; gates, calendars and renames in job sets; edits keep the progress of a schedule |
+//! | 14 | Tokens with several roles; `ChangeScheduleSet`: pruning the schedules of an application |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -55,5 +56,9 @@ pub const BATCH_PURGE: u32 = HISTORY_BYTES;
 pub const BACKUPS: u32 = 12;
 /// The rules apply by which workflows, edits, job sets, gates and scopes work together, and the fields that came with them may be set.
 pub const COMPOSITION: u32 = 13;
+/// `Command::ChangeScheduleSet` may be in the log.
+pub const SCHEDULE_SETS: u32 = 14;
+/// A token may have several roles.
+pub const TOKEN_ROLES: u32 = SCHEDULE_SETS;
 /// The highest level that this release supports.
-pub const NEWEST: u32 = 13;
+pub const NEWEST: u32 = 14;

@@ -27,3 +27,4 @@ pub mod token;
 pub mod workflow;
 
 pub use flow_control::{calendar, gate};
+pub use job_set::schedule_set;

@@ -43,7 +43,7 @@ pub enum Reply {
     Duplicate(Box<Reply>),
     /// One result per job definition, in request order.
     Applied(Vec<AppliedJob>),
-    /// For each task, in request order, whether it was removed from the set.
+    /// For each task, in request order, whether its membership of the set has changed.
     Pruned(Vec<bool>),
     /// The number of items that the execution has emitted so far.
     Emitted(u32),

@@ -471,6 +471,7 @@ impl Model {
             Command::Audited(audited) => self.command(&audited.inner),
             Command::Note(_) => Reply::Done,
             Command::ApplyJobs(it) => self.deduplicate(&it.request, |model| model.apply_jobs(it)),
+            Command::ChangeScheduleSet(it) => self.change_schedule_set(it),
             Command::PruneJobs(it) => self.deduplicate(&it.request, |model| model.prune_jobs(it)),
             Command::TriggerWith(it) => {
                 self.deduplicate(&it.operation.request, |model| model.trigger_with(it))

@@ -544,7 +544,18 @@ impl<'a> CommandParser<'a> {
         };
         let (name, role) = (Identity::new(*name).unwrap(), Role::Submitter);
         let (hash, by) = ([0; 32], String::new());
-        SetToken::Create(id, NewToken { name, role, scope: Scope::default(), hash, expires: None, by })
+        SetToken::Create(
+            id,
+            NewToken {
+                name,
+                role,
+                scope: Scope::default(),
+                hash,
+                expires: None,
+                by,
+                extension: Default::default(),
+            },
+        )
     }
 
     fn reading(&self) -> AlarmReading {

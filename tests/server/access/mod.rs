@@ -6,6 +6,7 @@ mod certificates;
 mod reverse_proxies;
 mod roles;
 mod secret_params;
+mod several_roles;
 mod tls;
 mod token_lifetime;
 mod token_scope;

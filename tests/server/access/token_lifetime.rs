@@ -24,7 +24,7 @@ const SHORT_CALLS: &str = "GetCaller CreateToken ListTokens RevokeToken ListAlar
     Resume Trigger Delete Update ListJobs CountJobs ListRuns GetLogs SearchLogs QuerySeries ListGroupStats GetProcess \
     ListSlowEntries GetLogLevel SetLogLevel ListNodes ListNodeEvents ListNodeGroups DeleteNodeGroup PauseGroup ResumeGroup \
     DrainTaskTracker UndrainTaskTracker SetSlots SelectJobs ActOnJobs Report Complete Return DismissRun \
-    SetTarget DeleteTarget ApplyJobs PruneJobs ListJobSet ListRevisions RollbackJob ListSchedules \
+    SetTarget DeleteTarget ApplyJobs PruneJobs DeclareSchedules ListJobSet ListRevisions RollbackJob ListSchedules \
     Emit ReadInputs GetSteps ListChildren Explain Backfill ListGates GetGate SetGate SetGateKey ReleaseGateKey DeleteGate \
     ListCalendars GetCalendar GetCalendarMonth SetCalendar DeleteCalendar ListLoginSessions CheckSingleSignOn";
 /// The task id of a job that is submitted after the token has ended.

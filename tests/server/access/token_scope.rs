@@ -224,6 +224,12 @@ impl ScopeFixture {
                 json!({ "job_set": "s", "tasks": [{ "node_group": "payroll", "task_id": "t" }] }),
                 DENIED,
             ),
+            (
+                "DeclareSchedules",
+                json!({ "job_set": "s", "tasks": [{ "node_group": "payroll", "task_id": "t" }] }),
+                DENIED,
+            ),
+            ("DeclareSchedules", json!({ "job_set": "s" }), FILTERED),
             ("ListJobSet", json!({ "job_set": "s" }), FILTERED),
             ("ListSchedules", json!({}), FILTERED),
             ("ListSchedules", json!({ "node_group": "payroll" }), DENIED),

@@ -2,6 +2,7 @@
 
 mod api;
 mod conditional_requests;
+mod json_values;
 mod lts_commands;
 mod parameters;
 mod streams;

@@ -23,7 +23,7 @@ use crate::streams::session_stream::{self, HEARTBEATS_MISSED, Responses};
 /// The capacity of the channel to the session.
 const QUEUED_MESSAGES_MAX: usize = 64;
 /// The maximum number of session messages that one poll produces.
-const MESSAGES_PER_POLL_MAX: usize = 6;
+const MESSAGES_PER_POLL_MAX: usize = 7;
 
 pub(super) struct SessionBridge {
     send: mpsc::Sender<pb::SessionRequest>,
@@ -145,7 +145,7 @@ impl SessionBridge {
         self.wait_until(PollState::is_attached).await.ok()?;
         let known = result_acks(&self.state.borrow());
         if known.is_none() {
-            let free_slots = u32::from(!self.state.borrow().is_draining());
+            let free_slots = u32::from(self.state.borrow().accepts_jobs());
             self.send(Message::Completed(pb::Completed { results: results.to_vec(), free_slots })).await?;
             // Acknowledgements that have arrived stay valid even if the session has ended since.
             let _ = self.wait_until(|state| result_acks(state).is_some()).await;

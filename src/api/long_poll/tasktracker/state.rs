@@ -67,6 +67,8 @@ pub(super) struct PollState {
     confirmed: u64,
     capacity: u32,
     draining: bool,
+    /// Whether the last poll reported that no slot is free. A hello has no field for this.
+    full: bool,
     /// Pushed jobs that no poll has named yet.
     jobs: BTreeMap<u64, pb::JobPush>,
     stops: BTreeMap<u64, Stop>,
@@ -129,8 +131,8 @@ impl PollState {
         self.end_reason.get_or_insert(reason);
     }
 
-    pub(super) fn is_draining(&self) -> bool {
-        self.draining
+    pub(super) fn accepts_jobs(&self) -> bool {
+        !self.draining && !self.full
     }
 
     /// Records a poll, and returns its sequence number and the messages for the session. A poll that arrives
@@ -165,8 +167,15 @@ impl PollState {
         }
         match (std::mem::replace(&mut self.draining, poll.draining), poll.draining) {
             (false, true) => messages.push(ToSession::Leave(pb::Leave { done: false })),
-            (true, false) => messages.push(ToSession::Pull(pb::Pull { free_slots: 1 })),
+            (true, false) => {
+                self.full = false;
+                messages.push(ToSession::Pull(pb::Pull { free_slots: 1 }));
+            }
             (true, true) | (false, false) => {}
+        }
+        // Every full poll repeats the message, because a concurrent result may have reported a free slot.
+        if !poll.draining && (std::mem::replace(&mut self.full, poll.full) || poll.full) {
+            messages.push(ToSession::Pull(pb::Pull { free_slots: u32::from(!poll.full) }));
         }
         if poll.leave {
             messages.push(ToSession::Leave(pb::Leave { done: true }));

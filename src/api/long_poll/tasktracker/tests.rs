@@ -108,6 +108,22 @@ fn undelivered_jobs_are_returned_when_stopped_or_draining() {
 }
 
 #[test]
+fn full_tasktracker_offers_no_slot_and_keeps_the_jobs_already_dispatched() {
+    let pull = |free_slots| [ToSession::Pull(pb::Pull { free_slots })];
+    let full = |poll_number| pb::PollRequest { full: true, ..poll(poll_number, &[]) };
+    let mut state = PollState::new(&full(1));
+    assert_eq!(send_poll(&mut state, &full(1)).1, pull(0));
+    state.receive(push(&[7]));
+    let (sequence, messages) = send_poll(&mut state, &full(2));
+    assert_eq!(messages, pull(0));
+    assert_eq!(jobs(&state.response(sequence)), [7]);
+    assert!(!state.accepts_jobs(), "a result must not report a free slot");
+    assert_eq!(send_poll(&mut state, &poll(3, &[7])).1, pull(1));
+    assert!(state.accepts_jobs());
+    assert_eq!(send_poll(&mut state, &poll(4, &[7])).1, []);
+}
+
+#[test]
 fn queried_execution_is_unknown_only_if_the_next_poll_omits_it() {
     let mut state = PollState::new(&poll(1, &[7, 8]));
     send_poll(&mut state, &poll(1, &[7, 8]));

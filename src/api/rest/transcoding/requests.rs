@@ -161,6 +161,7 @@ fn apply_body(
         unwrap_stored_job(&mut members)?;
     }
     let lists = read_request(message, &members, bytes_max)?;
+    reset_null_payload(message, &members);
     imply_mask(message, &members);
     Ok(lists)
 }
@@ -179,6 +180,18 @@ fn unwrap_stored_job(request: &mut Members<'_>) -> Result<(), RpcError> {
     request.insert("job".into(), spec);
     request.remove("read");
     Ok(())
+}
+
+/// In an update, `null` resets the payload like any other field. Everywhere else, it is the JSON text of the payload.
+fn reset_null_payload(message: &mut DynamicMessage, given: &Members<'_>) {
+    if message.descriptor().name() == "UpdateRequest"
+        && let Some(Ok(job)) = given.get("job").map(|job| request_members("job", job))
+        && job.get("payload").is_some_and(|payload| payload.get() == "null")
+        && !job.contains_key("payload_base64")
+        && let Some(job) = message.get_field_by_name_mut("job").and_then(Value::as_message_mut)
+    {
+        job.clear_field_by_name("payload");
+    }
 }
 
 /// Derives a missing update mask from the fields that are present, including those that are null (AIP-134).

@@ -183,6 +183,7 @@ fn command(command: &Command) -> Value {
         Command::SetToken(set) => json!({"set_token": match set {
             SetToken::Create(id, token) => json!({"create": {
                 "id": text(id), "name": text(&token.name), "role": text(token.role),
+                "roles": token.roles().map(text).collect::<Vec<_>>(),
                 "node_groups": token.scope.groups.iter().map(text).collect::<Vec<_>>(),
                 "kinds": token.scope.kinds.iter().map(text).collect::<Vec<_>>(),
                 "expires": token.expires.map(text), "by": token.by,
@@ -191,6 +192,7 @@ fn command(command: &Command) -> Value {
             SetToken::Used(id) => json!({"used": {"id": text(id)}}),
         }}),
         Command::ApplyJobs(apply) => log_job_set_json::apply_jobs(apply),
+        Command::ChangeScheduleSet(change) => log_job_set_json::change_schedule_set(change),
         Command::PruneJobs(prune) => log_job_set_json::prune_jobs(prune),
         Command::TriggerWith(trigger) => log_job_set_json::trigger_with(trigger),
         Command::SetTarget(set) => log_job_set_json::set_target(set),

@@ -8,6 +8,7 @@ use raftsman_state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
 use raftsman_state_machine::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, DefinitionExtension, JobDefinition, PruneJobs,
 };
+use raftsman_state_machine::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
 use raftsman_state_machine::schema::target::{SetTarget, TargetFormat, TargetRow};
 use serde_json::{Value, json};
 
@@ -77,6 +78,23 @@ pub(super) fn prune_jobs(prune: &PruneJobs) -> Value {
     json!({"prune_jobs": {
         "request": request(&prune.request), "set": prune.set, "reason": prune.reason, "jobs": jobs,
     }})
+}
+
+pub(super) fn change_schedule_set(command: &ChangeScheduleSet) -> Value {
+    let change = match &command.change {
+        MembershipChange::Join { prune_after } => json!({"join": {"prune_after_ms": prune_after.get()}}),
+        MembershipChange::Transfer(to) => {
+            json!({"transfer": {"set": to.set, "prune_after_ms": to.prune_after.get()}})
+        }
+        MembershipChange::Prune { undeclared_for } => {
+            json!({"prune": {"undeclared_for_ms": undeclared_for.get()}})
+        }
+    };
+    let jobs = command.jobs.iter().map(|ScheduleRef { node_group, task_id, job, revision }| {
+        json!({"node_group": node_group, "task_id": task_id, "job": job.to_string(), "revision": revision})
+    });
+    let jobs: Vec<Value> = jobs.collect();
+    json!({"change_schedule_set": {"set": command.set, "change": change, "jobs": jobs}})
 }
 
 pub(super) fn trigger_with(trigger: &TriggerWith) -> Value {

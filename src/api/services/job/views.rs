@@ -239,6 +239,7 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         payload_bytes: u32::try_from(spec.payload.len()).unwrap_or(u32::MAX),
         secret_param_names: spec.secret_params.reveal().keys().cloned().collect(),
         job_set: String::new(),
+        schedule_set: String::new(),
         summary: None,
         parent: spec.extension.parent.as_deref().map(pb::Parent::from),
     })
@@ -252,7 +253,9 @@ pub(crate) fn job_with_details(
 ) -> Result<pb::StoredJob, BaseError> {
     let spec = &view.row.spec;
     let member = rows.set_member(&spec.node_group, &spec.task_id)?.filter(|member| member.job == view.id);
+    let declarer = member.as_ref().and_then(|member| member.extension.declared_by.as_ref());
     Ok(pb::StoredJob {
+        schedule_set: declarer.map(|declarer| declarer.set.to_string()).unwrap_or_default(),
         job_set: member.and_then(|member| member.set).map(|set| set.to_string()).unwrap_or_default(),
         summary: rows.run_summary(view.id)?.map(|row| run_summary(view.id, &row)),
         ..job(reasons, view)?

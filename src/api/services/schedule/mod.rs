@@ -5,9 +5,11 @@ mod apply_jobs;
 mod apply_options;
 mod apply_plan;
 mod apply_results;
+mod declare_schedules;
 mod field_changes;
 #[cfg(feature = "test-support")]
 pub(super) mod in_memory;
+mod leases;
 mod list_job_set;
 mod list_revisions;
 mod list_schedules;
@@ -21,51 +23,68 @@ use raftsman_protocol::pb::schedule_service_server::ScheduleService;
 use raftsman_state_machine::schema::job_set::JOBS_PER_COMMAND_MAX;
 use tonic::{Request, Response, Status};
 
+use self::declare_schedules::Declarations;
 use crate::common::handler_support::invalid_argument;
 
-pub(crate) struct ScheduleHandler(pub(crate) JobTracker);
+pub(crate) struct ScheduleHandler {
+    tracker: JobTracker,
+    declarations: Declarations,
+}
+
+impl ScheduleHandler {
+    pub(crate) fn new(tracker: JobTracker) -> ScheduleHandler {
+        ScheduleHandler { declarations: Declarations::new(&tracker), tracker }
+    }
+}
 
 impl ScheduleService for ScheduleHandler {
     async fn apply_jobs(
         &self,
         request: Request<pb::ApplyJobsRequest>,
     ) -> Result<Response<pb::ApplyJobsResponse>, Status> {
-        apply_jobs::apply_jobs(&self.0, request).await.map(Response::new)
+        apply_jobs::apply_jobs(&self.tracker, request).await.map(Response::new)
     }
 
     async fn prune_jobs(
         &self,
         request: Request<pb::PruneJobsRequest>,
     ) -> Result<Response<pb::PruneJobsResponse>, Status> {
-        prune_jobs::prune_jobs(&self.0, request.into_inner()).await.map(Response::new)
+        prune_jobs::prune_jobs(&self.tracker, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn declare_schedules(
+        &self,
+        request: Request<pb::DeclareSchedulesRequest>,
+    ) -> Result<Response<pb::DeclareSchedulesResponse>, Status> {
+        self.declarations.declare(request).await.map(Response::new)
     }
 
     async fn list_job_set(
         &self,
         request: Request<pb::ListJobSetRequest>,
     ) -> Result<Response<pb::ListJobSetResponse>, Status> {
-        list_job_set::list_job_set(&self.0, request.into_inner()).await.map(Response::new)
+        list_job_set::list_job_set(&self.tracker, request.into_inner()).await.map(Response::new)
     }
 
     async fn list_revisions(
         &self,
         request: Request<pb::ListRevisionsRequest>,
     ) -> Result<Response<pb::ListRevisionsResponse>, Status> {
-        list_revisions::list_revisions(&self.0, request.into_inner()).await.map(Response::new)
+        list_revisions::list_revisions(&self.tracker, request.into_inner()).await.map(Response::new)
     }
 
     async fn rollback_job(
         &self,
         request: Request<pb::RollbackJobRequest>,
     ) -> Result<Response<pb::RollbackJobResponse>, Status> {
-        rollback_job::rollback_job(&self.0, request.into_inner()).await.map(Response::new)
+        rollback_job::rollback_job(&self.tracker, request.into_inner()).await.map(Response::new)
     }
 
     async fn list_schedules(
         &self,
         request: Request<pb::ListSchedulesRequest>,
     ) -> Result<Response<pb::ListSchedulesResponse>, Status> {
-        list_schedules::list_schedules(&self.0, request).await.map(Response::new)
+        list_schedules::list_schedules(&self.tracker, request).await.map(Response::new)
     }
 }
 

@@ -15,6 +15,7 @@ use crate::schema::key::Key;
 use crate::schema::limits::{FIELDS, Limits};
 use crate::schema::reply::{CancelReply, OperationReply, Reply, UpdateReply};
 use crate::schema::row::Row;
+use crate::schema::schedule_set::ChangeScheduleSet;
 use crate::schema::token::SetToken;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -132,8 +133,16 @@ impl PendingAudit {
                 AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event)
             }),
             Command::SetToken(SetToken::Create(id, token)) => is_changed.then(|| {
-                let (name, role, scope) = (token.name.clone(), token.role, token.scope.clone());
-                let event = TokenAuditEvent::Created { name, role, scope, expires: token.expires };
+                let (name, scope, expires) = (token.name.clone(), token.scope.clone(), token.expires);
+                let event = match token.extension.other_roles.is_empty() {
+                    true => TokenAuditEvent::Created { name, role: token.role, scope, expires },
+                    false => TokenAuditEvent::CreatedWithRoles {
+                        name,
+                        roles: token.roles().collect(),
+                        scope,
+                        expires,
+                    },
+                };
                 AuditEvent::Token(id.clone(), event)
             }),
             Command::SetToken(SetToken::Revoke(id)) => {
@@ -154,6 +163,10 @@ impl PendingAudit {
             },
             Command::PruneJobs(it) => match reply {
                 Reply::Pruned(results) => pruned_event(it, results),
+                _ => None,
+            },
+            Command::ChangeScheduleSet(it) => match reply {
+                Reply::Pruned(results) => schedule_set_event(it, results),
                 _ => None,
             },
             Command::SetTarget(it) => match (&it.target, reply) {
@@ -208,6 +221,13 @@ fn pruned_event(command: &PruneJobs, results: &[bool]) -> Option<AuditEvent> {
     let pruned = command.tasks.iter().zip(results).filter(|(_, is_pruned)| **is_pruned);
     let tasks: Vec<_> = pruned.map(|(task, _)| task.clone()).collect();
     (!tasks.is_empty()).then(|| AuditEvent::JobsPruned { set: command.set.clone(), tasks })
+}
+
+fn schedule_set_event(command: &ChangeScheduleSet, results: &[bool]) -> Option<AuditEvent> {
+    let changed = command.jobs.iter().zip(results).filter(|(_, is_changed)| **is_changed);
+    let tasks: Vec<_> = changed.map(|(job, _)| (job.node_group.clone(), job.task_id.clone())).collect();
+    let (set, change) = (command.set.clone(), command.change.clone());
+    (!tasks.is_empty()).then_some(AuditEvent::ScheduleSet { set, change, tasks })
 }
 
 /// The name under which the revision history lists a caller. It is stored, so it must not change between releases.
@@ -286,6 +306,7 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
         | Command::ChangeGate(_)
         | Command::SetCalendar(_)
         | Command::SetToken(_)
+        | Command::ChangeScheduleSet(_)
         | Command::Note(_)
         | commands_with!(audit, No) => ("", ""),
     }

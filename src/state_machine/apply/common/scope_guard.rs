@@ -27,6 +27,9 @@ impl Guard {
             Command::Submit(submit) => submit.jobs.iter().find_map(|job| self.check_spec(job)),
             Command::ApplyJobs(apply) => apply.jobs.iter().find_map(|job| self.check_spec(&job.spec)),
             Command::PruneJobs(prune) => prune.tasks.iter().find_map(|(group, _)| self.check_group(group)),
+            Command::ChangeScheduleSet(it) => {
+                it.jobs.iter().find_map(|job| self.check_group(&job.node_group))
+            }
             Command::Update(Update { patch: Some(patch), .. }) => {
                 let group = patch.node_group.as_ref().and_then(|group| self.check_group(group));
                 group.or_else(|| self.check_kind(patch.kind.as_ref()?))
@@ -48,7 +51,7 @@ impl Guard {
                 !self.scope.kinds.is_empty() || replaces()
             }
             Command::Update(_) | Command::ApplyJobs(_) | Command::TriggerWith(_) => true,
-            Command::PruneJobs(_) | commands_with!(scope, Target) => {
+            Command::PruneJobs(_) | Command::ChangeScheduleSet(_) | commands_with!(scope, Target) => {
                 !self.scope.is_all() || matches!(command, Command::Retry(_) | Command::RetrySteps(_))
             }
             commands_with!(scope, No) => false,
@@ -105,6 +108,11 @@ impl Guard {
                 .tasks
                 .iter()
                 .find_map(|(group, task)| self.check_prune(rows, group, task).transpose())
+                .transpose()?,
+            Command::ChangeScheduleSet(it) => it
+                .jobs
+                .iter()
+                .find_map(|seen| self.check_target(rows, &JobRef::Id(seen.job), |_| Ok(None)).transpose())
                 .transpose()?,
             commands_with!(scope, Target) | commands_with!(scope, No) => match command.target_job() {
                 Some(job) => self.check_target(rows, &job, |_| Ok(None))?,

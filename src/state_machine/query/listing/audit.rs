@@ -85,18 +85,22 @@ impl AuditFilter {
 }
 
 fn has_target(event: &AuditEvent, target: &str) -> bool {
-    use crate::schema::audit::TokenAuditEvent::{Created, Revoked};
+    use crate::schema::audit::TokenAuditEvent::{Created, CreatedWithRoles, Revoked};
     event.target() == target
         || match event {
             AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => {
                 job.id.to_string() == target || job.task_id.as_str() == target
             }
-            AuditEvent::Token(_, Created { name, .. } | Revoked { name }) => name.as_str() == target,
+            AuditEvent::Token(_, Created { name, .. } | CreatedWithRoles { name, .. } | Revoked { name }) => {
+                name.as_str() == target
+            }
             AuditEvent::Alarm(rule, subject, _) => {
                 rule.to_string() == target
                     || subject.as_ref().is_some_and(|subject| subject.as_str() == target)
             }
-            AuditEvent::JobsPruned { tasks, .. } => tasks.iter().any(|(_, task)| task.as_str() == target),
+            AuditEvent::JobsPruned { tasks, .. } | AuditEvent::ScheduleSet { tasks, .. } => {
+                tasks.iter().any(|(_, task)| task.as_str() == target)
+            }
             AuditEvent::JobsApplied { .. }
             | AuditEvent::TargetSet { .. }
             | AuditEvent::TargetDeleted { .. }

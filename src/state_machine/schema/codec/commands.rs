@@ -69,7 +69,7 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::AlarmsNotified(c) => put_frame(out, tag, c, &[]),
         Command::SilenceAlarm(c) => put_frame(out, tag, c, &[]),
         Command::RaiseLevel(c) => put_frame(out, tag, c, &[]),
-        Command::SetToken(c) => put_frame(out, tag, c, &[]),
+        Command::SetToken(c) => put_extended(out, c, |out| put_frame(out, tag, c, &[])),
         Command::Deduplicated(Deduplicated { id, fingerprint, inner }) => {
             put_frame(out, tag, &(id, fingerprint, encode_command(inner)), &[]);
         }
@@ -82,6 +82,7 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::Note(c) => put_frame(out, tag, c, &[]),
         Command::Purge(c) => put_frame(out, tag, c, &[]),
         Command::ApplyJobs(c) => put_extended(out, c, |out| put_apply_jobs(out, tag, c)),
+        Command::ChangeScheduleSet(c) => put_frame(out, tag, c, &[]),
         Command::PruneJobs(c) => put_frame(out, tag, c, &[]),
         Command::TriggerWith(c) => put_frame(out, tag, c, &[]),
         Command::SetTarget(c) => put_frame(out, tag, c, &[]),
@@ -146,7 +147,7 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
         Kind::AlarmsNotified => Command::AlarmsNotified(frame.body()?),
         Kind::SilenceAlarm => Command::SilenceAlarm(frame.body()?),
         Kind::RaiseLevel => Command::RaiseLevel(frame.body()?),
-        Kind::SetToken => Command::SetToken(frame.body()?),
+        Kind::SetToken => Command::SetToken(frame.extended(Frame::body)?),
         Kind::Deduplicated => {
             let (id, fingerprint, act): (RequestId, Fingerprint, Bytes) = frame.body()?;
             // Checked before decoding, which bounds the depth of the recursion.
@@ -191,6 +192,7 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
         }
         Kind::Note => Command::Note(frame.body()?),
         Kind::ApplyJobs => Command::ApplyJobs(frame.apply_jobs(source)?),
+        Kind::ChangeScheduleSet => Command::ChangeScheduleSet(frame.body()?),
         Kind::PruneJobs => Command::PruneJobs(frame.body()?),
         Kind::TriggerWith => Command::TriggerWith(frame.body()?),
         Kind::SetTarget => Command::SetTarget(frame.body()?),

@@ -21,6 +21,7 @@ use crate::schema::finished_index::FinishedRow;
 use crate::schema::gate::GateRow;
 use crate::schema::job_set::{ApplyJobs, SetMemberRow};
 use crate::schema::row::{ActiveRun, GroupRow, HistoryRow, MetaRow, PeriodicRow};
+use crate::schema::token::{SetToken, TokenRow};
 
 /// No command, reply or row has this tag.
 pub(super) const BLOCK_TAG: u8 = u8::MAX;
@@ -246,6 +247,29 @@ impl Extended for TreeRow {
     fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
         let TreeRow::Workflow(row) = self else { return Ok(()) };
         block.section(&mut Arc::make_mut(row).extension)
+    }
+}
+
+impl Extended for SetToken {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        if let SetToken::Create(_, token) = self {
+            visitor.section(&token.extension);
+        }
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        let SetToken::Create(_, token) = self else { return Ok(()) };
+        block.section(&mut token.extension)
+    }
+}
+
+impl Extended for TokenRow {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        visitor.section(&self.token.extension);
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        block.section(&mut self.token.extension)
     }
 }
 

@@ -277,7 +277,7 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::JobTrackerStats(r) => put_frame(out, tag::JOBTRACKER_STATS, r.as_ref(), &[]),
         Row::Alarm(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::ALARM, r.as_ref(), &[])),
         Row::Silence(r) => put_frame(out, tag::SILENCE, r.as_ref(), &[]),
-        Row::Token(r) => put_frame(out, tag::TOKEN, r.as_ref(), &[]),
+        Row::Token(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::TOKEN, r.as_ref(), &[])),
         Row::Audit(r) => put_frame(out, tag::AUDIT, r.as_ref(), &[]),
         Row::Meta(r) => put_extended(out, r.as_ref(), |out| match r.added() {
             None => put_frame(out, tag::META, r.as_ref(), &[]),
@@ -349,7 +349,7 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
         tag::JOBTRACKER_STATS => Row::JobTrackerStats(Box::new(frame.body()?)),
         tag::ALARM => Row::Alarm(Box::new(frame.extended(Frame::body::<AlarmRow>)?)),
         tag::SILENCE => Row::Silence(Box::new(frame.body()?)),
-        tag::TOKEN => Row::Token(Box::new(frame.body()?)),
+        tag::TOKEN => Row::Token(Box::new(frame.extended(Frame::body)?)),
         tag::AUDIT => Row::Audit(Box::new(frame.body()?)),
         tag::META => Row::Meta(Box::new(frame.extended(take_meta)?)),
         tag::RAFT_META => Row::RaftMeta(frame.body()?),

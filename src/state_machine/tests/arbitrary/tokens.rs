@@ -19,6 +19,7 @@ pub(super) fn new_token() -> BoxedStrategy<NewToken> {
             hash,
             expires,
             by,
+            extension: Default::default(),
         })
         .boxed()
 }

@@ -77,7 +77,12 @@ fn commands_have_their_released_bytes() {
 
 #[test]
 fn rows_have_their_released_bytes() {
-    let extension = MemberExtension { work: Some(7), declared_suspended: true, pruned_while_suspended: true };
+    let extension = MemberExtension {
+        work: Some(7),
+        declared_suspended: true,
+        pruned_while_suspended: true,
+        declared_by: None,
+    };
     let member = SetMemberRow {
         set: Some(set()),
         job: "4.0".parse().unwrap(),

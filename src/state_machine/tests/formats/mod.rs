@@ -1,5 +1,6 @@
 //! Tests that the stored formats stay readable: golden bytes, and logs that earlier releases recorded.
 
+mod applications;
 mod codec;
 mod edits;
 mod gates;

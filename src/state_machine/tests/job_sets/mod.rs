@@ -5,6 +5,7 @@ mod applying;
 mod overrides;
 mod pruning;
 mod revisions;
+mod schedule_sets;
 mod targets;
 
 use std::collections::BTreeMap;

@@ -12,18 +12,20 @@ use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, 
 use crate::schema::level::COMPOSITION;
 use crate::schema::reply::{OperationReply, Rejection, Reply, SubmitReply};
 use crate::schema::row::StopReason;
+use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
 use crate::schema::target::SetTarget;
 
 type TaskKey = (NodeGroup, TaskId);
 
 #[derive(Clone, Debug)]
 pub(in crate::tests) struct Member {
-    /// `None` if the job was pruned.
+    /// `None` if the job was pruned or belongs to a schedule set.
     pub(in crate::tests) set: Option<JobSet>,
     pub(in crate::tests) job: JobId,
     /// `None` if the job was deleted before it ended.
     pub(in crate::tests) definition: Option<JobSpec>,
-    pruned_while_suspended: bool,
+    pub(super) pruned_while_suspended: bool,
+    pub(in crate::tests) declared_by: Option<Declarer>,
 }
 
 /// The expected outcome of a definition, and the job that it was compared with.
@@ -117,7 +119,10 @@ impl Model {
             return (ApplyOutcome::Ended, compared);
         }
         let Some(job) = compared.map(|id| &self.jobs[&id]) else { return (ApplyOutcome::Created, None) };
-        let is_pruned = self.members.get(&key).is_some_and(|it| it.set.is_none() && Some(it.job) == compared);
+        let is_pruned = self
+            .members
+            .get(&key)
+            .is_some_and(|it| it.set.is_none() && it.declared_by.is_none() && Some(it.job) == compared);
         if !is_pruned && self.essence(&self.next_spec(spec, job)) == self.essence(&job.spec) {
             (ApplyOutcome::Ended, compared)
         } else if !job.active {
@@ -149,8 +154,16 @@ impl Model {
             (outcome, Some(id)) => (outcome, id),
             (_, None) => (ApplyOutcome::Created, self.create(spec)),
         };
-        self.members
-            .insert(key, Member { set: Some(set.clone()), job, definition, pruned_while_suspended: false });
+        self.members.insert(
+            key,
+            Member {
+                set: Some(set.clone()),
+                job,
+                definition,
+                pruned_while_suspended: false,
+                declared_by: None,
+            },
+        );
         (outcome, Some(job))
     }
 
@@ -242,6 +255,53 @@ impl Model {
             }
         }
         Reply::Pruned(results)
+    }
+
+    pub(super) fn change_schedule_set(&mut self, command: &ChangeScheduleSet) -> Reply {
+        Reply::Pruned(command.jobs.iter().map(|seen| self.change_declared(command, seen)).collect())
+    }
+
+    fn change_declared(&mut self, command: &ChangeScheduleSet, seen: &ScheduleRef) -> bool {
+        let (key, id) = ((seen.node_group.clone(), seen.task_id.clone()), seen.job);
+        let recurs = |job: &Job| {
+            job.spec.is_periodic() && job.recurrence.as_ref().is_some_and(|it| !it.is_exhausted())
+        };
+        let Some(job) = self.jobs.get(&id).filter(|job| recurs(job) && job.revision == seen.revision) else {
+            return false;
+        };
+        let member = self.members.get(&key).filter(|it| it.job == id);
+        let is_in_files = self
+            .members
+            .iter()
+            .any(|(at, it)| it.set.is_some() && (*at == key || member.is_none() && it.job == id));
+        if is_in_files || self.keys.get(&key) != Some(&id) {
+            return false;
+        }
+        let owner = member.and_then(|it| it.declared_by.clone());
+        let is_owner = owner.as_ref().is_some_and(|it| it.set == command.set);
+        let (definition, suspended) = (Some(self.essence(&job.spec)), job.suspended);
+        let (case, declared_by) = match command.change.clone() {
+            MembershipChange::Join { prune_after } if is_owner || owner.is_none() => {
+                ("schedule joined", Some(Declarer { set: command.set.clone(), prune_after }))
+            }
+            MembershipChange::Transfer(other) if is_owner => ("schedule transferred", Some(other)),
+            MembershipChange::Prune { .. } if is_owner => {
+                self.settle_all_due(id);
+                if !(recurs(&self.jobs[&id]) && self.end_schedule(id)) {
+                    return false;
+                }
+                ("schedule pruned", None)
+            }
+            _ => return false,
+        };
+        if declared_by == owner {
+            return false;
+        }
+        self.coverage(case);
+        let pruned_while_suspended = suspended && declared_by.is_none();
+        self.members
+            .insert(key, Member { set: None, job: id, definition, pruned_while_suspended, declared_by });
+        true
     }
 
     /// Returns whether the job had a schedule left to end.

@@ -7,7 +7,7 @@ use raftsman_domain::{JobId, JobSpec, OnConflict, RunId, Schedule, Timestamp};
 
 use super::{Job, Model, Recurrence, Run, State, Upcoming};
 use crate::schema::command::JobRef;
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{COMPOSITION, SCHEDULE_SETS};
 use crate::schema::reply::{CancelReply, SubmitReply};
 use crate::schema::row::{FinalState, SkipReason, StopReason};
 
@@ -21,6 +21,18 @@ impl Model {
                 let job = JobId(self.next_id());
                 self.groups.insert(spec.node_group.clone());
                 self.counts(&spec.node_group).received += 1;
+                let suspended = self.level >= SCHEDULE_SETS
+                    && spec.is_periodic()
+                    && spec.on_conflict == OnConflict::Replace
+                    && self
+                        .members
+                        .get(&key)
+                        .is_some_and(|it| it.pruned_while_suspended && self.keys.get(&key) == Some(&it.job));
+                if suspended {
+                    // The line in the job log consumes an id.
+                    self.next_id();
+                    self.coverage("restored suspended");
+                }
                 self.keys.insert(key, job);
                 let new = Job {
                     spec: Arc::clone(spec),
@@ -30,7 +42,7 @@ impl Model {
                     runs: BTreeMap::new(),
                     recurrence: None,
                     active: true,
-                    suspended: false,
+                    suspended,
                 };
                 self.jobs.insert(job, new);
                 self.start(job);

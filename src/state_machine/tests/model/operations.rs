@@ -107,11 +107,10 @@ impl Model {
             match live.state {
                 State::Suspended(None) => live.state = State::Ready,
                 State::Suspended(Some(until)) => live.state = State::Waiting(until),
-                _ => {}
+                // A manual run that ignored the suspension becomes due at the next tick.
+                _ => continue,
             }
-            if live.is_active() {
-                self.process_due_run(run);
-            }
+            self.process_due_run(run);
         }
         let job = self.jobs.get_mut(&id).expect("the job was looked up above");
         if let Some(recurrence) = &mut job.recurrence {

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use raftsman_domain::{AlarmTarget, JobSet, JobSpec, OnConflict, RunOverrides};
+use raftsman_domain::{AlarmTarget, JobSet, JobSpec, Millis, OnConflict, RunOverrides};
 
 use super::{Simulation, rows, run_seeds};
-use crate::schema::command::{Command, RequestKey, TriggerWith};
+use crate::schema::command::{Command, JobOperation, JobRef, RequestKey, Submit, TriggerWith};
 use crate::schema::job_set::{ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs};
-use crate::schema::level::{COMPOSITION, JOB_SETS};
+use crate::schema::level::{COMPOSITION, JOB_SETS, SCHEDULE_SETS};
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
+use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
 use crate::schema::target::SetTarget;
 use crate::tests::job_sets::webhook;
 use crate::{Key, Reply};
@@ -31,10 +32,28 @@ fn machine_model_and_disk_agree_on_job_sets() {
     run_seeds(|seed| if seed.is_multiple_of(2) { JOB_SETS } else { COMPOSITION }, REQUIRED_CASES);
 }
 
+#[test]
+#[ignore = "slow"]
+fn machine_model_and_disk_agree_on_schedule_sets() {
+    let required = [
+        ("schedule joined", 30),
+        ("schedule transferred", 3),
+        ("schedule pruned", 10),
+        ("restored suspended", 1),
+    ];
+    run_seeds(|_| SCHEDULE_SETS, &required);
+}
+
 impl Simulation {
     /// The commands have no request key, so that their replies are never replayed with an explanation.
     pub(super) fn job_set_commands(&mut self) -> Vec<Command> {
         let set = JobSet::new(self.rng.choose(&["a", "a", "a", "a", "b"])).unwrap();
+        if self.level >= SCHEDULE_SETS
+            && !self.rng.one_in(4)
+            && let Some(commands) = self.schedule_set_commands(&set)
+        {
+            return commands;
+        }
         let (request, reason) = (RequestKey::None, String::new());
         match self.rng.below(12) {
             0..=7 => {
@@ -66,6 +85,39 @@ impl Simulation {
         }
     }
 
+    /// Returns some of the commands in the life of a declared schedule.
+    fn schedule_set_commands(&mut self, set: &JobSet) -> Option<Vec<Command>> {
+        let periodic = self.model.jobs.iter().filter(|(_, job)| job.is_active() && job.spec.is_periodic());
+        let periodic: Vec<_> = periodic.map(|(id, job)| (*id, job.revision, Arc::clone(&job.spec))).collect();
+        let (job, revision, spec) = self.rng.pick(&periodic)?;
+        let seen =
+            ScheduleRef { node_group: spec.node_group.clone(), task_id: spec.task_id.clone(), job, revision };
+        let command = |change| {
+            Command::ChangeScheduleSet(ChangeScheduleSet {
+                set: set.clone(),
+                change,
+                jobs: vec![seen.clone()],
+            })
+        };
+        let prune_after = Millis::from_secs(self.rng.choose(&[60, 600]));
+        let suspend = JobOperation {
+            request: RequestKey::None,
+            job: JobRef::Id(job),
+            expected_revision: 0,
+            reason: String::new(),
+        };
+        let jobs = vec![Arc::new(JobSpec { on_conflict: OnConflict::Replace, ..JobSpec::clone(&spec) })];
+        let mut commands = vec![
+            command(MembershipChange::Join { prune_after }),
+            Command::Suspend(suspend),
+            command(MembershipChange::Prune { undeclared_for: prune_after }),
+            command(MembershipChange::Transfer(Declarer { set: JobSet::new("b").unwrap(), prune_after })),
+            Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }),
+        ];
+        commands.retain(|_| self.rng.one_in(2));
+        Some(commands).filter(|commands| !commands.is_empty())
+    }
+
     /// Returns an earlier definition, the specification of a job, or a new one. Some are slightly changed.
     fn definition(&mut self) -> JobSpec {
         let known: Vec<JobSpec> = match self.rng.below(4) {
@@ -86,14 +138,19 @@ impl Simulation {
 
     pub(super) fn compare_members(&self) {
         let stored = rows(&self.memory).into_iter().filter_map(|row| match row {
-            (Key::SetMember(group, task), Row::SetMember(it)) => {
-                Some(((group, task), it.set.clone(), it.job, it.definition.is_some()))
-            }
+            (Key::SetMember(group, task), Row::SetMember(it)) => Some((
+                (group, task),
+                it.set.clone(),
+                it.extension.declared_by.clone(),
+                it.job,
+                it.definition.is_some(),
+            )),
             _ => None,
         });
         let members = self.model.members.iter();
-        let expected =
-            members.map(|(key, it)| (key.clone(), it.set.clone(), it.job, it.definition.is_some()));
+        let expected = members.map(|(key, it)| {
+            (key.clone(), it.set.clone(), it.declared_by.clone(), it.job, it.definition.is_some())
+        });
         assert_eq!(stored.collect::<Vec<_>>(), expected.collect::<Vec<_>>(), "after {:#?}", self.log.last());
     }
 }

@@ -8,8 +8,10 @@ use raftsman_state_machine::schema::command::{
     Update,
 };
 use raftsman_state_machine::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
+use raftsman_state_machine::schema::level::SCHEDULE_SETS;
 use raftsman_state_machine::schema::reply::{OperationReply, UpdateReply};
 use raftsman_state_machine::schema::row::FinalState;
+use raftsman_state_machine::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
 use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
 use raftsman_state_machine::{Command, Reply, RunState, RunView};
 
@@ -19,7 +21,7 @@ use crate::services::job::workflow_retry::workflow_target;
 
 dimension!(Operation:
     Cancel, Terminate, Stop, Suspend, Resume, Trigger, TriggerWith, Delete, Dismiss, Update, Replace, Apply, Prune,
-    Retry, Correct, Rerun, Skip,
+    Undeclare, Retry, Correct, Rerun, Skip,
     CancelChild, TerminateChild, SuspendChild, ResumeChild, TriggerChild, DeleteChild, UpdateChild, RetryChild,
     StopGroup, SuspendGroup, CancelSibling,
     Dispatch, Succeed, Throw, Finish, PassDeadline, PassTimeout,
@@ -76,6 +78,20 @@ impl Cluster {
             Operation::Prune => {
                 let tasks = vec![(name("trade"), name("subject"))];
                 Command::PruneJobs(PruneJobs { request, set: name("set"), reason, tasks })
+            }
+            Operation::Undeclare if self.machine.feature_level() < SCHEDULE_SETS => return,
+            Operation::Undeclare => {
+                let revision = self.machine.tables().job_row(job).unwrap().map_or(0, |row| row.revision);
+                let jobs =
+                    vec![ScheduleRef { node_group: name("trade"), task_id: name("subject"), job, revision }];
+                let join = ChangeScheduleSet {
+                    set: name("set"),
+                    change: MembershipChange::Join { prune_after: HOUR },
+                    jobs,
+                };
+                self.apply(Command::ChangeScheduleSet(join.clone()));
+                let change = MembershipChange::Prune { undeclared_for: HOUR };
+                Command::ChangeScheduleSet(ChangeScheduleSet { change, ..join })
             }
             Operation::Retry => return self.retry(job),
             Operation::Correct => {
@@ -188,6 +204,7 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::Update(_)
         | C::Dismiss(_)
         | C::ApplyJobs(_)
+        | C::ChangeScheduleSet(_)
         | C::PruneJobs(_) => None,
         C::ClientOpen(_)
         | C::TrackerOnline(_)

@@ -119,7 +119,9 @@ impl Cluster {
             self.dispatch();
             self.complete(|_| limits.halt_on_failure.then_some(Action::ExecuteFailed));
         }
-        self.perform(Operation::Apply);
+        // An application cannot declare a job that belongs to job files.
+        let is_in_code = self.case.operations.contains(&Operation::Undeclare);
+        self.perform(if is_in_code { Operation::Replace } else { Operation::Apply });
         assert!(!self.jobs.is_empty(), "the job was refused: {:?}", self.case.job(0).check());
         match self.case.timing {
             Timing::Once | Timing::Repeat => _ = self.apply(Command::Tick),

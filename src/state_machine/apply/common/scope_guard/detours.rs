@@ -64,6 +64,7 @@ impl Guard {
                 | Command::Resume(_)
                 | Command::Dismiss(_)
                 | Command::PruneJobs(_)
+                | Command::ChangeScheduleSet(_)
                 | commands_with!(scope, No),
                 _,
             ) => Ok(None),

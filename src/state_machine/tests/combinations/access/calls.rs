@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use raftsman_domain::{
-    Children, FanOut, JobId, JobPatch, JobSet, JobSpec, OnConflict, RunId, RunOverrides, SecretParams, Step,
-    TaskId, Timestamp,
+    Children, FanOut, JobId, JobPatch, JobSet, JobSpec, Millis, OnConflict, RunId, RunOverrides,
+    SecretParams, Step, TaskId, Timestamp,
 };
 
 use super::coverage::TOKEN_CALLS;
@@ -16,6 +16,7 @@ use crate::schema::command::{
 };
 use crate::schema::command_table::CommandKind as Kind;
 use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
+use crate::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
 use crate::schema::workflow::{RetrySteps, StepChoices};
 use crate::tests::workflows::{cancel, operation, terminate};
 use crate::{Command, Order};
@@ -49,6 +50,20 @@ impl World {
                 Command::Submit(Submit { request, jobs, rejected: Vec::new() })
             }
             Kind::ApplyJobs => apply(self.definition()),
+            Kind::PruneJobs if self.dice.seed % 2 == 1 => {
+                // The call is rare, so it prefers a job that is outside the scope.
+                let scope = self.token.guard().scope;
+                let is_outside = |job: &JobId| self.spec(*job).is_some_and(|spec| !scope.has_job(&spec));
+                let job = active.iter().map(|run| run.job).find(is_outside).unwrap_or(job);
+                let row = self.machine.tables().job_row(job).unwrap()?;
+                let (node_group, task_id) = (row.spec.node_group.clone(), row.spec.task_id.clone());
+                let change = match self.machine.tables().set_member(&node_group, &task_id).unwrap() {
+                    Some(_) => MembershipChange::Prune { undeclared_for: Millis::from_secs(1) },
+                    None => MembershipChange::Join { prune_after: Millis::from_secs(1) },
+                };
+                let jobs = vec![ScheduleRef { node_group, task_id, job, revision: row.revision }];
+                Command::ChangeScheduleSet(ChangeScheduleSet { set: job_set(), change, jobs })
+            }
             Kind::PruneJobs => {
                 let spec = self.spec(job)?;
                 let tasks = vec![(spec.node_group.clone(), spec.task_id.clone())];

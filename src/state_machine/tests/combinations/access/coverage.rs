@@ -8,11 +8,13 @@ use crate::schema::command_table::CommandKind;
 use crate::schema::job_set::DefinitionExtension;
 
 macro_rules! classify_commands {
-    (token: $($called:ident)*; others: $($other:ident)*;) => {
+    (token: $($called:ident)*; variants: $($variant:ident)*; others: $($other:ident)*;) => {
         /// The commands with which a submitter changes jobs.
         pub(super) const TOKEN_CALLS: &[CommandKind] = &[$(CommandKind::$called),*];
+        /// These sometimes replace a similar call. A longer `TOKEN_CALLS` would change the cases of recorded seeds.
+        const VARIANTS: &[CommandKind] = &[$(CommandKind::$variant),*];
         const _: fn(CommandKind) = |kind| match kind {
-            $(CommandKind::$called)|* | $(CommandKind::$other)|* => {}
+            $(CommandKind::$called)|* | $(CommandKind::$variant)|* | $(CommandKind::$other)|* => {}
         };
     };
 }
@@ -21,6 +23,7 @@ classify_commands! {
     token:
         Submit Cancel Terminate Retry Suspend Resume Trigger Delete Update Dismiss ApplyJobs PruneJobs
         TriggerWith RetrySteps StopWorkflow;
+    variants: ChangeScheduleSet;
     // These change no job, or come from operators, TaskTrackers or the leader.
     others:
         ClientOpen TrackerOnline TrackerOffline Dispatch Return Complete Reclaim Plan Tick BizLog Expire
@@ -36,6 +39,7 @@ const _: fn(DefinitionExtension) =
 pub(super) fn states_to_reach() -> impl Iterator<Item = String> {
     let calls = TOKEN_CALLS
         .iter()
+        .chain(VARIANTS)
         .flat_map(|kind| ["permitted", "denied"].map(|result| format!("{kind:?} {result}")));
     calls.chain(
         ["chosen input", "render", "review", "deploy", "returned", "cleanup"]

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::schema::level::{COMPOSITION, HISTORY_BYTES};
+use crate::schema::level::{COMPOSITION, HISTORY_BYTES, NEWEST};
 use world::World;
 
 const CASES: u64 = 200;
@@ -48,7 +48,7 @@ enum Checks {
 
 impl Checks {
     fn first_level(self) -> u32 {
-        if self == Checks::Current { COMPOSITION } else { HISTORY_BYTES }
+        if self == Checks::Current { NEWEST } else { HISTORY_BYTES }
     }
 }
 
