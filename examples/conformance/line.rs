@@ -14,6 +14,11 @@ pub(crate) fn emit(line: &Value) {
     println!("{line}");
 }
 
+pub(crate) fn respond(command: &Value, mut response: Value) {
+    response["answer"] = command["call"].clone();
+    emit(&response);
+}
+
 pub(crate) fn text<'a>(line: &'a Value, name: &str) -> &'a str {
     line[name].as_str().unwrap_or_default()
 }

@@ -3,24 +3,27 @@
 
 mod job_examples;
 mod line;
+mod typed_jobs;
 mod user_code;
+mod worker;
 
 use std::collections::BTreeMap;
 use std::io::BufRead as _;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use raftsman::client::{CancelResult, ClientError, JobHandle};
-use raftsman::{JobClient, TaskTracker, shutdown_signal};
+use raftsman::tasktracker::TaskTrackerHandle;
+use raftsman::{JobClient, shutdown_signal};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use line::{base64, duration, emit, text, texts};
-use user_code::{Function, Functions, Handlers};
+use line::{base64, duration, text};
+use typed_jobs::{Typed as _, with_kind};
+use user_code::{Functions, Handlers};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
+    tracing_subscriber::fmt().with_writer(std::io::stderr).with_ansi(false).init();
     let mut lines = lines();
     let mut driver = Driver::default();
     while let Some(line) = lines.recv().await {
@@ -51,13 +54,18 @@ struct Driver {
     clients: BTreeMap<Option<Duration>, JobClient>,
     functions: Functions,
     handlers: Handlers,
+    tracker: Option<TaskTrackerHandle>,
 }
 
 impl Driver {
     fn execute(&mut self, line: Value) -> anyhow::Result<()> {
         match text(&line, "do") {
             "client" => self.identity = Some(text(&line, "identity").into()),
-            "tasktracker" => self.start_tasktracker(&line),
+            "tasktracker" => self.tracker = Some(worker::start(line, &self.functions)),
+            "health" => {
+                let tracker = self.tracker.clone().expect("the suite has started a TaskTracker");
+                tokio::spawn(async move { line::respond(&line, json!(tracker.health().await)) });
+            }
             "listen" => {
                 let (client, handlers) = (self.client(&line)?, self.handlers.clone());
                 let group = text(&line, "group").to_owned();
@@ -65,15 +73,13 @@ impl Driver {
                 tokio::spawn(listen.run_until(shutdown_signal()));
             }
             "heard" | "handler_fails" => self.handlers.send(text(&line, "run_id"), line.clone()),
-            "log" | "progress" | "end" | "throw" => {
+            "log" | "progress" | "emit" | "inputs" | "end" | "throw" => {
                 self.functions.send(text(&line, "execution"), line.clone())
             }
             _ => {
                 let client = self.client(&line)?;
                 tokio::spawn(async move {
-                    let mut response = call(&client, &line).await.unwrap_or_else(|error| failure(&error));
-                    response["answer"] = line["call"].clone();
-                    emit(&response);
+                    line::respond(&line, call(&client, &line).await.unwrap_or_else(|error| failure(&error)));
                 });
             }
         }
@@ -81,7 +87,7 @@ impl Driver {
     }
 
     fn client(&mut self, line: &Value) -> Result<JobClient, ClientError> {
-        let timeout = duration(line, "timeout").filter(|_| text(line, "do") != "result");
+        let timeout = duration(line, "timeout").filter(|_| !text(line, "do").starts_with("result"));
         if let Some(known) = self.clients.get(&timeout) {
             return Ok(known.clone());
         }
@@ -94,48 +100,20 @@ impl Driver {
         }
         Ok(self.clients.entry(timeout).or_insert(client.open()?).clone())
     }
-
-    fn start_tasktracker(&self, line: &Value) {
-        let mut tracker = TaskTracker::builder(text(line, "node_group")).identity(text(line, "identity"));
-        if let Some(slots) = line["slots"].as_u64() {
-            tracker = tracker.concurrency(u32::try_from(slots).expect("the slot count fits in a u32"));
-        }
-        if let Some(directory) = line["results_dir"].as_str() {
-            tracker = tracker.data_dir(directory);
-        }
-        if let Some(timeout) = duration(line, "drain_timeout") {
-            tracker = tracker.drain_timeout(timeout);
-        }
-        for kind in texts(line, "kinds") {
-            tracker = tracker.register_raw(kind, Function(self.functions.clone()));
-        }
-        let handle = tracker.handle();
-        tokio::spawn(async move {
-            while handle.state().await.is_ok_and(|state| !state.attached) {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-            emit(&json!({ "event": "ready" }));
-        });
-        let signalled = Arc::new(AtomicBool::new(false));
-        let (was_signalled, shutdown) = (Arc::clone(&signalled), async move {
-            shutdown_signal().await;
-            signalled.store(true, Ordering::Relaxed);
-        });
-        tokio::spawn(async move {
-            let result = tracker.run_until(shutdown).await;
-            let error = result.err().map(|error| json!({ "message": error.to_string() }));
-            emit(&json!({ "event": "left", "error": error }));
-            if was_signalled.load(Ordering::Relaxed) {
-                std::process::exit(0);
-            }
-        });
-    }
 }
 
 async fn call(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
     let job_id = text(line, "job_id");
     Ok(match text(line, "do") {
         "submit" => submitted(&line::submit(client, &line["job"]).await?),
+        "submit_typed" => {
+            let job = typed_jobs::submit(client, text(line, "kind"), &line["value"]);
+            submitted(&job.node_group(text(line, "node_group")).task_id(text(line, "task_id")).await?)
+        }
+        "result_typed" => {
+            client.wait(job_id, duration(line, "timeout")).await?;
+            json!({ "value": with_kind!(text(line, "kind"), T => client.result::<T>(job_id).await?.describe()) })
+        }
         "submit_many" => {
             let jobs = line["jobs"].as_array().into_iter().flatten().map(|job| line::submit(client, job));
             let responses = client.submit_all(jobs).await.into_iter();
@@ -181,7 +159,7 @@ fn failure(error: &ClientError) -> Value {
     };
     json!({ "error": {
         "reason": error.reason().map(|reason| reason.as_str()),
-        "retryable": error.reason().is_some_and(|reason| reason.is_retryable()),
+        "retryable": !matches!(error, ClientError::Refused(_)) && error.reason().is_some_and(|reason| reason.is_retryable()),
         "maybe_done": error.is_unknown(),
         "message": error.to_string(),
         "fields": fields,

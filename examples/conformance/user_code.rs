@@ -12,7 +12,7 @@ use raftsman::tasktracker::{JobError, JobResult, RawRun, RawRunner};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::line::{base64, bytes, duration, emit, text};
+use crate::line::{base64, bytes, duration, emit, respond, text, texts};
 
 /// Routes commands to running job functions by execution id, or to feedback handlers by run id.
 #[derive(Clone, Default)]
@@ -79,10 +79,33 @@ async fn follow_commands(context: &JobContext, mut lines: UnboundedReceiver<Valu
         match text(&line, "do") {
             "log" => context.biz_logger().log(level(&line), text(&line, "text")),
             "progress" => context.progress(line["percent"].as_u64().unwrap_or_default(), 100),
+            "emit" => respond(&line, emit_items(context, &line).await.unwrap_or_else(failure)),
+            "inputs" => respond(&line, read_inputs(context).await.unwrap_or_else(failure)),
             "throw" => return Err(anyhow!("{}", text(&line, "error"))),
             _ => return outcome(&line),
         }
     }
+}
+
+async fn emit_items(context: &JobContext, line: &Value) -> JobResult<Value> {
+    let items: Vec<String> = texts(line, "items").map(String::from).collect();
+    for item in items {
+        context.emit(item).await?;
+    }
+    Ok(json!({}))
+}
+
+async fn read_inputs(context: &JobContext) -> JobResult<Value> {
+    let (mut inputs, mut all) = (context.inputs(), Vec::new());
+    while let Some(input) = inputs.next().await? {
+        input.result::<String>()?;
+        all.push(json!({ "step": input.step, "result_base64": base64(&input.result) }));
+    }
+    Ok(json!({ "inputs": all }))
+}
+
+fn failure(error: anyhow::Error) -> Value {
+    json!({ "error": { "message": error.to_string() } })
 }
 
 fn level(line: &Value) -> BizLogLevel {

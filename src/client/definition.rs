@@ -1,21 +1,14 @@
-//! Jobs and schedules that are declared in code: a job's result type and default options, and the registration of schedules.
+//! Jobs that are declared in code, with their result type and default options.
 
-use std::collections::BTreeSet;
 use std::marker::PhantomData;
 use std::ops::Deref;
 use std::pin::Pin;
 
-use futures_util::{StreamExt as _, stream};
-use raftsman_connection::Backoff;
-use raftsman_domain::{FieldError, OnConflict};
-use raftsman_protocol::{Payload, RpcError, pb};
+use raftsman_protocol::Payload;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{ClientError, JobClient, JobHandle, JobRef, Submit};
-
-/// How many schedules are registered at a time.
-const REGISTRATIONS_MAX: usize = 16;
 
 /// A payload type that also declares its result type and its default options. Submit it with [`JobClient::enqueue`].
 pub trait Job: Payload {
@@ -48,71 +41,6 @@ impl JobClient {
     pub fn enqueue<J: Job>(&self, job: J) -> Enqueue<J::Output> {
         Enqueue { submit: job.defaults(Submit::typed(self.clone(), &job)), output: PhantomData }
     }
-
-    /// Creates or replaces cron and repeat jobs, each named by its task id. An identical schedule is left alone and a
-    /// suspended one stays suspended, so every replica of an application can call this at every start. It keeps trying
-    /// while the cluster is unavailable.
-    ///
-    /// # Errors
-    /// If a job has no task id or is not periodic, if two have the same name, or if one is invalid or rejected, as a
-    /// schedule past its end is. In the last two cases, the error names the first such job and the others are registered.
-    pub async fn register_schedules(
-        &self,
-        schedules: impl IntoIterator<Item = impl Into<Submit>>,
-    ) -> Result<Vec<JobHandle>, ClientError> {
-        let schedules: Vec<Submit> = schedules.into_iter().map(Into::into).collect();
-        check_schedules(&schedules)?;
-        let results: Vec<_> =
-            stream::iter(schedules).map(register).buffered(REGISTRATIONS_MAX).collect().await;
-        results.into_iter().collect()
-    }
-}
-
-fn check_schedules(schedules: &[Submit]) -> Result<(), FieldError> {
-    let mut names = BTreeSet::new();
-    for pb::Job { kind, node_group, task_id, schedule, .. } in schedules.iter().map(Submit::job) {
-        if task_id.is_empty() {
-            return Err(FieldError::new(
-                "task_id",
-                format!("is missing in a schedule of kind {kind}; set it to a stable name"),
-            ));
-        }
-        if !matches!(schedule, Some(pb::job::Schedule::Cron(_) | pb::job::Schedule::Repeat(_))) {
-            return Err(FieldError::new(
-                "schedule",
-                format!("is missing in {task_id}; call `cron` or `repeat`"),
-            ));
-        }
-        if !names.insert((node_group, task_id)) {
-            return Err(FieldError::new("task_id", format!("{task_id} names two schedules; rename one")));
-        }
-    }
-    Ok(())
-}
-
-async fn register(schedule: Submit) -> Result<JobHandle, ClientError> {
-    let schedule = schedule.on_conflict(OnConflict::Replace);
-    let mut backoff = Backoff::seeded(fastrand::u64(..));
-    loop {
-        // A request id bypasses the FailStore, from which an old definition could later replace a newer one.
-        let request_id = format!("schedule-{:032x}", fastrand::u128(..));
-        match schedule.clone().request_id(request_id).await {
-            Err(error) if error.reason().is_some_and(|reason| reason.is_retryable()) => {
-                raftsman_log::warn!(%error, task_id = schedule.job().task_id, "failed to register a schedule; retrying");
-                tokio::time::sleep(backoff.next_delay()).await;
-            }
-            result => return result.map_err(|error| name_schedule(error, &schedule.job().task_id)),
-        }
-    }
-}
-
-fn name_schedule(mut error: ClientError, name: &str) -> ClientError {
-    if let ClientError::Refused(RpcError { message: text, .. })
-    | ClientError::Wrong(FieldError { problem: text, .. }) = &mut error
-    {
-        *text = format!("{text} (in the schedule {name})");
-    }
-    error
 }
 
 impl<T> Enqueue<T> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use raftsman_domain::FieldError;
+use raftsman_protocol::payload::decode_result;
 use raftsman_protocol::{Reason, RpcError, pb};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout_at};
@@ -212,18 +213,7 @@ impl JobHandle {
     /// [`ClientError::Unsuccessful`] if the job did not succeed, and [`ClientError::Undecodable`] if the
     /// result is not a `T`.
     pub async fn result<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
-        let job = self.sent().await?;
-        let ended = job.wait(None).await?;
-        let (state, job_id) = (ended.state(), job.job_id);
-        let run = ended.run.unwrap_or_default();
-        if state != pb::JobState::Succeeded {
-            let attempts = u32::try_from(run.attempts.len()).unwrap_or(u32::MAX);
-            return Err(ClientError::Unsuccessful { job_id, state, error: run.error, attempts });
-        }
-        // A runner without a result sends no bytes, which is treated as JSON `null`.
-        let json: &[u8] = if run.result.is_empty() { b"null" } else { &run.result };
-        serde_json::from_slice(json)
-            .map_err(|error| ClientError::Undecodable { job_id, problem: error.to_string() })
+        self.client.result(&self.sent().await?.job_id).await
     }
 
     /// Cancels the job; see [`JobClient::cancel`]. For a saved job, this first waits until the job has been
@@ -233,6 +223,24 @@ impl JobHandle {
     /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     pub async fn cancel(&self) -> Result<CancelResult, ClientError> {
         self.client.cancel(&self.sent().await?).await
+    }
+}
+
+impl JobClient {
+    /// Like [`JobHandle::result`], for a job that is known only by its id.
+    ///
+    /// # Errors
+    /// See [`JobHandle::result`].
+    pub async fn result<T: DeserializeOwned>(&self, job_id: &str) -> Result<T, ClientError> {
+        let ended = self.wait(job_id, None).await?;
+        let (state, job_id) = (ended.state(), job_id.to_owned());
+        let run = ended.run.unwrap_or_default();
+        if state != pb::JobState::Succeeded {
+            let attempts = u32::try_from(run.attempts.len()).unwrap_or(u32::MAX);
+            return Err(ClientError::Unsuccessful { job_id, state, error: run.error, attempts });
+        }
+        decode_result(&run.result)
+            .map_err(|error| ClientError::Undecodable { job_id, problem: error.to_string() })
     }
 }
 

@@ -30,6 +30,7 @@ mod listen;
 mod log_tail;
 mod middleware;
 mod retry;
+mod schedules;
 mod session;
 mod step;
 mod submit;
@@ -74,6 +75,7 @@ pub use listen::{Feedback, Listen};
 pub use log_tail::LogTail;
 pub use middleware::NextSubmit;
 pub use retry::{CallChannel, DeadlineInterceptor};
+pub use schedules::ScheduleSet;
 pub use step::{Condition, Step};
 pub use submit::{Retry, Submit};
 pub use update::{JobUpdate, UpdateResult};
@@ -478,7 +480,7 @@ impl JobClient {
         request: Q,
         call: impl AsyncFn(CallChannel, Q) -> Result<Response<T>, Status>,
     ) -> Result<T, ClientError> {
-        self.read_from(Route::Leader, request, call).await
+        self.read_from(Route::LeaderUntilDeadline, request, call).await
     }
 
     async fn read_from<Q: Clone, T>(
@@ -507,7 +509,7 @@ impl JobClient {
         call: impl AsyncFn(CallChannel, Q) -> Result<Response<T>, Status>,
     ) -> Result<T, ClientError> {
         let caller = &self.0.caller;
-        caller.call(caller.deadline(), |via| call(via, request.clone())).await
+        caller.call_for(Route::LeaderUntilDeadline, caller.deadline(), |via| call(via, request.clone())).await
     }
 
     /// Returns the client's current view of the leader and of its connection.

@@ -16,18 +16,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use pb::job_client_service_client::JobClientServiceClient;
 use pb::listen_request::Message as ToCluster;
 use pb::listen_response::Message as FromCluster;
-use raftsman_connection::{Backoff, ClusterConnection, MESSAGE_BYTES_MAX, Target};
+use raftsman_connection::{Backoff, ClusterConnection, LogThrottle, MESSAGE_BYTES_MAX, Target};
 use raftsman_domain::FieldError;
-use raftsman_protocol::{Reason, RpcError, is_connection_lost, pb};
+use raftsman_protocol::payload::decode_result;
+use raftsman_protocol::{Reason, RpcError, pb};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::Streaming;
 
 use super::counters::AtomicCounters;
 use super::{ClientError, JobClient};
@@ -42,6 +44,8 @@ const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(25);
 const HANDLED_MAX: usize = 16_384;
 /// The capacity of the outgoing queue. Pending acknowledgements cannot outnumber the feedback in flight.
 const QUEUE_MAX: usize = 2 * CONCURRENCY_MAX as usize;
+/// A stream that is not welcomed within this time has stalled, and is replaced.
+const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for the cluster to end the stream after the client has closed its side.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -92,8 +96,7 @@ impl Feedback {
     /// # Errors
     /// [`ClientError::Undecodable`] if the result is not a `T`.
     pub fn result<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
-        let json: &[u8] = if self.0.result.is_empty() { b"null" } else { &self.0.result };
-        serde_json::from_slice(json).map_err(|error| ClientError::Undecodable {
+        decode_result(&self.0.result).map_err(|error| ClientError::Undecodable {
             job_id: self.0.job_id.clone(),
             problem: error.to_string(),
         })
@@ -214,6 +217,8 @@ struct Stream {
     target: Target,
     queue: mpsc::Sender<pb::ListenRequest>,
     responses: Streaming<pb::ListenResponse>,
+    /// `None` once the cluster has sent a message.
+    welcome_by: Option<Instant>,
 }
 
 /// The outcome of one handler call.
@@ -233,6 +238,7 @@ struct Listener {
     backoff: Backoff,
     /// Whether a denial has been logged since the last successful connection.
     denial_logged: bool,
+    failure_log: LogThrottle,
 }
 
 /// The ids of the most recently handled runs.
@@ -259,7 +265,16 @@ impl Listener {
     fn new(listen: Listen) -> Listener {
         let backoff = Backoff::seeded(fastrand::u64(..));
         let (running, in_flight, handled) = (JoinSet::new(), BTreeSet::new(), RecentRuns::default());
-        Listener { listen, stream: None, running, in_flight, handled, backoff, denial_logged: false }
+        Listener {
+            listen,
+            stream: None,
+            running,
+            in_flight,
+            handled,
+            backoff,
+            denial_logged: false,
+            failure_log: LogThrottle::default(),
+        }
     }
 
     /// Listens and reconnects until the cluster rejects the listener permanently. Cancel-safe.
@@ -267,19 +282,20 @@ impl Listener {
         loop {
             match self.step().await {
                 Ok(()) => {}
-                Err(status) => {
-                    let lost = is_connection_lost(&status);
-                    if let Some(stream) = self.stream.take().filter(|_| lost) {
-                        self.listen.client.0.caller.link.report_broken(&stream.target);
-                    }
-                    let rpc_error = RpcError::from(status);
-                    let is_invalid =
-                        matches!(rpc_error.reason, Reason::InvalidArgument | Reason::Unsupported);
-                    if is_invalid || is_denial(&rpc_error) && self.listen.stops_when_denied {
+                Err(rpc_error) => {
+                    self.stream = None;
+                    let is_invalid = !rpc_error.is_foreign()
+                        && matches!(rpc_error.reason, Reason::InvalidArgument | Reason::Unsupported);
+                    if is_invalid || rpc_error.is_denial() && self.listen.stops_when_denied {
                         return Err(ClientError::Refused(rpc_error));
                     }
-                    if is_denial(&rpc_error) && !std::mem::replace(&mut self.denial_logged, true) {
+                    if rpc_error.is_denial() && !std::mem::replace(&mut self.denial_logged, true) {
                         raftsman_log::warn!(fault = %rpc_error, "permission to listen for feedback was denied; retrying");
+                    }
+                    if (rpc_error.is_foreign() || rpc_error.reason == Reason::Internal)
+                        && self.failure_log.allows()
+                    {
+                        raftsman_log::warn!(fault = %rpc_error, "failed to listen for feedback; retrying");
                     }
                     raftsman_log::debug!(fault = %rpc_error, "the feedback stream ended");
                     self.pause().await;
@@ -301,18 +317,23 @@ impl Listener {
     }
 
     /// Opens a stream if none is open. Otherwise handles the next event.
-    async fn step(&mut self) -> Result<(), Status> {
+    async fn step(&mut self) -> Result<(), RpcError> {
         let Some(stream) = &mut self.stream else {
             self.stream = Some(open(&self.listen).await?);
             return Ok(());
         };
-        let target = stream.target.clone();
+        let (target, welcome_by) = (stream.target.clone(), stream.welcome_by);
         let caller = Arc::clone(&self.listen.client.0.caller);
         tokio::select! {
-            received = target.monitor(stream.responses.message()) => match received?? {
-                Some(received) => self.on_response(received),
-                None => return Err(Status::unavailable("the JobTracker closed the stream")),
+            received = target.monitor(stream.responses.message()) => match received {
+                Ok(Ok(Some(received))) => {
+                    stream.welcome_by = None;
+                    self.on_response(received);
+                }
+                Ok(Ok(None)) => return Err(RpcError::unknown(Reason::NoJobTracker, "the JobTracker closed the stream")),
+                Ok(Err(status)) | Err(status) => return Err(caller.link.report_failure(&target, status)),
             },
+            Some(()) = OptionFuture::from(welcome_by.map(sleep_until)) => return Err(no_welcome()),
             Some(ended) = self.running.join_next() => self.on_handler_finished(ended.ok()),
             () = caller.leader_changed(&target) => self.stream = None,
         }
@@ -406,26 +427,26 @@ fn split_outcomes(ended: Vec<HandlerOutcome>) -> (Vec<String>, Vec<pb::FeedbackF
     (acknowledged, failures)
 }
 
-fn is_denial(rpc_error: &RpcError) -> bool {
-    matches!(rpc_error.reason, Reason::Unauthenticated | Reason::PermissionDenied)
+fn no_welcome() -> RpcError {
+    RpcError::unknown(Reason::DeadlineExceeded, "timed out waiting for the welcome")
 }
 
 /// Waits until a JobTracker rejects the connection's token.
 async fn denial(link: &ClusterConnection) -> RpcError {
     loop {
         let rpc_error = link.rejection().await;
-        if is_denial(&rpc_error) {
+        if rpc_error.is_denial() {
             return rpc_error;
         }
     }
 }
 
-async fn open(listen: &Listen) -> Result<Stream, Status> {
+async fn open(listen: &Listen) -> Result<Stream, RpcError> {
     let inner = &listen.client.0;
     let target = tokio::select! {
         biased;
         target = inner.caller.link.target() => target,
-        rpc_error = denial(&inner.caller.link), if listen.stops_when_denied => return Err(rpc_error.into()),
+        rpc_error = denial(&inner.caller.link), if listen.stops_when_denied => return Err(rpc_error),
     };
     let (queue, requests) = mpsc::channel(QUEUE_MAX);
     let hello = pb::ListenHello {
@@ -435,18 +456,14 @@ async fn open(listen: &Listen) -> Result<Stream, Status> {
         window: listen.concurrency,
     };
     let hello = pb::ListenRequest { message: Some(ToCluster::Hello(hello)) };
-    queue.try_send(hello).map_err(|_| Status::internal("failed to queue the hello message"))?;
+    queue.try_send(hello).expect("the queue is new");
     let mut client =
         JobClientServiceClient::new(target.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    match async { target.monitor(client.listen(ReceiverStream::new(requests))).await? }.await {
-        Ok(responses) => Ok(Stream { target, queue, responses: responses.into_inner() }),
-        Err(status) => {
-            if is_connection_lost(&status) {
-                inner.caller.link.report_broken(&target);
-            }
-            Err(status)
-        }
-    }
+    let welcome_by = Instant::now() + WELCOME_TIMEOUT;
+    let opening = async { target.monitor(client.listen(ReceiverStream::new(requests))).await? };
+    let opened = timeout_at(welcome_by, opening).await.map_err(|_| no_welcome())?;
+    let responses = opened.map_err(|status| inner.caller.link.report_failure(&target, status))?.into_inner();
+    Ok(Stream { target, queue, responses, welcome_by: Some(welcome_by) })
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raftsman_connection::{Backoff, MESSAGE_BYTES_MAX, Target};
 use raftsman_protocol::pb::job_service_client::JobServiceClient;
-use raftsman_protocol::{Reason, RpcError, is_connection_lost, pb};
+use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Streaming;
 
@@ -62,7 +62,7 @@ impl LogTail {
                 // The stream worked until now, so reconnecting gets a full request timeout.
                 deadline = self.client.0.caller.deadline();
             }
-            if !rpc_error.reason.is_retryable() {
+            if !rpc_error.is_retryable() {
                 return Err(ClientError::Refused(rpc_error));
             }
             let pause = rpc_error.retry_after.unwrap_or_else(|| self.backoff.next_delay());
@@ -86,12 +86,7 @@ impl LogTail {
         match received {
             Ok(Ok(Some(message))) => Ok(message),
             Ok(Ok(None)) | Err(_) => Err(stream_lost()),
-            Ok(Err(status)) => {
-                if is_connection_lost(&status) {
-                    caller.link.report_broken(target);
-                }
-                Err(status.into())
-            }
+            Ok(Err(status)) => Err(caller.link.report_failure(target, status)),
         }
     }
 
@@ -109,12 +104,7 @@ impl LogTail {
         };
         match opening {
             Ok(Ok(stream)) => Ok((target, stream.into_inner())),
-            Ok(Err(status)) => {
-                if is_connection_lost(&status) {
-                    caller.link.report_broken(&target);
-                }
-                Err(status.into())
-            }
+            Ok(Err(status)) => Err(caller.link.report_failure(&target, status)),
             Err(_) => Err(stream_lost()),
         }
     }

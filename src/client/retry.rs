@@ -5,13 +5,17 @@ use std::error::Error;
 use std::time::Duration;
 
 use raftsman_connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, Target};
-use raftsman_protocol::{Certainty, Reason, RpcError, is_connection_lost, pb};
+use raftsman_protocol::{Certainty, Reason, RpcError, pb};
 use tokio::time::{Instant, timeout_at};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Response, Status};
 
 use super::ClientError;
+
+/// A JobTracker responds to a command within 10 seconds, so an attempt that takes this long has stalled on the way. The limit
+/// doubles after each such attempt, so that a slow upload still succeeds.
+const STALL_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The gRPC channel for one call. It passes the call's deadline to the JobTracker.
 pub type CallChannel = InterceptedService<GrpcChannel, DeadlineInterceptor>;
@@ -35,6 +39,8 @@ fn call_channel(target: &Target, deadline: Instant) -> CallChannel {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Route {
     Leader,
+    /// The leader, for a call that may take until its deadline. Only the connection's health check detects a stall.
+    LeaderUntilDeadline,
     /// The first configured JobTracker that is connected, for reads of its local state.
     Configured,
 }
@@ -42,7 +48,11 @@ pub(super) enum Route {
 impl Route {
     /// Routes a stale read to the configured JobTracker and any other read to the leader.
     pub(super) fn for_consistency(consistency: i32) -> Route {
-        if consistency == i32::from(pb::Consistency::Stale) { Route::Configured } else { Route::Leader }
+        if consistency == i32::from(pb::Consistency::Stale) {
+            Route::Configured
+        } else {
+            Route::LeaderUntilDeadline
+        }
     }
 }
 
@@ -118,17 +128,25 @@ impl RetryingCaller {
     {
         let mut backoff = Backoff::seeded(fastrand::u64(..));
         let mut maybe_done = false;
+        let mut stall_timeout = (route == Route::Leader).then_some(STALL_TIMEOUT);
         loop {
             let rpc_error = match timeout_at(deadline, self.target(route)).await {
                 Ok(target) => {
-                    match self.attempt(&target, deadline, call(call_channel(&target, deadline))).await {
+                    let until =
+                        stall_timeout.map_or(deadline, |timeout| deadline.min(Instant::now() + timeout));
+                    match self.attempt(&target, until, call(call_channel(&target, deadline))).await {
                         Ok(response) => return Ok(response),
-                        Err(rpc_error) => rpc_error,
+                        Err(rpc_error) => {
+                            if Instant::now() >= until {
+                                stall_timeout = stall_timeout.map(|timeout| timeout * 2);
+                            }
+                            rpc_error
+                        }
                     }
                 }
                 Err(_) => self.unreachable_error(),
             };
-            if !rpc_error.reason.is_retryable() {
+            if !rpc_error.is_retryable() {
                 return Err(permanent_error(rpc_error, maybe_done));
             }
             maybe_done |= rpc_error.certainty == Certainty::Unknown;
@@ -158,7 +176,7 @@ impl RetryingCaller {
 
     async fn target(&self, route: Route) -> Target {
         match route {
-            Route::Leader => self.link.target().await,
+            Route::Leader | Route::LeaderUntilDeadline => self.link.target().await,
             Route::Configured => self.link.configured_target().await,
         }
     }
@@ -180,12 +198,7 @@ impl RetryingCaller {
         };
         match result {
             Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) if !is_local_timeout(&status) => {
-                if is_connection_lost(&status) {
-                    self.link.report_broken(target);
-                }
-                Err(status.into())
-            }
+            Ok(Err(status)) if !is_local_timeout(&status) => Err(self.link.report_failure(target, status)),
             Ok(Err(_)) | Err(_) => {
                 target.check_health();
                 Err(RpcError::unknown(
@@ -235,7 +248,8 @@ fn is_local_timeout(status: &Status) -> bool {
 /// attempt was applied, as when the cluster has purged the sequence number.
 fn permanent_error(rpc_error: RpcError, maybe_done: bool) -> ClientError {
     let maybe_done = maybe_done || rpc_error.certainty == Certainty::Unknown;
-    let is_inconclusive = matches!(rpc_error.reason, Reason::ClientUnknown | Reason::Internal);
+    let is_inconclusive =
+        rpc_error.is_foreign() || matches!(rpc_error.reason, Reason::ClientUnknown | Reason::Internal);
     if rpc_error.reason == Reason::SequenceForgotten || (is_inconclusive && maybe_done) {
         ClientError::Unknown(rpc_error)
     } else {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use pb::step::FanOut;
 use pb::step_condition::{Comparison, Operand};
 use raftsman_domain::{FieldError, OnFailure, RetryPolicy, When};
+use raftsman_protocol::payload::encode_sorted;
 use raftsman_protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
 use raftsman_protocol::{JSON, Payload, duration, pb};
 use serde::Serialize;
@@ -117,7 +118,7 @@ impl Step {
     /// # Errors
     /// If the value cannot be encoded as JSON.
     pub fn json(self, payload: &impl Serialize) -> Result<Step, FieldError> {
-        let json = serde_json::to_vec(payload)
+        let json = encode_sorted(payload)
             .map_err(|error| FieldError::new("payload", format!("cannot be encoded as JSON: {error}")))?;
         Ok(self.payload(json).content_type(JSON))
     }

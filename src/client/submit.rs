@@ -9,6 +9,7 @@ use raftsman_domain::{
     Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
     RepeatSchedule, RetryPolicy, Schedule, Timestamp,
 };
+use raftsman_protocol::payload::{StableOrder, encode};
 use raftsman_protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
 use raftsman_protocol::{JSON, Payload, duration, pb, timestamp};
 
@@ -50,17 +51,19 @@ pub struct Submit {
     job: Box<pb::Job>,
     invalid: Option<FieldError>,
     request_id: Option<String>,
+    /// Sorts a typed payload if the job turns out to be periodic.
+    order: Option<StableOrder>,
 }
 
 impl Submit {
     pub(super) fn typed<P: Payload>(client: JobClient, payload: &P) -> Submit {
-        let json = serde_json::to_vec(payload);
+        let json = encode(payload);
         let invalid = json
             .as_ref()
             .err()
             .map(|error| FieldError::new("payload", format!("cannot be encoded as JSON: {error}")));
         let submit = Submit::raw(client, P::KIND.into(), json.unwrap_or_default().into());
-        Submit { invalid, ..submit.content_type(JSON) }
+        Submit { invalid, order: Some(StableOrder::of::<P>()), ..submit.content_type(JSON) }
     }
 
     pub(super) fn raw(client: JobClient, kind: String, payload: Bytes) -> Submit {
@@ -75,11 +78,26 @@ impl Submit {
         if job.trace.is_none() {
             job.trace = current_trace();
         }
-        Submit { client, job, invalid: None, request_id: None }
+        Submit { client, job, invalid: None, request_id: None, order: None }
     }
 
     pub(super) fn job(&self) -> &pb::Job {
         &self.job
+    }
+
+    pub(super) fn client(&self) -> &JobClient {
+        &self.client
+    }
+
+    /// Returns whether `stored` means the same as the payload, and in that case takes over its bytes.
+    pub(super) fn keep_payload_if_same(&mut self, stored: &Bytes) -> bool {
+        let payload = &self.job.payload;
+        let is_same =
+            payload == stored || self.order.is_some_and(|order| order.is_same_value(payload, stored));
+        if is_same {
+            (self.job.payload, self.order) = (stored.clone(), None);
+        }
+        is_same
     }
 
     pub(super) fn has_request_id(&self) -> bool {
@@ -90,6 +108,11 @@ impl Submit {
     pub(super) fn into_job(mut self) -> Result<Box<pb::Job>, ClientError> {
         if let Some(invalid) = self.invalid {
             return Err(invalid.into());
+        }
+        if let (Some(order), Some(pb::job::Schedule::Cron(_) | pb::job::Schedule::Repeat(_))) =
+            (self.order, &self.job.schedule)
+        {
+            self.job.payload = order.sort(&self.job.payload).into();
         }
         if self.job.task_id.is_empty() {
             if self.job.debounce.is_some() {

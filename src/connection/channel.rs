@@ -27,11 +27,14 @@ pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// A gRPC channel that adds the caller's token to each call.
 pub type GrpcChannel = InterceptedService<Channel, Bearer>;
 
-/// Connects to the JobTracker at `address`.
+/// Connects to the JobTracker at `address`, and also returns the token that the channel sends.
 ///
 /// # Errors
 /// If the JobTracker does not accept the connection within a second, or the token cannot be loaded.
-pub(super) async fn connect(config: &ConnectConfig, address: &Address) -> Result<GrpcChannel, StdError> {
+pub(super) async fn connect(
+    config: &ConnectConfig,
+    address: &Address,
+) -> Result<(GrpcChannel, Bearer), StdError> {
     let bearer = config.token.bearer()?;
     let connector = Connector {
         dialer: config.dialer.clone(),
@@ -45,5 +48,5 @@ pub(super) async fn connect(config: &ConnectConfig, address: &Address) -> Result
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(2 * WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES);
-    Ok(InterceptedService::new(endpoint.connect_with_connector(connector).await?, bearer))
+    Ok((InterceptedService::new(endpoint.connect_with_connector(connector).await?, bearer.clone()), bearer))
 }

@@ -14,6 +14,7 @@ mod fail_store;
 #[doc(hidden)]
 pub mod fuzz;
 mod leader_selection;
+mod log_throttle;
 mod security;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +27,7 @@ use parking_lot::Mutex;
 use pb::leadership_service_client::LeadershipServiceClient;
 use raftsman_domain::FieldError;
 use raftsman_net::tls::{ConnectionSecurityError, Dialer};
-use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_protocol::{Reason, RpcError, is_connection_lost, pb};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Code, Status, Streaming};
@@ -42,6 +43,8 @@ pub use current_trace::{current_trace, with_trace};
 pub use fail_store::{FailStore, FailStoreError, load_identity};
 pub use leader_selection::{Address, Leader};
 #[doc(hidden)]
+pub use log_throttle::LogThrottle;
+#[doc(hidden)]
 pub use security::Token;
 pub use security::{Access, Bearer, parse_tls_mode};
 
@@ -49,6 +52,8 @@ pub use security::{Access, Bearer, parse_tls_mode};
 const ADDRESS_DEFAULT: &str = "127.0.0.1:5870";
 /// How long a JobTracker may take to respond to a subscription.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the first update may take after that response. Only a stalled proxy delays it.
+const FIRST_UPDATE_TIMEOUT: Duration = Duration::from_secs(3);
 /// After one JobTracker rejects the connection, the others get this long to accept it.
 const REJECTION_DELAY: Duration = Duration::from_millis(300);
 /// A caller that waits this long for a message triggers a health check of the connection.
@@ -176,12 +181,14 @@ struct State {
     /// The errors of JobTrackers that respond but serve no clients, such as removed ones.
     out_of_service: BTreeMap<Address, String>,
     connections_made: u64,
+    failure_log: LogThrottle,
 }
 
 #[derive(Debug)]
 struct Connection {
     /// Distinguishes successive connections to the same address.
     number: u64,
+    bearer: Bearer,
     /// Requests a health check, because a caller has waited for a long time.
     check_requested: Notify,
     /// Cancelled when the connection is closed.
@@ -202,6 +209,7 @@ impl ClusterConnection {
             followed: BTreeSet::new(),
             out_of_service: BTreeMap::new(),
             connections_made: 0,
+            failure_log: LogThrottle::default(),
         };
         let view = watch::Sender::new(ClusterView::default());
         let shared = Arc::new(Shared {
@@ -271,6 +279,21 @@ impl ClusterConnection {
     #[doc(hidden)]
     pub fn is_leaderless(&self) -> bool {
         self.shared.state.lock().roster.is_leaderless()
+    }
+
+    /// Converts the status of a failed call. The connection is replaced if it is broken, or if its token was rejected and the
+    /// token file has a new one. Both errors are retryable.
+    #[doc(hidden)]
+    pub fn report_failure(&self, target: &Target, status: Status) -> RpcError {
+        if is_connection_lost(&status) {
+            self.report_broken(target);
+        }
+        let error = RpcError::from_response(status);
+        if error.is_denial() && self.token().bearer().is_ok_and(|bearer| bearer != target.connection.bearer) {
+            self.report_broken(target);
+            return RpcError { reason: Reason::NoJobTracker, ..error };
+        }
+        error
     }
 
     /// Reports a transport error on `target`. Its connection is closed and then re-established.
@@ -372,8 +395,8 @@ impl Shared {
 
     /// Connects, subscribes and processes updates until the connection ends. Returns the reason.
     async fn follow_once(self: &Arc<Shared>, address: &Address, backoff: &mut Backoff) -> String {
-        let channel = match channel::connect(&self.config, address).await {
-            Ok(channel) => channel,
+        let (channel, bearer) = match channel::connect(&self.config, address).await {
+            Ok(connected) => connected,
             Err(error) => {
                 self.state.lock().out_of_service.remove(address);
                 let why = root_cause(error.as_ref());
@@ -386,27 +409,14 @@ impl Shared {
         let mut client = LeadershipServiceClient::new(channel.clone());
         let mut stream = match subscribe(&mut client).await {
             Ok(stream) => stream,
-            Err(status) => {
-                let why = root_cause(&status);
-                // PERMISSION_DENIED without details comes from HTTP/2's INADEQUATE_SECURITY error, which a
-                // TLS-only port returns.
-                let is_plain = status.code() == Code::PermissionDenied && status.details().is_empty();
-                if is_plain {
-                    let text = format!("{address} accepts only TLS; use https://{address}");
-                    self.record_rejection(RpcError::not_applied(Reason::NoJobTracker, text));
-                } else if [Code::Unauthenticated, Code::PermissionDenied].contains(&status.code()) {
-                    self.record_rejection(status.into());
-                } else if !status.details().is_empty() {
-                    self.state.lock().out_of_service.insert(address.clone(), status.message().to_owned());
-                }
-                return format!("cannot subscribe: {why}");
-            }
+            Err(status) => return self.on_subscribe_error(address, status),
         };
-        let connection = self.connection();
+        let connection = self.connection(bearer);
         let mut new = Some((channel, Arc::clone(&connection)));
         loop {
             let update = tokio::select! {
                 update = stream.message() => update,
+                () = tokio::time::sleep(FIRST_UPDATE_TIMEOUT), if new.is_some() => return "the subscription stalled".into(),
                 () = connection.closed.cancelled() => return "the connection was closed after a failed call".into(),
                 () = connection.check_requested.notified() => match subscribe(&mut client).await {
                     Ok(_) => continue,
@@ -419,11 +429,39 @@ impl Shared {
                 }
                 Ok(Some(_)) => return "the JobTracker belongs to another cluster".into(),
                 Ok(None) => return "the JobTracker ended the subscription".into(),
+                // An error page shows only when its body is read.
+                Err(status) if new.is_some() => return self.on_subscribe_error(address, status),
                 Err(status) => return format!("the subscription failed: {status}"),
             }
             backoff.reset();
             self.follow_all();
         }
+    }
+
+    /// Records why a subscription could not be opened, and returns the reason.
+    fn on_subscribe_error(&self, address: &Address, status: Status) -> String {
+        let why = format!("cannot subscribe: {}", root_cause(&status));
+        // This is HTTP/2's INADEQUATE_SECURITY error, which a TLS-only port returns.
+        let is_plain = status.code() == Code::PermissionDenied && is_connection_lost(&status);
+        let has_details = !status.details().is_empty();
+        let error = RpcError::from_response(status);
+        if is_plain {
+            let text = format!("{address} accepts only TLS; use https://{address}");
+            self.record_rejection(RpcError::not_applied(Reason::NoJobTracker, text));
+        } else if error.is_denial() {
+            self.record_rejection(error);
+        } else if has_details || error.is_foreign() {
+            self.state.lock().out_of_service.insert(address.clone(), error.message.clone());
+            if error.is_foreign()
+                && !error.is_retryable()
+                && self.config.addresses == std::slice::from_ref(address)
+            {
+                self.record_rejection(RpcError { reason: Reason::NoJobTracker, ..error });
+            } else if error.is_foreign() && self.state.lock().failure_log.allows() {
+                raftsman_log::warn!(%address, fault = %error, "cannot connect to a JobTracker; retrying");
+            }
+        }
+        why
     }
 
     /// Publishes and logs a rejection, unless it repeats the previous one.
@@ -438,11 +476,16 @@ impl Shared {
         });
     }
 
-    fn connection(&self) -> Arc<Connection> {
+    fn connection(&self, bearer: Bearer) -> Arc<Connection> {
         let mut state = self.state.lock();
         state.connections_made += 1;
         let number = state.connections_made;
-        Arc::new(Connection { number, check_requested: Notify::new(), closed: CancellationToken::new() })
+        Arc::new(Connection {
+            number,
+            bearer,
+            check_requested: Notify::new(),
+            closed: CancellationToken::new(),
+        })
     }
 
     /// Whether the sender of this message belongs to the cluster of a configured address.

@@ -175,7 +175,7 @@ fn unreadable(token_file: &Path, error: &std::io::Error) -> TokenError {
 pub struct TokenError(String);
 
 /// An interceptor that adds the bearer token to each call.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bearer(Option<AsciiMetadataValue>);
 
 impl Interceptor for Bearer {

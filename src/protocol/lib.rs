@@ -24,7 +24,8 @@ mod limit_names;
 #[doc(hidden)]
 pub mod limits;
 mod lts_command;
-mod payload;
+#[doc(hidden)]
+pub mod payload;
 mod reason;
 mod rpc_error;
 mod run_overrides;

@@ -33,6 +33,9 @@ pub const LOG_INDEX_TRAILER: &str = "x-raftsman-log-index";
 const VIOLATIONS_MAX: usize = 100;
 const PROBLEM_BYTES_MAX: usize = 4096;
 
+/// Starts the message of a foreign error. The released struct cannot get a field for this.
+const FOREIGN: &str = "the response did not come from a JobTracker: ";
+
 /// Whether a failed mutating call may have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Certainty {
@@ -103,6 +106,71 @@ impl RpcError {
     pub fn wrong_fields(violations: Vec<FieldError>) -> RpcError {
         RpcError::invalid_fields(violations)
     }
+}
+
+/// The response rules of the SDK. A response is *foreign* if it lacks the cluster's error details, like a proxy's error page.
+#[doc(hidden)]
+impl RpcError {
+    /// Like `from`, but marks foreign responses. Those that correspond to HTTP 2xx, 408, 429 and 5xx may have been applied.
+    pub fn from_response(status: Status) -> RpcError {
+        let is_own = status.get_details_error_info().is_some_and(|info| info.domain == ERROR_DOMAIN);
+        if is_own || is_connection_lost(&status) {
+            return status.into();
+        }
+        if let Some(code) = http_status(&status) {
+            let message = format!("{FOREIGN}HTTP status {code}");
+            return match code {
+                200..300 | 408 | 429 | 500.. => RpcError::unknown(Reason::NoJobTracker, message),
+                413 => RpcError::not_applied(Reason::RequestTooLarge, message),
+                _ => RpcError::not_applied(Reason::NoJobTracker, message),
+            };
+        }
+        let message = format!("{FOREIGN}gRPC status {:?} {:?}", status.code(), status.message());
+        match status.code() {
+            // tonic itself reports timeouts and oversized responses in this way.
+            Code::DeadlineExceeded | Code::Cancelled | Code::OutOfRange => status.into(),
+            Code::Unimplemented => RpcError::not_applied(Reason::Unsupported, message),
+            Code::InvalidArgument
+            | Code::NotFound
+            | Code::AlreadyExists
+            | Code::FailedPrecondition
+            | Code::PermissionDenied
+            | Code::Unauthenticated => RpcError::not_applied(Reason::NoJobTracker, message),
+            Code::ResourceExhausted
+            | Code::Unavailable
+            | Code::Unknown
+            | Code::Aborted
+            | Code::Internal
+            | Code::DataLoss
+            | Code::Ok => RpcError::unknown(Reason::NoJobTracker, message),
+        }
+    }
+
+    pub fn is_foreign(&self) -> bool {
+        self.message.starts_with(FOREIGN)
+    }
+
+    /// Whether the cluster itself rejected the token.
+    pub fn is_denial(&self) -> bool {
+        matches!(self.reason, Reason::Unauthenticated | Reason::PermissionDenied)
+    }
+
+    /// Whether a client retries the call until its deadline.
+    pub fn is_retryable(&self) -> bool {
+        self.reason.is_retryable() && !(self.is_foreign() && self.certainty == Certainty::NotApplied)
+    }
+
+    /// Whether a worker retries the call, because the cluster has not rejected its content.
+    pub fn is_temporary(&self) -> bool {
+        self.reason.is_retryable() || self.is_foreign() || self.reason == Reason::Internal
+    }
+}
+
+/// Returns the HTTP status of a response that is not gRPC. tonic reports it only in its message, in one form for responses
+/// with a body and in another for those without.
+fn http_status(status: &Status) -> Option<u16> {
+    let prefixes = ["while receiving response with status: ", "mapped from HTTP status code "];
+    prefixes.iter().find_map(|prefix| status.message().split_once(prefix)?.1.get(..3)?.parse().ok())
 }
 
 impl From<pb::Refusal> for RpcError {

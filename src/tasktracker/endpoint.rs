@@ -61,8 +61,8 @@ struct Endpoint {
     token: Token,
 }
 
-const NOT_FOUND_MESSAGE: &str = "unknown path; use GET for /healthz, /status, /info, /jobs and /metrics, POST for \
- /jobs/ID/terminate, or /-/COMMAND for LTS's commands\n";
+const NOT_FOUND_MESSAGE: &str = "unknown path; use GET for /livez, /readyz, /healthz, /status, /info, /jobs and \
+ /metrics, POST for /jobs/ID/terminate, or /-/COMMAND for LTS's commands\n";
 
 /// The names and the token by which the endpoint validates requests.
 pub(super) struct EndpointIdentity {
@@ -116,6 +116,8 @@ pub(super) async fn serve(
     let hosts = AllowedHosts::new([names.identity.as_str(), &host_name], extra, "--http-host");
     let endpoint = Endpoint { handle, probe, identity: names.identity.into(), token: names.token };
     let router = Router::new()
+        .route("/livez", get(livez))
+        .route("/readyz", get(readyz))
         .route("/healthz", get(healthz))
         .route("/status", get(status))
         .route("/info", get(info))
@@ -161,6 +163,16 @@ impl Endpoint {
     async fn state(&self) -> Result<TaskTrackerState, Response> {
         self.handle.state().await.map_err(|_| stopped_response())
     }
+}
+
+async fn livez(State(endpoint): State<Endpoint>) -> Response {
+    let health = endpoint.handle.health().await;
+    json_response(if health.live { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, &json!(health))
+}
+
+async fn readyz(State(endpoint): State<Endpoint>) -> Response {
+    let health = endpoint.handle.health().await;
+    json_response(if health.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, &json!(health))
 }
 
 async fn healthz(State(endpoint): State<Endpoint>) -> Response {

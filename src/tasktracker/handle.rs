@@ -1,11 +1,11 @@
-//! [`TaskTrackerHandle`], which controls a running TaskTracker by sending messages to its main loop. No state
-//! is shared with the loop.
+//! [`TaskTrackerHandle`], which controls a running TaskTracker by sending messages to its main loop.
 
 use raftsman_domain::FieldError;
 use serde::Serialize;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::CONCURRENCY_MAX;
+use super::health::Lifecycle;
 
 /// The capacity of the main loop's request queue. Senders wait when it is full.
 pub(super) const CONTROL_REQUESTS_MAX: usize = 64;
@@ -17,12 +17,16 @@ pub(super) enum ControlRequest {
     Terminate { id: String, reason: String, reply: oneshot::Sender<usize> },
     GetState(oneshot::Sender<TaskTrackerState>),
     IsHealthy(oneshot::Sender<bool>),
+    WhyNotReady(oneshot::Sender<Option<String>>),
 }
 
 /// Controls a running TaskTracker. Create one with
 /// [`TaskTrackerBuilder::handle`](super::TaskTrackerBuilder::handle). Cloning is cheap.
 #[derive(Clone, Debug)]
-pub struct TaskTrackerHandle(pub(super) mpsc::Sender<ControlRequest>);
+pub struct TaskTrackerHandle {
+    pub(super) requests: mpsc::Sender<ControlRequest>,
+    pub(super) lifecycle: watch::Receiver<Lifecycle>,
+}
 
 /// The reason why a call on a [`TaskTrackerHandle`] failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -87,7 +91,7 @@ impl TaskTrackerHandle {
             )
             .into());
         }
-        self.0.send(ControlRequest::SetConcurrency(slots)).await.map_err(|_| HandleError::Gone)
+        self.requests.send(ControlRequest::SetConcurrency(slots)).await.map_err(|_| HandleError::Gone)
     }
 
     /// Asks the executions that match an execution id, run id or job id to stop, and returns how many
@@ -102,15 +106,15 @@ impl TaskTrackerHandle {
     ) -> Result<usize, HandleError> {
         let (reply, response) = oneshot::channel();
         let request = ControlRequest::Terminate { id: id.into(), reason: reason.into(), reply };
-        self.0.send(request).await.map_err(|_| HandleError::Gone)?;
+        self.requests.send(request).await.map_err(|_| HandleError::Gone)?;
         response.await.map_err(|_| HandleError::Gone)
     }
 
-    /// Returns whether the TaskTracker has a session with a leader and is neither stopping nor drained by an operator, for a
-    /// readiness probe. Before `run_until` is called, it waits.
+    /// Returns whether the TaskTracker is ready and has a session with a leader at this moment. Before `run_until` is called,
+    /// it waits. For probes, use [`TaskTrackerHandle::health`].
     pub async fn is_healthy(&self) -> bool {
         let (reply, response) = oneshot::channel();
-        self.0.send(ControlRequest::IsHealthy(reply)).await.is_ok() && response.await.unwrap_or(false)
+        self.requests.send(ControlRequest::IsHealthy(reply)).await.is_ok() && response.await.unwrap_or(false)
     }
 
     /// Returns the TaskTracker's current state.
@@ -119,7 +123,7 @@ impl TaskTrackerHandle {
     /// Fails if the TaskTracker has stopped.
     pub async fn state(&self) -> Result<TaskTrackerState, HandleError> {
         let (reply, response) = oneshot::channel();
-        self.0.send(ControlRequest::GetState(reply)).await.map_err(|_| HandleError::Gone)?;
+        self.requests.send(ControlRequest::GetState(reply)).await.map_err(|_| HandleError::Gone)?;
         response.await.map_err(|_| HandleError::Gone)
     }
 

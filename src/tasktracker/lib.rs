@@ -28,6 +28,7 @@ mod endpoint;
 mod environment;
 mod excerpt;
 mod handle;
+mod health;
 #[cfg(feature = "cli")]
 mod http;
 mod journal;
@@ -53,6 +54,7 @@ mod workflow;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -65,10 +67,11 @@ use raftsman_domain::{
 use raftsman_net::tls::{Files, Mode, Port};
 use raftsman_platform::Probe;
 use raftsman_protocol::{Payload, Reason};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::AbortOnDropHandle;
 
+use health::Lifecycle;
 use journal::Journal;
 use pool::{RunnerPool, Runners};
 use resource_gate::ResourceGate;
@@ -80,6 +83,7 @@ pub use context::{JobContext, StopCause};
 #[doc(hidden)]
 pub use endpoint::GAUGES;
 pub use handle::{HandleError, RunningJob, TaskTrackerHandle, TaskTrackerState};
+pub use health::Health;
 #[cfg(feature = "cli")]
 pub use http::HttpRunner;
 pub use journal::BizLogger;
@@ -128,6 +132,7 @@ impl TaskTracker {
     /// Returns a builder for a TaskTracker that runs the jobs of `node_group`.
     pub fn builder(node_group: impl Into<String>) -> TaskTrackerBuilder {
         let (control_sender, control_requests) = mpsc::channel(handle::CONTROL_REQUESTS_MAX);
+        let lifecycle = watch::Sender::new(Lifecycle::Starting);
         TaskTrackerBuilder {
             node_group: node_group.into(),
             addresses: None,
@@ -137,6 +142,7 @@ impl TaskTracker {
             concurrency: CONCURRENCY_DEFAULT,
             labels: Labels::new(),
             runners: Runners::default(),
+            retry_undecodable: Arc::default(),
             drain_timeout: DRAIN_TIMEOUT_DEFAULT,
             hooks: Hooks::default(),
             thresholds: Thresholds::default(),
@@ -145,7 +151,8 @@ impl TaskTracker {
             http: None,
             http_tls: None,
             http_hosts: Vec::new(),
-            handle: TaskTrackerHandle(control_sender),
+            handle: TaskTrackerHandle { requests: control_sender, lifecycle: lifecycle.subscribe() },
+            lifecycle,
             control_requests,
         }
     }
@@ -194,6 +201,8 @@ pub struct TaskTrackerBuilder {
     concurrency: u32,
     labels: Labels,
     runners: Runners,
+    /// Shared with the typed runners, which may be registered before it is set.
+    retry_undecodable: Arc<AtomicBool>,
     drain_timeout: Duration,
     hooks: Hooks,
     thresholds: Thresholds,
@@ -204,6 +213,7 @@ pub struct TaskTrackerBuilder {
     http_tls: Option<(Mode, Files)>,
     http_hosts: Vec<String>,
     handle: TaskTrackerHandle,
+    lifecycle: watch::Sender<Lifecycle>,
     control_requests: mpsc::Receiver<handle::ControlRequest>,
 }
 
@@ -270,7 +280,16 @@ impl TaskTrackerBuilder {
     /// # Panics
     /// Panics if the kind of `P` is already registered or is not 1 to 64 printable characters.
     pub fn register<P: Payload, R: JobRunner<P>>(self, runner: R) -> TaskTrackerBuilder {
-        self.register_raw(P::KIND, TypedRunner::<P, R>::new(runner))
+        let mut runner = TypedRunner::<P, R>::new(runner);
+        runner.retry_undecodable = Arc::clone(&self.retry_undecodable);
+        self.register_raw(P::KIND, runner)
+    }
+
+    /// Retries an attempt whose payload cannot be decoded, so that a newer worker can take it during a deploy. The job needs
+    /// retries for this. By default the run fails permanently. [`Payload::RETRY_UNDECODABLE`] does the same for one kind.
+    pub fn retry_undecodable(self) -> TaskTrackerBuilder {
+        self.retry_undecodable.store(true, Ordering::Relaxed);
+        self
     }
 
     /// Registers a runner that receives the payloads of one kind as bytes.
@@ -331,7 +350,7 @@ impl TaskTrackerBuilder {
 
     /// Enables the HTTP endpoint at `PORT` (on loopback) or `ADDRESS:PORT`. It is disabled by default.
     ///
-    /// The endpoint serves `/status`, `/info`, `/jobs`, `/metrics` and LTS's commands. Any local caller may
+    /// The endpoint serves `/livez`, `/readyz`, `/status`, `/info`, `/jobs`, `/metrics` and LTS's commands. Any local caller may
     /// terminate jobs; remote callers must present this TaskTracker's token, if it has one. See
     /// docs/reference/lts-http-commands.md.
     pub fn http(mut self, address: impl Into<String>) -> TaskTrackerBuilder {
@@ -387,7 +406,12 @@ impl TaskTrackerBuilder {
     /// connect.
     pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), TaskTrackerError> {
         let drain = CancellationToken::new();
-        let Started { _endpoint_guard, mut running } = self.start(drain.clone()).await?;
+        let lifecycle = self.lifecycle.clone();
+        let record_failure =
+            |error: &TaskTrackerError| drop(lifecycle.send_replace(Lifecycle::Failed(error.to_string())));
+        let Started { _endpoint_guard, mut running } =
+            self.start(drain.clone()).await.inspect_err(record_failure)?;
+        lifecycle.send_replace(Lifecycle::Running);
         let ended = tokio::select! {
             ended = &mut running => ended,
             () = shutdown => {
@@ -395,7 +419,11 @@ impl TaskTrackerBuilder {
                 running.await
             }
         };
-        ended.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))
+        ended
+            .unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))
+            .inspect_err(record_failure)?;
+        lifecycle.send_replace(Lifecycle::Stopped);
+        Ok(())
     }
 
     /// Spawns the TaskTracker's tasks. The future is boxed, so that callers do not compile those tasks again.

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raftsman_connection::{Backoff, ClusterConnection, ClusterView, FailStore, Leader, Target};
+use raftsman_connection::{Backoff, ClusterConnection, ClusterView, FailStore, Leader, LogThrottle, Target};
 use raftsman_domain::{Clock, Millis, Timestamp};
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_platform::{MachineInfo, Probe};
-use raftsman_protocol::{pb, timestamp};
+use raftsman_protocol::{Reason, pb, timestamp};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -71,6 +71,11 @@ struct EventLoop {
     streams_opened: u64,
     events: mpsc::Sender<StreamEvent>,
     backoff: Backoff,
+    /// When the latest message arrived.
+    received_at: Millis,
+    /// Why the latest stream ended, until another one works.
+    failure: Option<String>,
+    failure_log: LogThrottle,
     /// When the next stream may be opened.
     open_at: Instant,
     /// When the next stream may be opened at a JobTracker that does not lead.
@@ -153,6 +158,9 @@ pub(super) async fn run(
         streams_opened: 0,
         events,
         backoff: Backoff::seeded(parts.seed),
+        received_at: Millis::ZERO,
+        failure: None,
+        failure_log: LogThrottle::default(),
         open_at: now,
         relay_at: now + RELAY_AFTER,
         syncs: SyncTimer::default(),
@@ -230,8 +238,12 @@ impl EventLoop {
 
     /// Performs the effects of the latest events, and any work that is due.
     fn step(&mut self, mut effects: Vec<Effect>) -> Result<(), TaskTrackerError> {
+        let now = self.now();
+        if self.session.is_stalled(self.received_at, now) {
+            self.drop_stream("the cluster stopped acknowledging heartbeats", &mut effects);
+        }
         self.open_if_due(&mut effects);
-        self.session.flush(self.now(), &mut effects);
+        self.session.flush(now, &mut effects);
         // A send can lose the stream, which produces further effects.
         while !effects.is_empty() {
             for effect in self.persist_results(std::mem::take(&mut effects)) {
@@ -328,7 +340,10 @@ impl EventLoop {
     /// Drops the current stream and schedules the next one after a backoff delay.
     fn drop_stream(&mut self, why: &str, effects: &mut Vec<Effect>) {
         if let Some(stream) = self.stream.take() {
-            raftsman_log::info!(target = ?stream.target, why, "session stream ended");
+            let is_new = self.failure.replace(why.into()).as_deref() != Some(why);
+            if self.failure_log.allows() || is_new {
+                raftsman_log::info!(target = ?stream.target, why, "session stream ended");
+            }
             self.open_at = Instant::now() + self.backoff.next_delay();
             if stream.target.leads {
                 self.relay_at = Instant::now() + RELAY_AFTER;
@@ -354,19 +369,23 @@ impl EventLoop {
         match event {
             StreamEvent::Received(number, message) if Some(number) == current => {
                 let is_welcome = matches!(message, pb::session_response::Message::Welcome(_));
-                self.on(Event::Received(message), effects);
+                self.received_at = self.now();
+                self.session.on(Event::Received(message), self.received_at, effects);
                 // The session rejects a welcome from a lower term, and the next stream would get the same one.
-                if is_welcome && self.session.is_attached() {
+                if is_welcome && self.session.is_attached() && !self.session.fails_to_deliver() {
                     self.backoff.reset();
+                    self.failure = None;
                 }
             }
-            StreamEvent::Lost(number, lost) if Some(number) == current => {
-                if let Some(stream) = self.stream.as_ref().filter(|_| lost.connection_lost) {
-                    self.link.report_broken(&stream.target);
-                }
-                self.drop_stream(&lost.message, effects);
-                if let Some(reason) = lost.rejected {
-                    effects.push(Effect::GiveUp { reason: Some(reason), message: lost.message });
+            StreamEvent::Lost(number, status) if Some(number) == current => {
+                let Some(stream) = &self.stream else { return };
+                let error = self.link.report_failure(&stream.target, status);
+                self.drop_stream(&error.to_string(), effects);
+                // Only an invalid hello or an incompatible version is permanent.
+                if !error.is_foreign()
+                    && matches!(error.reason, Reason::InvalidArgument | Reason::Unsupported)
+                {
+                    effects.push(Effect::GiveUp { reason: Some(error.reason), message: error.to_string() });
                 }
             }
             // The event belongs to an earlier stream.
@@ -446,7 +465,15 @@ impl EventLoop {
             ControlRequest::GetState(reply) => drop(reply.send(self.session.state(self.now()))),
             ControlRequest::IsHealthy(reply) => {
                 // The probe may have stopped waiting.
-                let _ = reply.send(self.session.is_healthy());
+                let _ = reply
+                    .send(self.session.is_attached() && self.session.why_not_ready(self.now()).is_none());
+            }
+            ControlRequest::WhyNotReady(reply) => {
+                let with_cause = |problem| match &self.failure {
+                    Some(failure) => format!("{problem}; last error: {failure}"),
+                    None => problem,
+                };
+                drop(reply.send(self.session.why_not_ready(self.now()).map(with_cause)));
             }
         }
     }

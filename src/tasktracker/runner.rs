@@ -7,11 +7,14 @@
 use std::future::Future;
 use std::marker::PhantomData;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use raftsman_domain::{Action, Millis, Outcome, limits};
 use raftsman_protocol::Payload;
+use raftsman_protocol::payload::{decode_payload, encode};
 use serde::Serialize;
 
 use super::JobContext;
@@ -101,20 +104,23 @@ pub trait RawRunner: Send + Sync + 'static {
 /// Adapts a typed runner to [`RawRunner`] by decoding the payload and encoding the result as JSON.
 pub(super) struct TypedRunner<P, R> {
     runner: R,
+    pub(super) retry_undecodable: Arc<AtomicBool>,
     payload: PhantomData<fn(P)>,
 }
 
 impl<P: Payload, R: JobRunner<P>> TypedRunner<P, R> {
     pub(super) fn new(runner: R) -> TypedRunner<P, R> {
-        TypedRunner { runner, payload: PhantomData }
+        TypedRunner { runner, retry_undecodable: Arc::default(), payload: PhantomData }
     }
 
     async fn run_typed(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
-        // A retry cannot fix a payload that fails to decode, so the run fails permanently.
-        let payload: P = serde_json::from_slice(&payload)
-            .map_err(|error| JobError::fail(format!("the payload is not a {}: {error}", P::KIND)))?;
+        let payload: P = decode_payload(&payload, context.content_type()).map_err(|error| {
+            let why = format!("the payload is not a {}: {error}", P::KIND);
+            let is_retried = P::RETRY_UNDECODABLE || self.retry_undecodable.load(Ordering::Relaxed);
+            if is_retried { anyhow::Error::msg(why) } else { JobError::fail(why) }
+        })?;
         let output = self.runner.run(context, payload).await?;
-        let result = serde_json::to_vec(&output)
+        let result = encode(&output)
             .map_err(|error| JobError::fail(format!("the result cannot be written as JSON: {error}")))?;
         // Middleware must see this failure, so it cannot wait for the pool's check.
         within_limit(result.into())

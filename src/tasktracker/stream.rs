@@ -5,7 +5,7 @@ use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
 use pb::task_tracker_service_client::TaskTrackerServiceClient;
 use raftsman_connection::{MESSAGE_BYTES_MAX, Target};
-use raftsman_protocol::{Reason, RpcError, is_connection_lost, pb};
+use raftsman_protocol::{Reason, RpcError, pb};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
@@ -19,30 +19,7 @@ const QUEUE_MAX: usize = 1024;
 #[derive(Debug)]
 pub(super) enum StreamEvent {
     Received(u64, FromCluster),
-    Lost(u64, Lost),
-}
-
-/// The reason why a stream ended.
-#[derive(Debug)]
-pub(super) struct Lost {
-    pub(super) message: String,
-    /// Whether the underlying connection is unusable too.
-    pub(super) connection_lost: bool,
-    /// Set if the JobTracker rejected the stream permanently, because the hello is invalid or the versions
-    /// are incompatible.
-    pub(super) rejected: Option<Reason>,
-}
-
-impl Lost {
-    fn from_status(status: Status) -> Lost {
-        let connection_lost = is_connection_lost(&status);
-        let error = RpcError::from(status);
-        let rejected = match error.reason {
-            reason @ (Reason::InvalidArgument | Reason::Unsupported) => Some(reason),
-            _ => None,
-        };
-        Lost { message: error.to_string(), connection_lost, rejected }
-    }
+    Lost(u64, Status),
 }
 
 /// A stream that is open or being opened. Dropping it closes it.
@@ -89,14 +66,9 @@ async fn read(
     events: mpsc::Sender<StreamEvent>,
 ) {
     let ended = forward_responses(number, target, requests, &events).await;
-    let lost = match ended {
-        Ok(()) => Lost {
-            message: "the jobtracker ended the session".into(),
-            connection_lost: false,
-            rejected: None,
-        },
-        Err(status) => Lost::from_status(status),
-    };
+    let lost = ended.err().unwrap_or_else(|| {
+        RpcError::unknown(Reason::NoJobTracker, "the jobtracker ended the session").into()
+    });
     // The send fails only if the TaskTracker has stopped.
     let _ = events.send(StreamEvent::Lost(number, lost)).await;
 }

@@ -26,6 +26,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raftsman_domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
 use raftsman_domain::{Action, BizLogLevel, Clock, ExecutionId, Item, Millis, Outcome, SystemClock};
+use raftsman_protocol::payload::{decode_result, encode};
 use raftsman_protocol::{JSON, Payload, duration, pb};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
@@ -174,7 +175,7 @@ impl TestJob {
     /// # Panics
     /// Panics if the payload cannot be serialized to JSON.
     pub fn of<P: Payload>(payload: &P) -> TestJob {
-        let json = serde_json::to_vec(payload).expect("the payload must serialize to JSON");
+        let json = encode(payload).expect("the payload must serialize to JSON");
         let job = TestJob::raw(P::KIND, json);
         TestJob { push: pb::JobPush { content_type: JSON.into(), ..job.push }, ..job }
     }
@@ -283,7 +284,7 @@ impl TestOutcome {
     /// # Errors
     /// Fails if the result is not valid JSON for `T`.
     pub fn result<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
-        serde_json::from_slice(&self.result)
+        decode_result(&self.result)
     }
 }
 

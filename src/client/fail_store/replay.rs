@@ -125,8 +125,10 @@ impl FailStoreHandle {
             Err(ClientError::Refused(rpc_error)) if rpc_error.reason == Reason::ClientUnknown => {
                 self.settle_all(batch, rpc_error, true).await
             }
-            Err(ClientError::Refused(rpc_error)) => self.settle_all(batch, rpc_error, false).await,
-            Err(ClientError::Unknown(rpc_error)) if !rpc_error.reason.is_retryable() => {
+            Err(ClientError::Refused(rpc_error)) if is_final(&rpc_error) => {
+                self.settle_all(batch, rpc_error, false).await
+            }
+            Err(ClientError::Unknown(rpc_error)) if is_final(&rpc_error) => {
                 self.settle_all(batch, rpc_error, true).await
             }
             Err(ClientError::NotDone(rpc_error)) if rpc_error.reason == Reason::Busy => {
@@ -220,6 +222,12 @@ fn dead_letter_cause(job_result: &CommitResult) -> Option<RpcError> {
         ) => Some(rpc_error.clone()),
         Err(other) => Some(RpcError::unknown(Reason::Internal, other.to_string())),
     }
+}
+
+/// A proxy's error is no verdict on the jobs. Only a request that is too large for it would block later jobs forever.
+fn is_final(rpc_error: &RpcError) -> bool {
+    rpc_error.reason == Reason::RequestTooLarge
+        || !(rpc_error.reason.is_retryable() || rpc_error.is_foreign())
 }
 
 fn cluster_delay(error: ClientError) -> ReplayDelay {

@@ -9,6 +9,7 @@ use super::heartbeat::plus;
 use super::{Phase, Session, ToCluster};
 use crate::StopCause;
 use crate::handle::{RunningJob, TaskTrackerState};
+use crate::health::NOT_CONNECTED;
 
 impl Session {
     /// Sets the TaskTracker's own concurrency. The hello of the next stream also carries it.
@@ -47,8 +48,19 @@ impl Session {
         matched.len()
     }
 
-    pub(crate) fn is_healthy(&self) -> bool {
-        self.phase == Phase::Attached && !self.cut_off && self.draining.is_none() && !self.drained
+    /// A short reconnect does not count, so that a leader change does not fail the probes of all workers.
+    pub(crate) fn why_not_ready(&self, now: Millis) -> Option<String> {
+        let limit = self.heartbeats.stop_working_after;
+        match self.heartbeats.stop_working_at() {
+            _ if self.draining.is_some() => Some("draining".into()),
+            _ if self.drained => Some("drained by an operator".into()),
+            None if self.session_id.is_empty() => Some(NOT_CONNECTED.into()),
+            Some(at) if at <= now => Some(format!("no leader has acknowledged a heartbeat for {limit}")),
+            _ if !self.unacknowledged.is_empty() && plus(self.results_waiting_since, limit) <= now => {
+                Some(format!("no leader has acknowledged a result for {limit}"))
+            }
+            _ => None,
+        }
     }
 
     pub(crate) fn state(&self, now: Millis) -> TaskTrackerState {

@@ -14,6 +14,7 @@ mod heartbeat;
 mod local_requests;
 mod log_buffer;
 mod reports;
+mod result_window;
 mod samples;
 mod stopping;
 #[cfg(test)]
@@ -33,6 +34,7 @@ use super::stored_results::{self, Recovered};
 use heartbeat::{Heartbeats, plus};
 use log_buffer::LogBuffer;
 use reports::LEAVE_TIMEOUT;
+use result_window::ResultWindow;
 use samples::Samples;
 
 pub(super) use events::{Effect, Event, TaskTrackerInfo};
@@ -44,6 +46,10 @@ const STOP_WORKING_DEFAULT: Millis = Millis::from_secs(7);
 const GRACE_DEFAULT: Millis = Millis::from_secs(10);
 /// How long to wait for the welcome after a hello. A new leader responds only after its recovery.
 const WELCOME_TIMEOUT: Millis = Millis::from_secs(5);
+/// The bounds of the time by which a heartbeat's acknowledgement may be late before the stream is replaced. A dead connection is
+/// detected sooner, by its health check.
+const STALL_TIMEOUT_MIN: Millis = Millis::from_secs(3);
+const STALL_TIMEOUT_MAX: Millis = Millis::from_secs(10);
 /// Log lines are batched for this long before they are sent.
 const LOG_BATCH_DELAY: Millis = Millis::new(100);
 /// The number of acknowledged executions that are remembered to detect duplicate pushes.
@@ -89,6 +95,9 @@ pub(super) struct Session {
     unacknowledged: BTreeMap<u64, Box<pb::ExecutionResult>>,
     /// The unacknowledged results that have not been sent on this stream.
     unsent: BTreeSet<u64>,
+    /// Since when results have been waiting without any acknowledgement.
+    results_waiting_since: Millis,
+    window: ResultWindow,
     finished: BTreeSet<u64>,
     highest_finished: u64,
     /// Executions that the TaskTracker interrupted for its own reasons and returned. If one is pushed again,
@@ -137,6 +146,8 @@ impl Session {
             timers: BTreeSet::new(),
             highest_finished: unsent.last().copied().unwrap_or(0),
             unsent,
+            results_waiting_since: Millis::ZERO,
+            window: ResultWindow::default(),
             unacknowledged: unacknowledged
                 .into_iter()
                 .map(|result| (result.execution, Box::new(resent(result))))
@@ -228,6 +239,23 @@ impl Session {
         self.phase == Phase::Attached
     }
 
+    /// Whether the stream has been silent for too long. Behind a proxy, one stream can stall on a healthy connection. With the
+    /// default settings, a new stream is in time to keep the running jobs.
+    pub(super) fn is_stalled(&self, received_at: Millis, now: Millis) -> bool {
+        let Heartbeats { interval, stop_working_after, .. } = self.heartbeats;
+        let timeout = Millis::new(stop_working_after.get() / 2).clamp(STALL_TIMEOUT_MIN, STALL_TIMEOUT_MAX);
+        self.is_attached() && plus(plus(received_at, interval), timeout) <= now
+    }
+
+    /// Whether several streams in a row have ended before they delivered a result.
+    pub(super) fn fails_to_deliver(&self) -> bool {
+        self.window.is_failing()
+    }
+
+    fn results_in_flight(&self) -> usize {
+        self.unacknowledged.len() - self.unsent.len()
+    }
+
     /// Returns how many more executions could start now.
     fn free_slots(&self) -> u32 {
         let takes_nothing = self.cut_off || self.draining.is_some() || self.paused.is_some();
@@ -241,6 +269,7 @@ impl Session {
     fn send_hello(&mut self, now: Millis, effects: &mut Vec<Effect>) {
         self.phase = Phase::Greeting { since: now };
         self.streams += 1;
+        self.window.on_stream_lost(self.results_in_flight());
         self.unsent.extend(self.unacknowledged.keys());
         self.progress_unsent.extend(self.progress.keys());
         self.returned.clear();
@@ -274,7 +303,7 @@ impl Session {
             FromCluster::Welcome(welcome) => self.on_welcome(welcome, effects),
             FromCluster::Refused(rejection) => self.on_rejection(rejection, effects),
             FromCluster::Push(push) => push.jobs.into_iter().for_each(|job| self.on_push(job, now, effects)),
-            FromCluster::CompletedAck(ack) => self.on_completed_ack(ack, effects),
+            FromCluster::CompletedAck(ack) => self.on_completed_ack(ack, now, effects),
             FromCluster::HeartbeatAck(ack) => self.on_heartbeat_ack(ack.sequence, now),
             FromCluster::Terminate(order) => {
                 let grace = order.grace.and_then(|grace| read_duration(grace).ok()).unwrap_or(self.grace);
@@ -342,7 +371,9 @@ impl Session {
         if reason == Some(Reason::SessionUnknown) {
             self.session_id.clear();
             self.reopen(rejection.message, after, effects);
-        } else if after.is_some() || reason.is_some_and(Reason::is_retryable) {
+        } else if after.is_some()
+            || reason.is_some_and(|reason| reason.is_retryable() || reason == Reason::Internal)
+        {
             self.reopen(rejection.message, after, effects);
         } else {
             self.phase = Phase::Detached;
@@ -431,6 +462,9 @@ impl Session {
             effects.push(Effect::SaveLines(stored_results::lines(&log_lines)));
         }
         self.highest_finished = self.highest_finished.max(execution);
+        if self.unacknowledged.is_empty() {
+            self.results_waiting_since = now;
+        }
         self.unacknowledged.insert(execution, Box::new(result));
         self.unsent.insert(execution);
     }
@@ -442,7 +476,7 @@ impl Session {
         }
     }
 
-    fn on_completed_ack(&mut self, ack: pb::CompletedAck, effects: &mut Vec<Effect>) {
+    fn on_completed_ack(&mut self, ack: pb::CompletedAck, now: Millis, effects: &mut Vec<Effect>) {
         let mut acknowledged = Vec::with_capacity(ack.answers.len());
         for entry in ack.answers {
             if self.unacknowledged.remove(&entry.execution).is_some() {
@@ -455,6 +489,8 @@ impl Session {
             self.finished.pop_first();
         }
         if !acknowledged.is_empty() {
+            self.results_waiting_since = now;
+            self.window.on_acknowledged(self.unacknowledged.len());
             effects.push(Effect::RemoveResults(acknowledged));
         }
     }

@@ -67,10 +67,13 @@ impl Session {
 
     fn report_results(&mut self, effects: &mut Vec<Effect>) {
         let free_slots = self.free_slots();
-        while !self.unsent.is_empty() {
+        while !self.unsent.is_empty() && self.window.has_room(self.results_in_flight()) {
             let mut results = Vec::new();
             let mut bytes = 0;
-            while results.len() < COMPLETED_MAX && bytes < COMPLETED_BYTES_MAX {
+            while results.len() < COMPLETED_MAX
+                && bytes < COMPLETED_BYTES_MAX
+                && self.window.has_room(self.results_in_flight())
+            {
                 let Some(execution) = self.unsent.pop_first() else { break };
                 let result =
                     self.unacknowledged.get_mut(&execution).expect("every unsent result is unacknowledged");

@@ -602,3 +602,18 @@ fn slot_and_result_invariants_hold_under_random_events() {
         "{begun} {returned} {fenced} {repeated}"
     );
 }
+
+#[test]
+fn backlog_is_sent_in_smaller_parts_while_streams_end_before_an_acknowledgement() {
+    let mut scenario = Scenario::with_unacknowledged(1, &[1, 2, 3, 4, 5, 6, 7, 8]);
+    for expected in [8, 8, 4, 2, 1, 1] {
+        scenario.on(Event::StreamLost);
+        scenario.on(Event::Opened);
+        scenario.welcome(1);
+        assert_eq!(scenario.session.results_in_flight(), expected);
+    }
+    for (acknowledged, expected) in [(1, 2), (2, 4), (3, 5)] {
+        scenario.acked(acknowledged);
+        assert_eq!(scenario.session.results_in_flight(), expected);
+    }
+}

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use raftsman_domain::Outcome;
+use raftsman_protocol::payload::decode_result;
 use raftsman_protocol::pb;
 use serde::de::DeserializeOwned;
 
@@ -46,14 +47,7 @@ impl Input {
     /// [`JobError::Fail`] if the result was cut or is not valid JSON for `T`, because a retry would read the same
     /// result.
     pub fn result<T: DeserializeOwned>(&self) -> JobResult<T> {
-        // A cut within a JSON string leaves valid JSON.
-        if self.is_cut() {
-            return Err(JobError::fail(format!(
-                "the result of child {} of step {} was cut to 64 KiB; return a reference to the data instead",
-                self.index, self.step
-            )));
-        }
-        serde_json::from_slice(&self.result).map_err(|error| {
+        decode_result(&self.result).map_err(|error| {
             JobError::fail(format!(
                 "cannot decode the result of child {} of step {}: {error}",
                 self.index, self.step

@@ -1,6 +1,6 @@
 //! Makes the `Emit` and `ReadInputs` calls of running executions.
 //!
-//! Both calls are idempotent, so they are retried across leader changes and overload until the execution is asked to
+//! Both calls are idempotent, so they are retried until the cluster rejects their content or the execution is asked to
 //! stop. The session asks for that before the cluster gives the run to another TaskTracker.
 
 use std::sync::Arc;
@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use pb::task_tracker_service_client::TaskTrackerServiceClient;
-use raftsman_connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, MESSAGE_BYTES_MAX, Target};
+use raftsman_connection::{
+    Backoff, ClusterConnection, ClusterView, GrpcChannel, LogThrottle, MESSAGE_BYTES_MAX, Target,
+};
 use raftsman_protocol::workflow::{STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_step_options};
-use raftsman_protocol::{Reason, RpcError, is_connection_lost, pb};
+use raftsman_protocol::{Reason, RpcError, pb};
 use tonic::{Response, Status};
 
 use crate::{JobContext, JobError};
@@ -143,6 +145,7 @@ where
     Calling: Future<Output = Result<Response<T>, Status>>,
 {
     let mut backoff = Backoff::seeded(context.fencing_token());
+    let mut log = LogThrottle::default();
     loop {
         let target = tokio::select! {
             biased;
@@ -156,11 +159,15 @@ where
             Err(error) => error,
         };
         let why = format!("cannot {action}: {error}");
-        if matches!(error.reason, Reason::ExecutionUnknown | Reason::Internal | Reason::Unauthenticated) {
+        if error.reason == Reason::ExecutionUnknown {
             return Err(LinkError::Interrupted(why));
         }
-        if !error.reason.is_retryable() {
+        if !error.is_temporary() && !error.is_denial() {
             return Err(LinkError::Rejected(why));
+        }
+        // Leader changes and backpressure are routine.
+        if (error.is_foreign() || !error.is_retryable()) && log.allows() {
+            raftsman_log::warn!("{why}; retrying");
         }
         let pause = error.retry_after.unwrap_or_else(|| backoff.next_delay()).min(PAUSE_MAX);
         tokio::select! {
@@ -192,10 +199,5 @@ async fn attempt<T>(
             return Err(RpcError::unknown(Reason::DeadlineExceeded, format!("no response within {ATTEMPT_TIMEOUT:?}")));
         }
     };
-    result.map(Response::into_inner).map_err(|status| {
-        if is_connection_lost(&status) {
-            connection.report_broken(target);
-        }
-        RpcError::from(status)
-    })
+    result.map(Response::into_inner).map_err(|status| connection.report_failure(target, status))
 }

@@ -13,6 +13,7 @@ mod tests;
 
 use raftsman_domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
 use raftsman_domain::{Item, OnFailure};
+use raftsman_protocol::payload::encode;
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::on_failure_to_pb;
 use serde::Serialize;
@@ -72,7 +73,7 @@ impl JobContext {
     /// # Errors
     /// See [`JobContext::emit`].
     pub async fn emit_keyed(&self, key: impl Into<String>, payload: impl Serialize) -> JobResult {
-        let encoded = serde_json::to_vec(&payload);
+        let encoded = encode(&payload);
         match encoded {
             Ok(json) => self.emit_raw(Item { payload: json.into(), key: key.into() }).await,
             Err(error) => {

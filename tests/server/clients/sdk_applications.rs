@@ -87,6 +87,7 @@ async fn declared_job_has_its_defaults_and_its_result_type() {
     }
     running.abort();
     wait::until_async("the aborted TaskTracker to be unhealthy", async || !handle.is_healthy().await).await;
+    assert!(!handle.health().await.live);
 }
 
 #[tokio::test]
@@ -112,8 +113,10 @@ async fn registering_schedules_again_changes_nothing() {
     }
     assert!(client.get(JobRef::task("trade", "a")).await.is_err());
 
-    let error = register(vec![named("ended", "0 0 2 * * ? 2020"), named("b", "@daily")]).await.unwrap_err();
-    assert!(error.to_string().contains("in the schedule ended"), "{error}");
+    let handles = register(vec![named("ended", "0 0 2 * * ? 2020"), named("c", "@daily")]).await.unwrap();
+    assert_eq!(handles.len(), 1, "the ended schedule is skipped");
+    let error = register(vec![named("invalid", "at night"), named("b", "@daily")]).await.unwrap_err();
+    assert!(error.to_string().contains("in the schedule invalid"), "{error}");
     spec(&client, JobRef::task("trade", "b")).await;
 }
 

@@ -1,7 +1,21 @@
 //! Typed payloads: a Rust type declares its job kind and is serialized as JSON.
 
+mod decode;
+mod encode;
+mod lenient;
+mod stable_order;
+#[cfg(test)]
+mod tests;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+pub use decode::{decode_payload, decode_result};
+pub use encode::{encode, encode_sorted};
+pub use stable_order::StableOrder;
+
+/// The deepest nesting that is read, as in `serde_json`.
+const DEPTH_MAX: usize = 128;
 
 /// The media type of typed payloads and results.
 pub const JSON: &str = "application/json";
@@ -17,4 +31,8 @@ pub const JSON: &str = "application/json";
 pub trait Payload: Serialize + DeserializeOwned + Send + 'static {
     /// The job kind: 1 to 64 printable characters. The JobClient and the TaskTracker must use the same kind.
     const KIND: &'static str;
+
+    /// Whether an attempt whose payload cannot be decoded is retried, so that a newer worker can take it. The job needs retries
+    /// for this. By default the run fails permanently, unless the TaskTracker has `retry_undecodable`.
+    const RETRY_UNDECODABLE: bool = false;
 }

@@ -1,0 +1,128 @@
+//! Registers the schedules that an application declares in its code. Registering an unchanged schedule never starts a run.
+
+mod ended;
+mod set;
+
+use std::collections::BTreeSet;
+
+use futures_util::{StreamExt as _, stream};
+use raftsman_connection::{Backoff, LogThrottle};
+use raftsman_domain::{FieldError, OnConflict};
+use raftsman_protocol::{Reason, RpcError, pb};
+
+use super::{ClientError, JobClient, JobHandle, JobRef, Submit};
+
+pub use set::ScheduleSet;
+
+/// How many schedules are registered at a time.
+const REGISTRATIONS_MAX: usize = 16;
+
+impl JobClient {
+    /// Creates or replaces cron and repeat jobs, each named by its task id. An identical schedule is left alone and a
+    /// suspended one stays suspended, so every replica of an application can call this at every start. It keeps trying
+    /// while the cluster is unavailable. A schedule that has no occurrence left is logged and skipped, and has no handle.
+    ///
+    /// # Errors
+    /// If a job has no task id or is not periodic, if two have the same name, or if one is invalid or rejected. In the last
+    /// two cases, the error names the first such job and the others are registered.
+    pub async fn register_schedules(
+        &self,
+        schedules: impl IntoIterator<Item = impl Into<Submit>>,
+    ) -> Result<Vec<JobHandle>, ClientError> {
+        let schedules = schedules.into_iter().map(Into::into).collect();
+        Ok(register_all(schedules).await?.into_iter().flatten().collect())
+    }
+}
+
+/// Returns `None` for each schedule that has ended.
+async fn register_all(schedules: Vec<Submit>) -> Result<Vec<Option<JobHandle>>, ClientError> {
+    check_schedules(&schedules)?;
+    let results: Vec<_> = stream::iter(schedules).map(register).buffered(REGISTRATIONS_MAX).collect().await;
+    results.into_iter().collect()
+}
+
+fn check_schedules(schedules: &[Submit]) -> Result<(), FieldError> {
+    let mut names = BTreeSet::new();
+    for pb::Job { kind, node_group, task_id, schedule, .. } in schedules.iter().map(Submit::job) {
+        if task_id.is_empty() {
+            return Err(FieldError::new(
+                "task_id",
+                format!("is missing in a schedule of kind {kind}; set it to a stable name"),
+            ));
+        }
+        if !matches!(schedule, Some(pb::job::Schedule::Cron(_) | pb::job::Schedule::Repeat(_))) {
+            return Err(FieldError::new(
+                "schedule",
+                format!("is missing in {task_id}; call `cron` or `repeat`"),
+            ));
+        }
+        if !names.insert((node_group, task_id)) {
+            return Err(FieldError::new("task_id", format!("{task_id} names two schedules; rename one")));
+        }
+    }
+    Ok(())
+}
+
+async fn register(schedule: Submit) -> Result<Option<JobHandle>, ClientError> {
+    let (mut backoff, mut log) = (Backoff::seeded(fastrand::u64(..)), LogThrottle::default());
+    let task_id = &schedule.job().task_id;
+    loop {
+        match register_once(schedule.clone()).await {
+            Err(error) if is_temporary(&error) => {
+                if log.allows() {
+                    raftsman_log::warn!(%error, task_id, "failed to register a schedule; retrying");
+                }
+                tokio::time::sleep(backoff.next_delay()).await;
+            }
+            result => return result.map_err(|error| name_schedule(error, task_id)),
+        }
+    }
+}
+
+async fn register_once(mut schedule: Submit) -> Result<Option<JobHandle>, ClientError> {
+    let name = JobRef::task(&schedule.job().node_group, &schedule.job().task_id);
+    let stored = match schedule.client().get(name).await {
+        Ok(stored) => stored,
+        // The submit describes an invalid name better.
+        Err(error) if matches!(error.reason(), Some(Reason::JobNotFound | Reason::InvalidArgument)) => {
+            return submit(schedule).await;
+        }
+        Err(error) => return Err(error),
+    };
+    let is_same_work = stored.spec.as_ref().is_some_and(|spec| {
+        // Middleware may rewrite the payload, which then cannot be compared.
+        let has_middleware = !schedule.client().0.middleware.0.is_empty();
+        spec.kind == schedule.job().kind && (schedule.keep_payload_if_same(&spec.payload) || has_middleware)
+    });
+    if is_same_work && ended::has_finished(schedule.job(), &stored) {
+        raftsman_log::info!(task_id = schedule.job().task_id, "skipping a schedule that has finished");
+        return Ok(None);
+    }
+    submit(schedule).await
+}
+
+async fn submit(schedule: Submit) -> Result<Option<JobHandle>, ClientError> {
+    let task_id = schedule.job().task_id.clone();
+    // A request id bypasses the FailStore, from which an old definition could later replace a newer one.
+    let request_id = format!("schedule-{:032x}", fastrand::u128(..));
+    match schedule.on_conflict(OnConflict::Replace).request_id(request_id).await {
+        Err(ClientError::Refused(error)) if ended::has_no_occurrence(&error) => {
+            raftsman_log::warn!(%error, task_id, "skipping a schedule that has no occurrence left");
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
+
+fn is_temporary(error: &ClientError) -> bool {
+    matches!(error, ClientError::Refused(error) | ClientError::NotDone(error) | ClientError::Unknown(error) if error.is_temporary())
+}
+
+fn name_schedule(mut error: ClientError, name: &str) -> ClientError {
+    if let ClientError::Refused(RpcError { message: text, .. })
+    | ClientError::Wrong(FieldError { problem: text, .. }) = &mut error
+    {
+        *text = format!("{text} (in the schedule {name})");
+    }
+    error
+}
