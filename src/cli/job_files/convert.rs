@@ -267,6 +267,10 @@ fn scalar(kind: &Kind, node: &Node) -> Result<Value, String> {
         _ if is_number && !is_json_number(text) => {
             Err(format!("is {text:?}; expected a decimal number without leading zeros"))
         }
+        // YAML 1.1 reads `1e3` as text.
+        _ if is_number && !matches!(kind, Kind::Float | Kind::Double) && text.contains(['e', 'E']) => {
+            Err(format!("is {text}; expected an integer without an exponent"))
+        }
         _ => from_text(kind, text),
     }
 }

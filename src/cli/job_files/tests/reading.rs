@@ -40,11 +40,17 @@ fn scalars_in_params_stay_text() {
 }
 
 #[test]
+fn whole_number_may_have_a_decimal_point() {
+    assert_eq!(job_with("priority: 5.0").priority, Some(5));
+}
+
+#[test]
 fn ambiguous_and_misplaced_values_are_rejected() {
     for (field, problem) in [
         ("need_feedback: no", "expected true or false"),
         ("priority: 010", "without leading zeros"),
-        ("priority: 1e3", "not a number in this field's range"),
+        ("priority: 1e3", "without an exponent"),
+        ("priority: 5.5", "without a fraction"),
         ("run_timeout: 90", "has no unit"),
         ("params: {p: null}", "params.p: has no value"),
         ("tags: daily", "expected a list"),
