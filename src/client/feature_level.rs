@@ -54,7 +54,7 @@ pub(super) fn unsupported(needed: u32) -> RpcError {
     }
 }
 
-fn level_too_low(feature: &str) -> RpcError {
+pub(super) fn level_too_low(feature: &str) -> RpcError {
     let text = format!(
         "the cluster's feature level is too low for {feature}; upgrade all JobTrackers, then run \
          `raftsman cluster finish-upgrade`"

@@ -83,12 +83,24 @@ async fn register_once(mut schedule: Submit) -> Result<Option<JobHandle>, Client
     let name = JobRef::task(&schedule.job().node_group, &schedule.job().task_id);
     let stored = match schedule.client().get(name).await {
         Ok(stored) => stored,
-        // The submit describes an invalid name better.
-        Err(error) if matches!(error.reason(), Some(Reason::JobNotFound | Reason::InvalidArgument)) => {
+        // The submit describes an invalid name or a missing role better.
+        Err(error)
+            if matches!(
+                error.reason(),
+                Some(Reason::JobNotFound | Reason::InvalidArgument | Reason::PermissionDenied)
+            ) =>
+        {
             return submit(schedule).await;
         }
         Err(error) => return Err(error),
     };
+    if !stored.job_set.is_empty() {
+        raftsman_log::warn!(
+            task_id = schedule.job().task_id,
+            job_set = stored.job_set,
+            "job files also define this schedule, and each overwrites the other; define it in one place"
+        );
+    }
     let is_same_work = stored.spec.as_ref().is_some_and(|spec| {
         // Middleware may rewrite the payload, which then cannot be compared.
         let has_middleware = !schedule.client().0.middleware.0.is_empty();
@@ -107,7 +119,12 @@ async fn submit(schedule: Submit) -> Result<Option<JobHandle>, ClientError> {
     let request_id = format!("schedule-{:032x}", fastrand::u128(..));
     match schedule.on_conflict(OnConflict::Replace).request_id(request_id).await {
         Err(ClientError::Refused(error)) if ended::has_no_occurrence(&error) => {
-            raftsman_log::warn!(%error, task_id, "skipping a schedule that has no occurrence left");
+            raftsman_log::warn!(
+                %error,
+                task_id,
+                "skipping a schedule that has no occurrence left; a stored schedule of this name is left unchanged, \
+                 so cancel it or use a schedule set to end it"
+            );
             Ok(None)
         }
         result => result.map(Some),

@@ -7,9 +7,10 @@ use std::time::Duration;
 use pb::schedule_service_client::ScheduleServiceClient;
 use raftsman_connection::LogThrottle;
 use raftsman_domain::{FieldError, Identity};
-use raftsman_protocol::{duration, pb, read_duration};
+use raftsman_protocol::{Reason, duration, pb, read_duration};
 
 use super::{register_all, submit};
+use crate::feature_level::level_too_low;
 use crate::{ClientError, JobClient, JobRef, Submit};
 
 /// The values of `prune_after` that the cluster accepts.
@@ -98,7 +99,11 @@ impl ScheduleSet {
             async move { ScheduleServiceClient::new(via).declare_schedules(request).await }
         };
         let caller = &self.client.0.caller;
-        let response = caller.call(caller.deadline(), call).await?;
+        let response = caller.call(caller.deadline(), call).await.map_err(|error| match error.reason() {
+            // Released servers do not have this call.
+            Some(Reason::Unsupported) => ClientError::Refused(level_too_low("schedule sets")),
+            _ => error,
+        })?;
         for pb::TaskKey { node_group, task_id } in &response.pruned {
             raftsman_log::info!(node_group, task_id, "pruned a schedule that is no longer declared");
         }
