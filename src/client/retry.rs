@@ -16,6 +16,8 @@ use super::ClientError;
 /// A JobTracker responds to a command within 10 seconds, so an attempt that takes this long has stalled on the way. The limit
 /// doubles after each such attempt, so that a slow upload still succeeds.
 const STALL_TIMEOUT: Duration = Duration::from_secs(12);
+/// A retry needs this much time before the deadline. With less it could time out, and turn "not applied" into "unknown".
+const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(50);
 
 /// The gRPC channel for one call. It passes the call's deadline to the JobTracker.
 pub type CallChannel = InterceptedService<GrpcChannel, DeadlineInterceptor>;
@@ -151,7 +153,7 @@ impl RetryingCaller {
             }
             maybe_done |= rpc_error.certainty == Certainty::Unknown;
             let pause = rpc_error.retry_after.unwrap_or_else(|| backoff.next_delay());
-            let is_last = Instant::now() + pause >= deadline;
+            let is_last = Instant::now() + pause + ATTEMPT_TIME_MIN >= deadline;
             let rpc_error = if is_last { self.with_root_cause(rpc_error) } else { rpc_error };
             let error =
                 if maybe_done { ClientError::Unknown(rpc_error) } else { ClientError::NotDone(rpc_error) };
