@@ -22,6 +22,8 @@ import time
 
 # A success response without these fields did not come from the cluster.
 REQUIRED_FIELDS = {"poll": ["stop_working_after"], "report": ["logs"], "complete": ["answers"], "return": []}
+# Log lines are dropped when they have failed with one status for this long, because they must not hold back the result.
+LINES_WAIT_SECONDS = 10
 
 
 class Failed(Exception):
@@ -145,6 +147,7 @@ class TaskTracker:
     def request(self, call, **fields):
         """Tries the JobTrackers in turn until the cluster responds. Returns the response and the time when it was requested."""
         body = json.dumps({**self.sender, **fields})
+        last_status, failing_since = None, 0
         for attempt in itertools.count():
             sent = time.monotonic()
             status, response = post(self.addresses[self.failures % len(self.addresses)], call, body)
@@ -157,6 +160,10 @@ class TaskTracker:
             is_final = 200 <= status < 500 and status not in (408, 409, 429) and (error or not self.connected)
             # A rejected token must not change a result, so other calls are retried until a rejected poll ends the process.
             if is_final and (status not in (401, 403) or call == "poll"):
+                raise Rejected(problem)
+            if status != last_status:
+                last_status, failing_since = status, sent
+            if call == "report" and time.monotonic() - failing_since > LINES_WAIT_SECONDS:
                 raise Rejected(problem)
             if attempt % 60 == 0:
                 print(f"{problem}; retrying", file=sys.stderr, flush=True)

@@ -20,9 +20,9 @@ draining=false connected=false
 trap 'exit 1' HUP
 trap 'draining=true' TERM
 
-# attempt CALL FILE: sends the request to any JobTracker and prints the response. Fails if the request must be retried.
+# attempt CALL FILE: sends the request to any JobTracker and prints the response. Fails if the request must be retried. Sets `status`.
 attempt() {
-    local response status field
+    local response field
     response=$(curl -s -m 3 -w '\n%{http_code}' -H 'Content-Type: application/json' --data-binary @"$2" \
         "http://${addresses[RANDOM % ${#addresses[@]}]}/v1/$1") || response=$'no response\n000'
     status=${response##*$'\n'} response=${response%$'\n'*}
@@ -50,10 +50,17 @@ back_off() { sleep "0.$((++failures < 5 ? failures : 5))"; }
 is_polling() { kill -0 $$ 2>/dev/null; }
 
 # deliver CALL FILE: retries until the cluster responds. It stops with the poll loop, because the cluster would send a returned job to
-# the dead session again.
+# the dead session again. Log lines are dropped when they have failed with one status for 10 s, because they must not hold back the result.
 deliver() {
-    local failures=0
-    while is_polling && ! attempt "$1" "$2" >/dev/null; do back_off; done
+    local failures=0 status last_status='' failing_since
+    while is_polling && ! attempt "$1" "$2" >/dev/null; do
+        [[ $status == "$last_status" ]] || last_status=$status failing_since=$SECONDS
+        if [[ $1 == report ]] && ((SECONDS - failing_since >= 10)); then
+            echo "dropping log lines after status $status" >&2
+            return
+        fi
+        back_off
+    done
 }
 
 # execute DIRECTORY COMMAND...: runs the job of the directory and reports until it is acknowledged.

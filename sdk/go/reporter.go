@@ -1,31 +1,81 @@
 // Reports an execution to the cluster: first its log lines and progress, and then its result or its return. Each request is retried
 // until the cluster accepts it or rejects its content, or the session ends. Executions do not share requests, so none blocks another.
+// Log lines that keep failing are dropped, because the result matters more.
 
 package raftsman
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
-// logBatchDelay collects log lines into one request. The lines of a job that has ended are sent at once.
-const logBatchDelay = 250 * time.Millisecond
+const (
+	// logBatchDelay collects log lines into one request. The lines of a job that has ended are sent at once.
+	logBatchDelay = 250 * time.Millisecond
+	// linesWaitMax is how long a result waits for its log lines, which a proxy may never let through.
+	linesWaitMax = 10 * time.Second
+)
 
-func (s *session) report(job *runningJob) {
+func (s *session) report(execution string, log *logBuffer, verdicts <-chan verdict) {
+	ctx, stopSending := context.WithCancel(s.ctx)
+	defer stopSending()
+	ended, sent := make(chan struct{}), make(chan struct{})
+	s.spawn(func() {
+		defer close(sent)
+		s.streamLog(ctx, execution, log, ended)
+	})
+	select {
+	case end := <-verdicts:
+		close(ended)
+		// The cluster drops the lines that arrive after the result.
+		if !s.awaitLines(sent) {
+			stopSending()
+			s.logger.Warn("log lines are dropped because they could not be delivered in time", "execution", execution)
+		}
+		s.deliver(execution, end)
+	case <-s.ctx.Done():
+	}
+}
+
+// streamLog returns when the execution has ended and all its lines are acknowledged, or when ctx ends.
+func (s *session) streamLog(ctx context.Context, execution string, log *logBuffer, ended <-chan struct{}) {
 	var batchDue <-chan time.Time
 	for {
 		select {
-		case <-job.log.changed:
+		case <-log.changed:
 			if batchDue == nil {
 				batchDue = time.After(logBatchDelay)
 			}
 		case <-batchDue:
 			batchDue = nil
-			s.sendLog(job.ID, &job.log)
-		case end := <-job.verdict:
-			s.deliver(job.ID, &job.log, end)
+			s.sendLog(ctx, execution, log)
+		case <-ended:
+			for !s.sendLog(ctx, execution, log) && sleep(ctx, logBatchDelay) {
+			}
 			return
-		case <-s.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// awaitLines reports whether sent was closed in time. Time without a lease does not count, so that an outage loses no lines.
+func (s *session) awaitLines(sent <-chan struct{}) bool {
+	ticker := time.NewTicker(logBatchDelay)
+	defer ticker.Stop()
+	for waited := time.Duration(0); waited < linesWaitMax; {
+		select {
+		case <-sent:
+			return true
+		case <-ticker.C:
+			s.mutex.Lock()
+			if time.Now().Before(s.leaseUntil) {
+				waited += logBatchDelay
+			}
+			s.mutex.Unlock()
+		}
+	}
+	return false
 }
 
 func (s *session) resendStoredResults() error {
@@ -38,20 +88,19 @@ func (s *session) resendStoredResults() error {
 	for _, stored := range results {
 		result, log := stored.Result, &logBuffer{lines: stored.Lines}
 		result.Resent, s.owed[result.Execution] = true, time.Now()
-		s.spawn(func() { s.deliver(result.Execution, log, verdict{result: result}) })
+		verdicts := make(chan verdict, 1)
+		verdicts <- verdict{result: result}
+		s.spawn(func() { s.report(result.Execution, log, verdicts) })
 	}
 	return err
 }
 
-func (s *session) deliver(execution string, log *logBuffer, end verdict) {
-	// The cluster drops the lines that arrive after the result.
-	for !s.sendLog(execution, log) && sleep(s.ctx, logBatchDelay) {
-	}
+func (s *session) deliver(execution string, end verdict) {
 	var err error
 	if end.returnReason == "" {
 		err = s.complete(end.result)
 	} else {
-		err = s.send(s.request("return", object{"executions": []string{execution}, "reason": end.returnReason}, ""), &None{}, 1)
+		err = s.send(s.ctx, s.request("return", object{"executions": []string{execution}, "reason": end.returnReason}, ""), &None{}, 1)
 	}
 	if err != nil && s.ctx.Err() != nil {
 		return
@@ -69,11 +118,11 @@ func (s *session) deliver(execution string, log *logBuffer, end verdict) {
 }
 
 // sendLog reports whether the cluster has acknowledged all the lines that were pending.
-func (s *session) sendLog(execution string, log *logBuffer) bool {
-	return s.sendLines(execution, log, log.pendingLines(), log.takeProgress())
+func (s *session) sendLog(ctx context.Context, execution string, log *logBuffer) bool {
+	return s.sendLines(ctx, execution, log, log.pendingLines(), log.takeProgress())
 }
 
-func (s *session) sendLines(execution string, log *logBuffer, lines []logLine, progress *Progress) bool {
+func (s *session) sendLines(ctx context.Context, execution string, log *logBuffer, lines []logLine, progress *Progress) bool {
 	body := object{}
 	if len(lines) > 0 {
 		body["logs"] = []object{{"execution": execution, "lines": lines}}
@@ -89,12 +138,12 @@ func (s *session) sendLines(execution string, log *logBuffer, lines []logLine, p
 			UpTo int `json:"up_to"`
 		}
 	}
-	err := s.send(s.request("report", body, "logs"), &response, len(lines))
-	if len(lines) == 0 || err != nil && s.ctx.Err() != nil {
+	err := s.send(ctx, s.request("report", body, "logs"), &response, len(lines))
+	if len(lines) == 0 || err != nil && ctx.Err() != nil {
 		return true
 	}
 	if half := len(lines) / 2; exceedsProxyLimit(err) {
-		return s.sendLines(execution, log, lines[:half], progress) && s.sendLines(execution, log, lines[half:], nil)
+		return s.sendLines(ctx, execution, log, lines[:half], progress) && s.sendLines(ctx, execution, log, lines[half:], nil)
 	}
 	// Lines that the response does not mention were rejected, and a retry would be rejected too.
 	last := lines[len(lines)-1].Number
@@ -111,7 +160,7 @@ func (s *session) complete(result executionResult) error {
 	send := func() error {
 		request := s.request("complete", object{"results": []executionResult{result}}, "answers")
 		request.count = 1
-		return s.send(request, &response, 1)
+		return s.send(s.ctx, request, &response, 1)
 	}
 	err := send()
 	if rejectsContent(err) {
@@ -132,8 +181,8 @@ func (s *session) request(route string, body object, field string) call {
 
 // send also returns if a request with several items is too large for a proxy, so that the caller can split it. It retries a rejected
 // token, because the poll decides whether that ends the session.
-func (s *session) send(request call, response any, items int) error {
-	_, err := s.tracker.Client.persist(s.ctx, request, response, func(err error) bool {
+func (s *session) send(ctx context.Context, request call, response any, items int) error {
+	_, err := s.tracker.Client.persist(ctx, request, response, func(err error) bool {
 		return s.retryIf(!rejectsContent(err) && (items <= 1 || !exceedsProxyLimit(err)), err)
 	})
 	if rejectsContent(err) {

@@ -260,7 +260,7 @@ func (s *session) accept(job *push, slots int) {
 		return
 	}
 	s.returning[job.ID] = true
-	s.spawn(func() { s.deliver(job.ID, &job.log, verdict{returnReason: reason}) })
+	s.spawn(func() { s.deliver(job.ID, verdict{returnReason: reason}) })
 }
 
 // start requires the mutex.
@@ -269,7 +269,7 @@ func (s *session) start(pushed *push, handler Handler) {
 	job.steps.backend = clusterSteps{s, job.ID}
 	release := s.begin(job.Execution, time.Duration(pushed.RunTimeout))
 	s.running[job.ID] = job
-	s.spawn(func() { s.report(job) })
+	s.spawn(func() { s.report(job.ID, &job.log, job.verdict) })
 	go func() {
 		defer release()
 		result, _ := s.tracker.execute(job.Execution, handler, limits)

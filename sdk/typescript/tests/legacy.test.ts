@@ -82,6 +82,25 @@ it("the untyped TaskTracker outlasts a proxy's responses without changing a resu
   assert.deepEqual(reported, ["first", "second", "EXECUTE_SUCCESS"]);
 });
 
+it("the untyped TaskTracker sends a result whose log lines a proxy keeps rejecting", { timeout: 60_000 }, async (t) => {
+  const actions: unknown[] = [];
+  const jobs = ["403", "500"].map((execution) => ({ execution, run_id: `${execution}.0/0`, kind: "task" }));
+  const address = await fakeJobTracker(t, (_, { poll_number, results, logs }) => {
+    if (poll_number) return poll_number === 1 ? { ...IDLE, jobs } : sleep(100).then(() => IDLE);
+    if (logs) return actions.length < jobs.length ? Number(logs[0]?.lines[0]?.text) : { logs: [] };
+    actions.push(results?.[0]?.action);
+    return { answers: [{}] };
+  });
+  const task: Handler = async (job) => {
+    job.log(job.told.execution);
+    tracker.drain();
+    return "done";
+  };
+  const tracker = new TaskTracker(new Client(address), "g", { task }, { slots: 2 });
+  await tracker.run();
+  assert.deepEqual(actions, ["EXECUTE_SUCCESS", "EXECUTE_SUCCESS"]);
+});
+
 it("the untyped TaskTracker waits for a new token in its file", async (t) => {
   const file = join(temporaryDirectory(t), "token");
   writeFileSync(file, "old");

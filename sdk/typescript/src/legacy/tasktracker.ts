@@ -5,8 +5,9 @@ import { bytes } from "../http/json.js";
 import { exceedsProxyLimit, isOutage, rejectsContent } from "../http/response.js";
 import { persist } from "../http/retry.js";
 import { Log } from "../logger.js";
-import { milliseconds, TIMER_MS_MAX } from "../time.js";
+import { milliseconds, pause, TIMER_MS_MAX } from "../time.js";
 import { type Health, healthOf, type WorkerState } from "../worker/health.js";
+import { LINES_WAIT_MS_MAX } from "../worker/job-log.js";
 import { type Client, sleep } from "./client.js";
 
 /** A job function of the untyped {@link TaskTracker}. It returns the result. An exception is retried; see also `Failed` and `Later`. */
@@ -182,11 +183,11 @@ export class TaskTracker {
       clearTimeout(timer);
       if (this.running.has(execution)) this.owedSince.set(execution, performance.now());
     });
-    for (let over = false; !over; ) {
-      over = await Promise.race([ended.then(() => true), sleep(REPORT_EVERY).then(() => false)]);
-      const news = job.news(); // Lines that come after the result are dropped.
-      if (news) await this.report(news as Report);
-    }
+    const reporting = new AbortController();
+    const { signal } = reporting;
+    await Promise.race([this.keepReporting(job, ended, signal), ended.then(() => this.abandonLines(execution, signal))]).finally(() =>
+      reporting.abort(),
+    );
     const result = { execution, run_id, ...(await ended) };
     if (job.cutOff && result.action === "EXECUTE_EXCEPTION") {
       await this.ask("return", { executions: [execution], reason: "INTERRUPTED" });
@@ -197,6 +198,23 @@ export class TaskTracker {
         return this.ask("complete", { results: [{ execution, run_id, action: "EXECUTE_FAILED", error: `Error: ${error.message}` }] });
       });
     }
+  }
+
+  private async keepReporting(job: Execution, ended: Promise<unknown>, signal: AbortSignal): Promise<void> {
+    for (let over = false; !over; ) {
+      over = await Promise.race([ended.then(() => true), sleep(REPORT_EVERY).then(() => false)]);
+      const news = job.news(); // Lines that come after the result are dropped.
+      if (news) await this.report(news as Report, signal);
+    }
+  }
+
+  /** Resolves when a result has waited long enough for its lines. Time without a lease does not count, so that an outage loses none. */
+  private async abandonLines(execution: string, signal: AbortSignal): Promise<void> {
+    for (let waited = 0; waited < LINES_WAIT_MS_MAX; ) {
+      await pause(REPORT_EVERY, signal);
+      if (this.lease && performance.now() < this.lease.until) waited += REPORT_EVERY;
+    }
+    this.log.write("warn", `log lines of execution ${execution} were dropped because they could not be delivered in time`);
   }
 
   private async outcome(job: Execution, handler: Handler): Promise<Outcome> {
@@ -211,21 +229,23 @@ export class TaskTracker {
   }
 
   /** Splits lines that are too large for a proxy. Lines that the cluster rejects must not hold back the result. */
-  private async report(report: Report): Promise<void> {
+  private async report(report: Report, signal: AbortSignal): Promise<void> {
     const { execution = "", lines = [] } = report.logs[0] ?? {};
     try {
-      await this.ask("report", report, lines.length);
+      await this.ask("report", report, lines.length, signal);
     } catch (error) {
       if (rejectsContent(error)) return this.log.write("error", `the cluster rejected a report request: ${messageOf(error)}`);
       if (!exceedsProxyLimit(error)) throw error;
       const half = Math.floor(lines.length / 2);
-      for (const part of [lines.slice(0, half), lines.slice(half)]) await this.report({ ...report, logs: [{ execution, lines: part }] });
+      for (const part of [lines.slice(0, half), lines.slice(half)])
+        await this.report({ ...report, logs: [{ execution, lines: part }] }, signal);
     }
   }
 
   /** Only a poll can end the TaskTracker. Other requests are retried unless their content is rejected or can be split. */
-  private async ask(route: string, fields: object, items = 1): Promise<{ answer: unknown; sent: number }> {
+  private async ask(route: string, fields: object, items = 1, abandoned?: AbortSignal): Promise<{ answer: unknown; sent: number }> {
     const onError = (error: unknown) => {
+      abandoned?.throwIfAborted();
       if (!(error instanceof CallError)) throw error;
       if (route === "poll" ? !this.retriesPoll(error) : rejectsContent(error) || (items > 1 && exceedsProxyLimit(error))) throw error;
       this.log.retrying(`/v1/${route} failed: ${error.message}`);

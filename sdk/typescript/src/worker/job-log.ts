@@ -5,6 +5,8 @@
 import type { LogLevel } from "../client/records.js";
 import type { Line } from "./protocol.js";
 
+/** How long a result waits for its log lines, which a proxy may never let through. */
+export const LINES_WAIT_MS_MAX = 10_000;
 const LINE_BYTES_MAX = 8192;
 /** The bytes that the cluster counts for a line in addition to its text. */
 const LINE_OVERHEAD = 16;

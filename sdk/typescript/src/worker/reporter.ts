@@ -1,6 +1,7 @@
 /**
  * Reports log lines, progress, results and returned executions. One loop batches what is pending. If a batch fails, each of its
- * executions is retried on its own, so that one that a proxy never lets through does not block the others.
+ * executions is retried on its own, so that one that a proxy never lets through does not block the others. Log lines that keep failing
+ * are dropped, because the result matters more.
  */
 import { CallError, messageOf } from "../errors.js";
 import type { Fields } from "../http/json.js";
@@ -9,7 +10,7 @@ import { BACKOFF_MS_MIN, delayAfter, persist } from "../http/retry.js";
 import type { Log } from "../logger.js";
 import { pause } from "../time.js";
 import type { FailStore } from "./fail-store.js";
-import { JobLog, truncate } from "./job-log.js";
+import { JobLog, LINES_WAIT_MS_MAX, truncate } from "./job-log.js";
 import type { ExecutionResult, ReturnReason } from "./protocol.js";
 
 /** How long log lines wait to be batched. They are sent at once if an execution has ended. */
@@ -106,11 +107,25 @@ export class Reporter {
       this.log.retrying(`cannot report execution ${execution}: ${messageOf(error)}`);
       if (exceedsProxyLimit(error)) linesMax = Math.ceil(Math.min(linesMax, this.#dirtyLogs.get(execution)?.lines.length || Infinity) / 2);
     };
+    let endedAt = Infinity;
+    const attempt = async () => {
+      if (this.#hasEnded(execution)) endedAt = Math.min(endedAt, performance.now());
+      try {
+        await this.#deliver([execution], linesMax);
+      } catch (error) {
+        const log = this.#dirtyLogs.get(execution);
+        if (!log || performance.now() - endedAt < LINES_WAIT_MS_MAX) throw error;
+        // The lines stay pending if this fails too, so that an outage loses none.
+        await this.#settle([execution]);
+        this.#dirtyLogs.delete(execution);
+        this.log.write("warn", `${log.lines.length} log lines of execution ${execution} were dropped: ${messageOf(error)}`);
+      }
+    };
     this.#isolated.add(execution);
     try {
       await pause(delayAfter(cause, BACKOFF_MS_MIN), this.closed);
       onError(cause);
-      await persist(() => this.#deliver([execution], linesMax), onError, this.closed);
+      await persist(attempt, onError, this.closed);
     } catch {
       // Only the end of the session ends the retries.
     }
@@ -120,14 +135,21 @@ export class Reporter {
 
   /** Sends what is pending for these executions. After a failure, only the unacknowledged part is still pending. */
   async #deliver(executions: string[], linesMax: number): Promise<void> {
-    const select = <Value>(source: Map<string, Value>) =>
-      executions.filter((execution) => source.has(execution)).map((execution) => [execution, source.get(execution)] as [string, Value]);
-    const [logs, returning, results] = [select(this.#dirtyLogs), select(this.returning), select(this.unacknowledged)];
-    // The cluster drops lines that arrive after their result.
+    // The cluster drops lines that arrive after their result, so an execution that ends during the report waits for the next round.
+    const ended = executions.filter((execution) => this.#hasEnded(execution));
+    const logs = select(this.#dirtyLogs, executions);
     await this.#report(logs, linesMax);
     for (const [execution, log] of logs) if (!log.lines.length && !log.progress) this.#dirtyLogs.delete(execution);
-    await this.#return(returning);
-    for (const batch of batches(results.map(([, { result }]) => result))) await this.#complete(batch);
+    await this.#settle(ended);
+  }
+
+  #hasEnded(execution: string): boolean {
+    return this.unacknowledged.has(execution) || this.returning.has(execution);
+  }
+
+  async #settle(executions: string[]): Promise<void> {
+    await this.#return(select(this.returning, executions));
+    for (const batch of batches(select(this.unacknowledged, executions).map(([, { result }]) => result))) await this.#complete(batch);
   }
 
   async #report(logs: [string, JobLog][], linesMax: number): Promise<void> {
@@ -194,6 +216,10 @@ export class Reporter {
       return error;
     }
   }
+}
+
+function select<Value>(source: Map<string, Value>, executions: string[]): [string, Value][] {
+  return executions.filter((execution) => source.has(execution)).map((execution) => [execution, source.get(execution) as Value]);
 }
 
 /** Splits items into batches that each fit in one request. A batch holds at least one item. */
