@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"unicode/utf8"
 )
 
 const (
@@ -27,6 +28,9 @@ type Decoding struct {
 	// RejectMissingFields fails a payload in which a field is missing or null, instead of leaving that field zero. A pointer, or a
 	// field tagged omitempty or omitzero, is optional. Null is valid for slices and maps.
 	RejectMissingFields bool
+	// AllowRounding rounds a number that is decoded into an `any`, such as a long id in a map[string]any, to the nearest float64, as
+	// encoding/json does. By default, such a number fails the payload.
+	AllowRounding bool
 }
 
 // Decode converts a result to T. A []byte receives it unchanged, a string receives a JSON string or plain text, and any other type is
@@ -65,6 +69,8 @@ func decode[T any](data []byte, contentType string, options Decoding) (T, error)
 	case *string:
 		if strings.HasPrefix(contentType, textType) || !bytes.HasPrefix(data, []byte(`"`)) || json.Unmarshal(data, target) != nil {
 			*target = string(data)
+		} else if hasInvalidText(data) {
+			return value, invalidTextError(describePath(""))
 		}
 		return value, nil
 	case *any:
@@ -83,14 +89,22 @@ func decode[T any](data []byte, contentType string, options Decoding) (T, error)
 	err := json.Unmarshal(data, &value)
 	if err != nil && target.Kind() == reflect.String && (contentType == "" || strings.HasPrefix(contentType, textType)) {
 		// A named string type also receives plain text. Quoting it keeps the type's own validation.
+		if !utf8.Valid(data) {
+			return value, invalidTextError(describePath(""))
+		}
 		data, _ = json.Marshal(string(data))
 		if json.Unmarshal(data, &value) == nil {
 			return value, nil
 		}
 	}
-	if err != nil || options.RejectMissingFields || mayRound(data, target) {
+	isTextInvalid := hasInvalidText(data)
+	if err != nil || isTextInvalid || options.RejectMissingFields || mayChange(data, target, options) {
+		if isTextInvalid {
+			data = markInvalidText(data)
+		}
 		if parsed, ok := parseExactly(data); ok {
-			if problem := (valueCheck{options.RejectMissingFields, err != nil}).check(parsed, target, ""); problem != nil {
+			check := valueCheck{Decoding: options, decodesLeaves: err != nil, hasMarks: isTextInvalid}
+			if problem := check.check(parsed, target, ""); problem != nil {
 				err = problem
 			}
 		}
@@ -132,5 +146,8 @@ func encodeResult(value any) ([]byte, error) {
 	encoder := json.NewEncoder(&buffer)
 	encoder.SetEscapeHTML(false)
 	err := encoder.Encode(value)
+	if err == nil && hasReplacement(buffer.Bytes()) {
+		err = checkUTF8(reflect.ValueOf(value), "")
+	}
 	return bytes.TrimSuffix(buffer.Bytes(), []byte("\n")), err
 }

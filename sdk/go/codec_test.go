@@ -2,11 +2,14 @@ package raftsman_test
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	raftsman "github.com/raftsman/raftsman/sdk/go"
+	"github.com/raftsman/raftsman/sdk/go/raftsmantest"
 )
 
 func TestAnyDoesNotRoundNumbers(t *testing.T) {
@@ -16,6 +19,89 @@ func TestAnyDoesNotRoundNumbers(t *testing.T) {
 	}
 	equal(t, must(raftsman.Decode[any]([]byte(`[0.30000000000000004,0.10000000000000001,-9007199254740992,0.0,"9007199254740993"]`))),
 		any([]any{0.30000000000000004, 0.1, -9007199254740992.0, 0.0, "9007199254740993"}))
+}
+
+func TestRoundingCanBeAllowed(t *testing.T) {
+	tracker := raftsman.NewTaskTracker(nil, "g")
+	tracker.Fallback = raftsman.Define[map[string]any, any]("").Handler(
+		func(_ context.Context, _ *raftsman.Execution, payload map[string]any) (any, error) {
+			return payload["id"], nil
+		})
+	tracker.DecodingByKind = map[string]raftsman.Decoding{
+		"lenient": {AllowRounding: true}, "required": {AllowRounding: true, RejectMissingFields: true},
+	}
+	run := func(kind string) error {
+		request := raftsman.NewRequest(kind, []byte(`{"id":1234567890123456789}`))
+		return must(tracker.Simulate(testContext(t), raftsman.Simulation{Request: request})).Err
+	}
+	contains(t, run("default"), `"id"`, "Decoding.AllowRounding")
+	equal(t, []error{run("lenient"), run("required")}, []error{nil, nil})
+}
+
+func TestDecodingChangesNoValue(t *testing.T) {
+	type values struct {
+		Text   string
+		Any    any
+		List   []int
+		Counts map[string]int
+		Pair   [2]int
+		Holes  []*int
+		Set    map[string]struct{}
+		Raw    json.RawMessage
+	}
+	for data, want := range map[string]string{
+		`{"text":"a\ud83d"}`:            `"Text" is not valid Unicode`,
+		`{"text":"\uDE00\uD83D\uDE00"}`: `"Text" is not valid Unicode`,
+		`{"any":["\ud83d\u0041"]}`:      `"Any[0]" is not valid Unicode`,
+		"{\"text\":\"a\xff\"}":          `"Text" is not valid Unicode`,
+		`{"counts":{"\ud83d":1}}`:       `a key of the field "Counts" is not valid Unicode`,
+		`{"list":[1, null,2]}`:          `"List[1]" is null`,
+		`{"counts":{"a": null}}`:        `"Counts.a" is null`,
+		`{"pair":[1,2,3]}`:              `"Pair" has 3 items`,
+		`{"pair":[1]}`:                  `"Pair" has 1 items`,
+	} {
+		_, err := raftsman.Decode[values]([]byte(data))
+		contains(t, err, want)
+	}
+	_, err := raftsman.Decode[[]int]([]byte(`[null]`))
+	contains(t, err, `"[0]" is null`)
+	_, err = raftsman.Decode[map[string]int]([]byte(`{"a":null}`))
+	contains(t, err, `"a" is null`)
+	_, err = raftsman.Decode[string]([]byte(`"a\ud83d"`))
+	contains(t, err, "the value is not valid Unicode")
+
+	valid := `{"text":"\ud83d\ude00\\ud83d\ufffd","any":[null],"list":null,"pair":[1,2],"holes":[null],"set":{"a":null},` +
+		`"raw":"\ud83d","unknown":"\ud83d"}`
+	equal(t, must(raftsman.Decode[values]([]byte(valid))).Text, "😀\\ud83d\uFFFD")
+}
+
+func TestInvalidUTF8IsNotEncoded(t *testing.T) {
+	type line struct {
+		Note     any    `json:"note"`
+		Internal string `json:"-"`
+	}
+	f := setUp(t)
+	submit := func(payload any, options ...raftsman.Options) error {
+		_, err := f.client.SubmitRequest(f.ctx, raftsman.NewRequest("k", payload, options...))
+		return err
+	}
+	contains(t, submit(struct{ Lines []*line }{[]*line{nil, {Note: "a\xff"}}}), `"Lines[1].note" is not valid UTF-8`)
+	contains(t, submit(line{Note: map[string]int{"\xff": 1}}), `a key of the field "note" is not valid UTF-8`)
+	contains(t, submit(nil, raftsman.Options{Params: map[string]string{"who": "\xff"}}), `"who" is not valid UTF-8`)
+	equal(t, submit(line{Note: []any{"\uFFFD\\ufffd", []byte{0xff}, json.RawMessage(`"\ufffd"`)}, Internal: "\xff"}), nil)
+
+	broken := raftsman.Define[bool, string]("broken", raftsman.Options{MaxRetries: raftsman.Ptr(0)})
+	raftsman.AddWorker(f.tracker, broken, func(_ context.Context, job *raftsman.Execution, fails bool) (string, error) {
+		if job.Logger().Info("line \xff"); fails {
+			return "", errors.New("error \xff")
+		}
+		return "result \xff", nil
+	})
+	raftsmantest.Start(t, f.tracker)
+	_, err := broken.Run(f.ctx, f.client, false)
+	contains(t, err, "cannot encode the result: the value is not valid UTF-8")
+	_, err = broken.Run(f.ctx, f.client, true)
+	contains(t, err, "error \uFFFD")
 }
 
 func TestErrorOfACustomTypeNamesItsField(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // Request is a job that is ready to be submitted. [Definition.Request] and [NewRequest] create one.
@@ -198,6 +199,9 @@ func (c *Client) encodeBatch(ctx context.Context, batch *Batch) ([]object, error
 	}
 	jobs := make([]object, len(batch.Requests))
 	for i, request := range batch.Requests {
+		if err := checkParams(request.Params, request.SecretParams); err != nil {
+			return nil, err
+		}
 		job, err := request.encode()
 		if err != nil {
 			return nil, err
@@ -214,6 +218,18 @@ func (c *Client) encodeBatch(ctx context.Context, batch *Batch) ([]object, error
 		}
 	}
 	return jobs, nil
+}
+
+// checkParams rejects the text that encoding/json would replace.
+func checkParams(params ...map[string]string) error {
+	for _, each := range params {
+		for name, value := range each {
+			if !utf8.ValidString(name) || !utf8.ValidString(value) {
+				return invalid("params", "the param %q is not valid UTF-8; encode it, or put it into the payload as a []byte", name)
+			}
+		}
+	}
+	return nil
 }
 
 type refusal struct {

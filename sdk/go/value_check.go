@@ -1,5 +1,5 @@
 // Finds the problems that encoding/json accepts silently or reports without a field name. A value is examined only if it failed to
-// decode, if it may have been rounded, or if the application asks for missing fields.
+// decode, if it may have been changed, or if the application asks for missing fields.
 
 package raftsman
 
@@ -19,9 +19,11 @@ import (
 // A float64 holds every decimal number that has at most this many digits.
 const exactDigitsMax = 15
 
-// valueCheck compares parsed JSON with the type into which it is decoded. It always rejects a number that an `any` would round.
+// valueCheck compares parsed JSON with the type into which it is decoded.
 type valueCheck struct {
-	rejectsMissing bool
+	Decoding
+	// hasMarks is set if the JSON has passed through markInvalidText.
+	hasMarks bool
 	// decodesLeaves decodes each value on its own, to find the one that made the whole fail.
 	decodesLeaves bool
 }
@@ -36,8 +38,8 @@ func parseExactly(data []byte) (value any, ok bool) {
 
 func (c valueCheck) check(value any, target reflect.Type, path string) error {
 	if value == nil {
-		if c.rejectsMissing && !isNullable(target) {
-			return fmt.Errorf("%s is null; send a value, or use a pointer", describePath(path))
+		if c.RejectMissingFields && !isNullable(target) {
+			return nullError(path)
 		}
 		return nil
 	}
@@ -48,25 +50,33 @@ func (c valueCheck) check(value any, target reflect.Type, path string) error {
 	switch {
 	case kind == reflect.Pointer:
 		return c.check(value, target.Elem(), path)
+	case c.isMarked(value) && !isUnmarshaler(target):
+		return invalidTextError(describePath(path))
 	case decodesItself(target):
 	case isObject && kind == reflect.Struct:
 		return c.checkStruct(members, target, path)
 	case isObject && (kind == reflect.Map || kind == reflect.Interface):
 		for _, key := range sortedKeys(members) {
-			if err := c.check(members[key], elementType(target), path+"."+key); err != nil {
+			if c.isMarked(key) {
+				return invalidTextError("a key of " + describePath(path))
+			}
+			if err := c.checkElement(members[key], elementType(target), path+"."+key); err != nil {
 				return err
 			}
 		}
 		return nil
+	case isArray && kind == reflect.Array && len(items) != target.Len():
+		return fmt.Errorf("%s has %d items, but %v needs %d; use a slice", describePath(path), len(items), target, target.Len())
 	case isArray && (kind == reflect.Slice || kind == reflect.Array || kind == reflect.Interface):
 		for i, item := range items {
-			if err := c.check(item, elementType(target), fmt.Sprintf("%s[%d]", path, i)); err != nil {
+			if err := c.checkElement(item, elementType(target), fmt.Sprintf("%s[%d]", path, i)); err != nil {
 				return err
 			}
 		}
 		return nil
-	case isNumber && kind == reflect.Interface && !fitsFloat(string(number)):
-		return fmt.Errorf("%s is %s, which `any` would round; use int64 or json.Number", describePath(path), number)
+	case isNumber && kind == reflect.Interface && !c.AllowRounding && !fitsFloat(string(number)):
+		return fmt.Errorf("%s is %s, which `any` would round; use int64 or json.Number, or set Decoding.AllowRounding for a payload",
+			describePath(path), number)
 	}
 	if c.decodesLeaves && path != "" {
 		data, _ := json.Marshal(value) // The value was parsed from JSON.
@@ -75,6 +85,23 @@ func (c valueCheck) check(value any, target reflect.Type, path string) error {
 		}
 	}
 	return nil
+}
+
+// checkElement always rejects a null that would become zero, because an element, unlike a field, cannot be said to be missing.
+func (c valueCheck) checkElement(value any, target reflect.Type, path string) error {
+	if value == nil && losesNull(target) {
+		return nullError(path)
+	}
+	return c.check(value, target, path)
+}
+
+func (c valueCheck) isMarked(value any) bool {
+	text, _ := value.(string)
+	return c.hasMarks && strings.Contains(text, invalidTextMark)
+}
+
+func nullError(path string) error {
+	return fmt.Errorf("%s is null; send a value, or use a pointer", describePath(path))
 }
 
 func (c valueCheck) checkStruct(members map[string]any, target reflect.Type, path string) error {
@@ -86,7 +113,7 @@ func (c valueCheck) checkStruct(members map[string]any, target reflect.Type, pat
 			if err := c.check(value, field.target, path+"."+field.name); err != nil {
 				return err
 			}
-		case c.rejectsMissing:
+		case c.RejectMissingFields:
 			return fmt.Errorf("%s is missing; send it, or make it optional with a pointer or omitempty", describePath(path+"."+field.name))
 		}
 	}
@@ -116,6 +143,7 @@ func describePath(path string) string {
 type jsonField struct {
 	name                 string
 	target               reflect.Type
+	index                []int
 	isOptional, isQuoted bool
 }
 
@@ -127,6 +155,7 @@ func jsonFields(target reflect.Type) (fields []jsonField) {
 			member := owner.target.Field(i)
 			tag := strings.Split(member.Tag.Get("json"), ",")
 			field := jsonField{name: firstOf(tag[0], member.Name), target: member.Type, isQuoted: slices.Contains(tag[1:], "string")}
+			field.index = append(slices.Clone(owner.index), i)
 			field.isOptional = owner.isOptional || slices.Contains(tag[1:], "omitempty") || slices.Contains(tag[1:], "omitzero")
 			if member.Type.Kind() == reflect.Pointer {
 				field.target, field.isOptional = member.Type.Elem(), true
@@ -160,6 +189,11 @@ func decodesItself(target reflect.Type) bool {
 	return false
 }
 
+func isUnmarshaler(target reflect.Type) bool {
+	_, ok := reflect.New(target).Interface().(json.Unmarshaler)
+	return ok
+}
+
 // isNullable trusts a type that reads null itself, except for time.Time, which is known to ignore it.
 func isNullable(target reflect.Type) bool {
 	switch reflect.New(target).Interface().(type) {
@@ -171,19 +205,65 @@ func isNullable(target reflect.Type) bool {
 	return slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Map, reflect.Slice}, target.Kind())
 }
 
-// typesWithAny caches holdsAny by type.
-var typesWithAny sync.Map
+// losesNull excludes struct{}, which has no other value.
+func losesNull(element reflect.Type) bool { return element.Size() > 0 && !isNullable(element) }
 
-// mayRound reports whether data has a long number that could end up in an `any`.
-func mayRound(data []byte, target reflect.Type) bool {
-	hasAny, isKnown := typesWithAny.Load(target)
+// hazards lists the parts of a type in which encoding/json can change a value.
+type hazards struct{ hasAny, hasArray, losesNullItem, losesNullMember bool }
+
+var hazardsByType sync.Map
+
+// mayChange is a quick test without false negatives.
+func mayChange(data []byte, target reflect.Type, options Decoding) bool {
+	cached, isKnown := hazardsByType.Load(target)
 	if !isKnown {
-		hasAny = holdsAny(target, map[reflect.Type]bool{})
-		typesWithAny.Store(target, hasAny)
+		found := &hazards{}
+		found.collect(target, map[reflect.Type]bool{})
+		cached, _ = hazardsByType.LoadOrStore(target, found)
 	}
-	if !hasAny.(bool) {
-		return false
+	h := cached.(*hazards)
+	return h.hasArray || h.hasAny && !options.AllowRounding && hasLongNumber(data) ||
+		h.losesNullItem && hasNullAfter(data, "[,") || h.losesNullMember && hasNullAfter(data, ":")
+}
+
+func (h *hazards) collect(target reflect.Type, seen map[reflect.Type]bool) {
+	if seen[target] || decodesItself(target) {
+		return
 	}
+	seen[target] = true
+	switch kind := target.Kind(); kind {
+	case reflect.Interface:
+		h.hasAny = true
+	case reflect.Pointer:
+		h.collect(target.Elem(), seen)
+	case reflect.Map:
+		h.losesNullMember = h.losesNullMember || losesNull(target.Elem())
+		h.collect(target.Elem(), seen)
+	case reflect.Slice, reflect.Array:
+		h.hasArray = h.hasArray || kind == reflect.Array
+		h.losesNullItem = h.losesNullItem || losesNull(target.Elem())
+		h.collect(target.Elem(), seen)
+	case reflect.Struct:
+		for _, field := range jsonFields(target) {
+			h.collect(field.target, seen)
+		}
+	}
+}
+
+func hasNullAfter(data []byte, punctuation string) bool {
+	for {
+		before, after, found := bytes.Cut(data, []byte("null"))
+		if !found {
+			return false
+		}
+		if before = bytes.TrimSpace(before); len(before) > 0 && strings.IndexByte(punctuation, before[len(before)-1]) >= 0 {
+			return true
+		}
+		data = after
+	}
+}
+
+func hasLongNumber(data []byte) bool {
 	digits := 0
 	for _, character := range data {
 		if '0' <= character && character <= '9' {
@@ -195,20 +275,6 @@ func mayRound(data []byte, target reflect.Type) bool {
 		}
 	}
 	return false
-}
-
-func holdsAny(target reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[target] {
-		return false
-	}
-	seen[target] = true
-	switch target.Kind() {
-	case reflect.Pointer, reflect.Map, reflect.Slice, reflect.Array:
-		return holdsAny(target.Elem(), seen)
-	case reflect.Struct:
-		return slices.ContainsFunc(jsonFields(target), func(field jsonField) bool { return holdsAny(field.target, seen) })
-	}
-	return target.Kind() == reflect.Interface
 }
 
 // fitsFloat reports whether a number is a spelling of a float64: the shortest one, or a longer one such as 0.10000000000000001.
