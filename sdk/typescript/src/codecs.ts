@@ -58,18 +58,29 @@ export const bytesCodec: Codec<Uint8Array> = {
 };
 
 /** The default codec. `undefined` is the empty payload, and a `text/plain` payload from another SDK is a string. */
-export const jsonCodec: Codec<unknown> = {
-  contentType: "application/json",
-  encode: (value) => Buffer.from(JSON.stringify(value, rejectLossyValue) ?? ""),
-  decode(bytes, contentType) {
-    const text = utf8.decode(bytes);
-    if (contentType.startsWith("text/plain")) return text;
-    if (!text) return undefined;
-    const value = JSON.parse(text);
-    rejectRoundedNumbers(text);
-    return value;
-  },
-};
+export const jsonCodec: Codec<unknown> = createJsonCodec("all");
+
+const roundingJsonCodec = createJsonCodec("integers");
+
+/** Returns the variant of the default codec that rounds decimals. Any other codec is unaffected. */
+export function withRounding<T>(codec: Codec<T> | undefined): Codec<T> {
+  return !codec || codec === jsonCodec ? (roundingJsonCodec as Codec<T>) : codec;
+}
+
+function createJsonCodec(exactNumbers: "all" | "integers"): Codec<unknown> {
+  return {
+    contentType: "application/json",
+    encode: (value) => Buffer.from(JSON.stringify(value, rejectLossyValue) ?? ""),
+    decode(bytes, contentType) {
+      const text = utf8.decode(bytes);
+      if (contentType.startsWith("text/plain")) return text;
+      if (!text) return undefined;
+      const value = JSON.parse(text);
+      rejectRoundedNumbers(text, exactNumbers);
+      return value;
+    },
+  };
+}
 
 /** The codec and validator of a job's payload or result. `subject` names the value in errors. */
 export class ValueType<Input, Output> {
@@ -106,7 +117,7 @@ export class ValueType<Input, Output> {
 
   /** Decodes and validates a value. Only a result has no content type. */
   async decode(bytes: Buffer, contentType = ""): Promise<Output> {
-    const isDefaultCodec = this.codec === jsonCodec;
+    const isDefaultCodec = this.codec === jsonCodec || this.codec === roundingJsonCodec;
     if (isDefaultCodec && !contentType && isTruncated(bytes)) throw this.#invalid(new Error(TRUNCATED));
     try {
       return await this.#check(this.codec.decode(bytes, contentType));
@@ -126,9 +137,9 @@ export class ValueType<Input, Output> {
     const text = utf8.decode(bytes);
     const hasSchema = this.validator && "~standard" in this.validator;
     const parsed = tryParse(text);
-    const mayBeText = contentType
-      ? hasSchema && !parsed && !contentType.includes("json")
-      : !parsed || (hasSchema && typeof parsed.value !== "string");
+    // Only a schema can tell plain text from a result that starts like a JSON object or array but is malformed.
+    const mayBeTextResult = hasSchema ? typeof parsed?.value !== "string" : !parsed && !/^\s*[[{]/.test(text);
+    const mayBeText = contentType ? hasSchema && !parsed && !contentType.includes("json") : mayBeTextResult;
     if (!mayBeText) throw cause;
     return this.#check(text);
   }

@@ -2,7 +2,7 @@
 
 import { checkCodec, JOB_CHECKS } from "./checks/jobs.js";
 import * as is from "./checks/values.js";
-import { type Codec, type StandardSchema, type Validator, ValueType } from "./codecs.js";
+import { type Codec, type StandardSchema, type Validator, ValueType, withRounding } from "./codecs.js";
 import type { JobOptions } from "./options.js";
 
 /**
@@ -41,6 +41,11 @@ export interface DefinitionOptions<Payload, Result, Input = Payload> extends Job
   requiredFields?: readonly NoInfer<Extract<keyof Input, string>>[];
   /** Whether an invalid payload fails only the attempt, so that a newer worker can take the job. Defaults to the worker's setting. */
   retryUndecodable?: boolean;
+  /**
+   * Whether a decimal with more digits than a `number` holds is rounded in a JSON payload or result. By default, it is an error.
+   * An integer that would be rounded is always an error, because it is usually an id.
+   */
+  allowRounding?: boolean;
   /** Checks the result when the job returns it and when a client reads it. */
   validateResult?: Validator<Result>;
   /** The encoding of the payload. Defaults to JSON. */
@@ -59,6 +64,7 @@ const DEFINITION_CHECKS: is.Checks<DefinitionOptions<unknown, unknown>> = {
   validate: checkValidator,
   requiredFields: is.listOf(is.string),
   retryUndecodable: is.boolean,
+  allowRounding: is.boolean,
   validateResult: checkValidator,
   payloadCodec: checkCodec,
   resultCodec: checkCodec,
@@ -86,9 +92,10 @@ export function defineJob<Payload, Result, Input>(
 ): JobDefinition<Payload, Result, Input> {
   is.nonEmptyString(kind, "kind");
   is.checkOptions(options, DEFINITION_CHECKS);
-  const { validate, validateResult, payloadCodec, resultCodec, requiredFields, retryUndecodable, ...defaults } = options;
-  const payloadType = new ValueType(`payload of ${kind}`, payloadCodec, validate, requiredFields);
-  const resultType = new ValueType(`result of ${kind}`, resultCodec, validateResult);
+  const { validate, validateResult, payloadCodec, resultCodec, requiredFields, retryUndecodable, allowRounding, ...defaults } = options;
+  const adapt = <T>(codec?: Codec<T>) => (allowRounding ? withRounding(codec) : codec);
+  const payloadType = new ValueType(`payload of ${kind}`, adapt(payloadCodec), validate, requiredFields);
+  const resultType = new ValueType(`result of ${kind}`, adapt(resultCodec), validateResult);
   // The defaults may hold secret params, so they are hidden from `console.log` and JSON.
   return Object.defineProperty({ kind, defaults, payloadType, resultType, retryUndecodable }, "defaults", { enumerable: false });
 }

@@ -8,15 +8,16 @@ const TOKENS_AND_PUNCTUATION = new RegExp(`${TOKENS.source}|[[\\]{}:,]`, "g");
 const PRECISION_MAX = 100;
 
 /** Throws an error that names the field of the first such number. The JSON must be valid. */
-export function rejectRoundedNumbers(json: string): void {
+export function rejectRoundedNumbers(json: string, which: "all" | "integers"): void {
   if (!MAY_ROUND.test(json)) return;
   for (const { 0: token, index } of json.matchAll(TOKENS)) {
     if (token.startsWith('"') || String(Number(token)) === token) continue;
     const isInteger = /^-?\d{16,}$/.test(token);
-    if (!isInteger && spellsDouble(token)) continue;
+    if (!isInteger && (which === "integers" || spellsDouble(token))) continue;
     const field = fieldAfter(json.slice(0, index));
     const subject = `the ${isInteger ? "integer" : "number"} ${token}${field && ` in "${field}"`}`;
-    throw new RangeError(`JavaScript would round ${subject}; send it as a string, or use another codec`);
+    const alternative = isInteger ? "use another codec" : "set allowRounding in the job's definition";
+    throw new RangeError(`JavaScript would round ${subject}; send it as a string, or ${alternative}`);
   }
 }
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { defineJob, jsonCodec, textCodec } from "raftsman";
+import { type Codec, defineJob, jsonCodec, textCodec } from "raftsman";
 import { runJob } from "raftsman/testing";
 import { z } from "zod";
 import { fixture } from "./support.js";
@@ -13,6 +13,16 @@ it("a number that would be rounded is an error that names its field", () => {
   assert.deepEqual(decode("[0.10000000000000001,19.990000000000000000,4.9E-324,1.0E20,-0.0]"), [0.1, 19.99, 5e-324, 1e20, -0]);
 });
 
+it("a definition can allow the rounding of decimals, but not of integers", async () => {
+  const run = (text: string, allowRounding?: boolean) => {
+    const { payloadType, resultType } = defineJob<unknown>("share", { allowRounding }) as unknown as Record<string, Codec<unknown>>;
+    return Promise.all([payloadType?.decode(Buffer.from(text), "application/json"), resultType?.decode(Buffer.from(text), "")]);
+  };
+  await assert.rejects(run('{"share":0.3333333333333333333333333333}'), /in "share".*allowRounding/);
+  assert.deepEqual(await run("0.3333333333333333333333333333", true), [1 / 3, 1 / 3]);
+  await assert.rejects(run('{"id":1234567890123456789}', true), /integer .* in "id"/);
+});
+
 it("a result is read as plain text, or with empty collections, where its reader expects that", async (t) => {
   const { client, newWorker } = fixture(t);
   const raw = defineJob("raw", { payloadCodec: textCodec, resultCodec: textCodec });
@@ -23,6 +33,8 @@ it("a result is read as plain text, or with empty collections, where its reader 
     client.job((await client.submit(raw, text)).id, defineJob("raw", { validateResult })).result();
   assert.deepEqual([await read("sent"), await read("42"), await read("42", z.string())], ["sent", 42, "42"]);
   await assert.rejects(read("sent", z.number()), /invalid result/);
+  for (const malformed of ['{"total":3', " [1,NaN]"]) await assert.rejects(read(malformed), /invalid result/);
+  assert.equal(await read("[INFO] sent", z.string()), "[INFO] sent");
   await assert.rejects(read(`${"x".repeat(65_500)}[... 9 bytes cut ...]`), /truncated/);
   const schema = z.object({ tags: z.string().array(), counts: z.record(z.string(), z.int()), notes: z.string().array().nullable() });
   assert.deepEqual(await read('{"tags":null,"counts":null,"notes":null}', schema), { tags: [], counts: {}, notes: null });
