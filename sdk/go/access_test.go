@@ -113,6 +113,9 @@ func TestTLSAndTokens(t *testing.T) {
 	t.Run("a worker's token cannot register schedules", func(t *testing.T) {
 		tracker.Schedules = []raftsman.Schedule{echo.Schedule("report", "", hourly)}
 		equal(t, errors.Is(tracker.Run(ctx), raftsman.ErrNotAllowed), true)
+		err := tracker.Client.RegisterSchedules(ctx, raftsman.Define[int, int]("count").Schedule("count", 1, hourly, raftsman.Options{NodeGroup: "trade"}))
+		contains(t, err, "registering schedules needs the submitter role")
+		equal(t, strings.Contains(err.Error(), "viewer"), false)
 	})
 	t.Run("jobs run through a token rotation", func(t *testing.T) {
 		tracker.ScheduleClient = submitter

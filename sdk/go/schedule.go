@@ -16,7 +16,8 @@ type Schedule struct {
 
 // RegisterSchedules creates or replaces periodic jobs. An identical job is left unchanged and a suspended one stays suspended, so
 // several processes may call it at every start. It retries until ctx ends, and returns the errors of all rejected schedules.
-// A schedule that has no occurrence left is logged and skipped. [TaskTracker.Run] does the same for [TaskTracker.Schedules].
+// A schedule that has no occurrence left is logged and skipped, and a stored schedule of that name is left unchanged.
+// [TaskTracker.Run] does the same for [TaskTracker.Schedules].
 func (c *Client) RegisterSchedules(ctx context.Context, schedules ...Schedule) error {
 	if err := validateSchedules(schedules); err != nil {
 		return err
@@ -61,7 +62,8 @@ func (r *registrar) registerAll(ctx context.Context, schedules []Schedule) (map[
 			return err
 		})
 		if hasNoOccurrence(err) {
-			r.logger.Warn("schedule skipped because it has no occurrence left", "schedule", schedule.Name, "reason", err)
+			r.logger.Warn("schedule skipped because it has no occurrence left; a stored schedule of that name is left unchanged "+
+				"until you cancel it or a schedule set prunes it", "schedule", schedule.Name, "reason", err)
 		} else if err != nil {
 			failures = append(failures, schedule.describeFailure(errors.Join(err, ctx.Err())))
 		} else if task != (taskKey{}) {
@@ -76,39 +78,51 @@ func (r *registrar) register(ctx context.Context, schedule Schedule) (task taskK
 	if err := r.client.applyDefaults(&batch); err != nil {
 		return task, err
 	}
+	var jobSet string
 	results, err := r.client.submit(WithTrace(ctx, TraceContext{}), batch, func(ctx context.Context, batch *Batch) ([]SubmitResult, error) {
 		if len(batch.Requests) > 0 {
 			request := &batch.Requests[0]
 			task = taskKey{request.NodeGroup, request.TaskID}
-			if err := r.reconcile(ctx, request); err != nil {
+			stored, err := r.reconcile(ctx, request)
+			if err != nil {
 				return nil, err
 			}
+			jobSet = stored.JobSet
 		}
 		return r.client.sendOne(ctx, batch)
 	})
 	if err != nil {
 		return task, err
 	}
+	if jobSet != "" && results[0].Err == nil {
+		r.logger.Warn("schedule replaced although job files also define it; define it in one place, or the worker and `raftsman apply` "+
+			"keep overwriting each other", "schedule", schedule.Name, "job_set", jobSet)
+	}
 	return task, results[0].Err
 }
 
-// reconcile prevents a submit from running an unchanged schedule again.
-func (r *registrar) reconcile(ctx context.Context, request *Request) error {
-	isLimited := request.Repeat != nil && (request.Repeat.Count > 0 || !request.EndTime.IsZero())
-	if !isLimited && request.ContentType != jsonType {
-		return nil
-	}
+// reconcile prevents a submit from running an unchanged schedule again. It returns the stored job, if there is one.
+func (r *registrar) reconcile(ctx context.Context, request *Request) (storedSchedule, error) {
 	var stored struct{ Job storedSchedule }
 	err := r.client.request(ctx, get(apiPath("groups", request.NodeGroup, "tasks", request.TaskID), "job"), &stored)
+	isLimited := request.Repeat != nil && (request.Repeat.Count > 0 || !request.EndTime.IsZero())
 	switch {
+	case !isLimited && request.ContentType != jsonType:
+		// The stored job matters only for a warning, so a failed lookup does not prevent the submit.
+	case hasReason(err, "PERMISSION_DENIED"):
+		// The cluster's message lists the roles that may read a job, which are not enough.
+		failure := failureOf(err)
+		failure.Message = fmt.Sprintf("registering schedules needs the submitter role, and a scope that includes the node group %q and the kind %q",
+			request.NodeGroup, request.Kind)
+		return stored.Job, &failure
 	case err != nil && !errors.Is(err, ErrNotFound):
-		return err
+		return stored.Job, err
 	case stored.Job.hasFinished(*request):
-		return errScheduleFinished
+		return stored.Job, errScheduleFinished
 	case stored.Job.hasPayloadOf(*request):
 		request.Payload = stored.Job.Spec.Payload
 	}
-	return nil
+	return stored.Job, nil
 }
 
 func (r *registrar) request(schedule Schedule) Request {

@@ -14,6 +14,7 @@ import (
 
 type storedSchedule struct {
 	JobInfo
+	JobSet string `json:"job_set"`
 	Counts struct{ Succeeded, Failed, Dead, Skipped, Cancelled int }
 }
 

@@ -113,6 +113,12 @@ class Application:
         self.api.submit(self.group, schedule, self._definition(schedule)["kind"], text, content_type=JSON, repeat={"interval": "3600s"},
                         on_conflict="REPLACE")
 
+    def apply(self, job_set: str, schedule: str) -> None:
+        """Lets job files own the schedule's name, with a definition that differs from the worker's."""
+        job = {"node_group": self.group, "task_id": schedule, "kind": self._definition(schedule)["kind"], "cron": {"expression": "0 0 0 1 1 ? 2090"}}
+        [result] = self.api.call(f"job-sets/{job_set}/apply", {"jobs": [{"job": job}]})["results"]
+        assert result["outcome"] != "REFUSED", f"the apply failed: {result}"
+
     def upgrade_sdk(self) -> None:
         """Stores a schedule for every value as the released SDK sent it, and then lets the current SDK declare them all."""
         values = values_of(self.sdk.name)

@@ -87,8 +87,8 @@ it("TLS and tokens on a real JobTracker", async (t) => {
       );
       const worker = newWorker({ ...secure, tokenFile: file("worker") })
         .handle(task, () => {})
-        .schedule("s", task, undefined, { every: "1h" });
-      await assert.rejects(worker.start(), { reason: "PERMISSION_DENIED", message: /schedule "s"/ });
+        .schedule("s", defineJob<number>("count"), 1, { every: "1h" });
+      await assert.rejects(worker.start(), { reason: "PERMISSION_DENIED", message: /schedule "s".*schedules needs the submitter role/ });
     });
 
     await t.test("the token appears in no string form or error", () => {

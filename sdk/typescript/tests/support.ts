@@ -68,12 +68,14 @@ export interface Body {
 }
 
 const REVOKED = { message: "the token was revoked", details: [{ domain: "raftsman", reason: "UNAUTHENTICATED" }] };
+const NO_ROUTE = { message: "no route matches", details: [{ domain: "raftsman", reason: "PATH_UNKNOWN" }] };
 
 /** Starts a scripted JobTracker. A number that `respond` returns is an error status, and `undefined` means no response. */
 export async function fakeJobTracker(t: TestContext, respond: (request: IncomingMessage, body: Body) => unknown): Promise<string> {
   const server = createServer(async (request, response) => {
     const reply = await respond(request, JSON.parse((await text(request).catch(() => "")) || "{}"));
     if (reply === 401) response.writeHead(reply).end(JSON.stringify({ error: REVOKED }));
+    else if (reply === "PATH_UNKNOWN") response.writeHead(404).end(JSON.stringify({ error: NO_ROUTE }));
     else if (typeof reply === "number") response.writeHead(reply).end();
     else if (reply) response.end(JSON.stringify(reply));
   });

@@ -209,6 +209,24 @@ describe("a schedule", { concurrency: true }, () => {
     assert.notEqual((await deploy(end + 3_600_000)).id, job.id);
   });
 
+  it("leaves the stored job unchanged if its end time has passed", async (t) => {
+    const { client, newWorker, logged } = fixture(t);
+    for (const endTime of [undefined, new Date("2020-01-01")])
+      await newWorker().handle(task, never).schedule("campaign", defineJob("other"), undefined, { every: "1h", endTime }).start();
+    const stored = await (await client.task("campaign")).get();
+    assert.deepEqual([stored.revision, stored.endTime], [1, undefined]);
+    assert.match(logged.join(), /stored schedule of that name is left unchanged/);
+  });
+
+  it("set names its feature level on an old server", async (t) => {
+    const { newWorker, logged } = fixture(t);
+    const addresses = await fakeJobTracker(t, () => "PATH_UNKNOWN");
+    const client = new JobClient({ addresses });
+    await newWorker({ client, scheduleSet: "shop" }).handle(task, never).start();
+    await until(() => logged.join().includes("cannot declare"));
+    assert.match(logged.join(), /pruning needs feature level 14/);
+  });
+
   it("fails the start if the cluster rejects it", async (t) => {
     const worker = fixture(t).newWorker().handle(task, never).schedule("broken", task, undefined, { cron: "never" });
     await assert.rejects(worker.start(), { message: /cannot register the schedule "broken"/, fields: ["cron.expression"] });

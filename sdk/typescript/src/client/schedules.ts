@@ -17,6 +17,8 @@ export interface Registration {
   task?: TaskKey;
   /** Why the schedule has no occurrence left, if it was skipped. */
   skipped?: string;
+  /** The job set whose files also define the schedule. */
+  jobSet?: string;
 }
 
 export interface Declaration {
@@ -36,6 +38,7 @@ interface Spec extends TaskKey {
 
 interface StoredJob {
   spec: Spec;
+  jobSet?: string;
   endTime?: Date;
   run?: { runId: string };
   counts?: Record<string, number>;
@@ -51,16 +54,19 @@ export class Schedules {
 
   async register(job: PreparedJob, signal: AbortSignal): Promise<Registration> {
     let task: TaskKey | undefined;
+    let jobSet: string | undefined;
     const reconcile = async (fields: Fields) => {
       const spec = toRecord<Spec>(JSON.parse(JSON.stringify(fields)));
       task = { nodeGroup: spec.nodeGroup, taskId: spec.taskId };
       const stored = await this.#read(spec, signal);
+      jobSet = stored?.jobSet;
+      if (!dependsOnStoredJob(spec)) return fields;
       if (hasFinished(spec, stored)) throw new ScheduleFinished("it has reached its count or end time");
       return stored && haveSamePayload(stored.spec, spec) ? { ...fields, payload_base64: stored.spec.payload?.toString("base64") } : fields;
     };
     try {
       await this.submitter.one(job, { signal }, reconcile);
-      return { task };
+      return { task, jobSet };
     } catch (error) {
       if (error instanceof ScheduleFinished || hasNoOccurrence(error)) return { skipped: error.message };
       throw error;
@@ -79,16 +85,24 @@ export class Schedules {
     return this.api.transport.hasTokenFile && error.reason === "UNAUTHENTICATED";
   }
 
-  /** Reads the stored job if it can affect the registration. */
-  async #read({ nodeGroup, taskId, payload, repeat, endTime }: Spec, signal: AbortSignal): Promise<StoredJob | undefined> {
-    if (!payload?.length && !(repeat && (repeat.count || endTime))) return undefined;
+  /** A failure is ignored if the stored job matters only for a warning. */
+  async #read(spec: Spec, signal: AbortSignal): Promise<StoredJob | undefined> {
+    const { nodeGroup, taskId, kind } = spec;
     try {
       return (await this.api.read<{ job: StoredJob }>(path("groups", nodeGroup, "tasks", taskId), { signal })).job;
     } catch (error) {
-      if (error instanceof CallError && error.reason === "JOB_NOT_FOUND") return undefined;
+      if (!(error instanceof CallError)) throw error;
+      if (error.reason === "JOB_NOT_FOUND" || !dependsOnStoredJob(spec)) return undefined;
+      // The cluster's message lists the roles that may read a job, which are not enough.
+      if (error.reason === "PERMISSION_DENIED")
+        error.message = `registering schedules needs the submitter role, and a scope that includes the node group "${nodeGroup}" and the kind "${kind}"`;
       throw error;
     }
   }
+}
+
+function dependsOnStoredJob({ payload, repeat, endTime }: Spec): boolean {
+  return Boolean(payload?.length || (repeat && (repeat.count || endTime)));
 }
 
 /** Ignores the order of keys and the layout of JSON. */

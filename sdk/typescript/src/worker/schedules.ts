@@ -11,6 +11,10 @@ import { type Duration, milliseconds, pause } from "../time.js";
 /** Limits the backoff until the cluster has specified how often to declare. */
 const DECLARE_DELAY_MS_MAX = 30_000;
 
+const STORED_IS_UNCHANGED = "a stored schedule of that name is left unchanged until you cancel it or a schedule set prunes it";
+const DEFINE_ONCE = "define it in one place, or the worker and `raftsman apply` keep overwriting each other";
+const NEEDS_UPGRADE = "pruning needs feature level 14; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
+
 export class Registrar {
   readonly #registered: (TaskKey & { job: PreparedJob })[] = [];
 
@@ -30,9 +34,11 @@ export class Registrar {
           throw Object.assign(new CallError(cause.reason, message, false, false), { fields: cause.fields, status: cause.status });
         this.log.retrying(message);
       };
-      const { task, skipped } = await persist(() => schedules.register(job, signal), onError, signal);
+      const { task, skipped, jobSet } = await persist(() => schedules.register(job, signal), onError, signal);
       if (task) this.#registered.push({ ...task, job });
-      if (skipped) this.log.write("warn", `the schedule "${job.options.taskId}" is skipped because it has no occurrence left: ${skipped}`);
+      const subject = `the schedule "${job.options.taskId}"`;
+      if (skipped) this.log.write("warn", `${subject} is skipped because it has no occurrence left (${skipped}); ${STORED_IS_UNCHANGED}`);
+      if (jobSet) this.log.write("warn", `${subject} was replaced although the job set "${jobSet}" also defines it; ${DEFINE_ONCE}`);
     }
   }
 
@@ -48,7 +54,9 @@ export class Registrar {
           this.log.write("warn", `the schedule "${taskId}" of ${nodeGroup} was pruned because no process declares it`);
         await Promise.all(missing.map((task) => this.#restore(task, signal)));
       } catch (error) {
-        if (!signal.aborted) this.log.retrying(`cannot declare the schedules of "${set}": ${messageOf(error)}`);
+        const isUnsupported = error instanceof CallError && error.reason === "PATH_UNKNOWN";
+        const problem = isUnsupported ? `${NEEDS_UPGRADE} (${error.message})` : messageOf(error);
+        if (!signal.aborted) this.log.retrying(`cannot declare the schedules of "${set}": ${problem}`);
         delay = Math.min(Math.max(2 * delay, BACKOFF_MS_MIN), interval);
       }
     }
