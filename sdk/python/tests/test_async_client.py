@@ -101,7 +101,6 @@ UNIVERSAL = {
     "steps": [{"step": {"name": "s", "approval": True}}],
     "calendar": {"name": "c"},
     **{name: [] for name in ("calendars", "causes", "gates", "runs")},
-    "gate": {"name": "g"},
     "exists": False,
     "changed": True,
     "committed": {},
