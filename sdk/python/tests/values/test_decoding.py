@@ -4,8 +4,9 @@ import enum
 import sys
 import uuid
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta, timezone
+from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
+from pathlib import PurePosixPath
 from typing import Any, Generic, Literal, NamedTuple, Optional, TypeVar, Union
 
 import pydantic
@@ -67,6 +68,22 @@ class Event:
     derived: Any = field(init=False, default=(1, 2))
 
 
+@dataclass
+class Total:
+    net: int
+    gross: int = field(init=False)
+    rates: list[int] = field(init=False, default_factory=list)
+    retries: int = field(init=False, default=3)
+
+    def __post_init__(self) -> None:
+        self.gross = self.net * 2
+        self.rates.append(100)
+
+
+class Rate(enum.Enum):
+    REDUCED = Decimal("0.07")
+
+
 class Point(NamedTuple):
     x: Decimal
     y: int = 0
@@ -103,6 +120,12 @@ class OldInvoice(pydantic.v1.BaseModel):
         (Event(), Event),
         (Point(Decimal("1.50"), 2), Point),
         ({1.5: {True: 1}}, dict[float, dict[bool, int]]),
+        ({uuid.UUID(int=7): {date(2031, 1, 2): {Region.B: 1}}}, dict[uuid.UUID, dict[date, dict[Region, int]]]),
+        ({Rate.REDUCED: Rate.REDUCED}, dict[Rate, Literal[Rate.REDUCED]]),
+        (Rate.REDUCED, Rate),
+        (Decimal("20200101"), Union[date, Decimal]),
+        (Decimal("12.50"), Union[time, Decimal]),
+        (Decimal("1" * 32), Union[uuid.UUID, Decimal]),
     ],
 )
 def test_value_arrives_unchanged(value: Any, kind: Any) -> None:
@@ -118,6 +141,9 @@ def test_value_arrives_unchanged(value: Any, kind: Any) -> None:
         ("5.0", int, 5),
         ("5.0", Union[int, Decimal], Decimal("5.0")),
         ("12345678901234567000", float, 1.2345678901234567e19),
+        ("9007199254740993", float, 9007199254740992.0),
+        ("9007199254740993", Union[float, Decimal], Decimal(9007199254740993)),
+        ("null", list[int], []),
         ("[null,null,null,null]", tuple[list[int], dict[str, int], bytes, Optional[list[int]]], ([], {}, b"", None)),
         ('{"regions":null}', Invoice, Invoice()),
         ('{"tags":null,"notes":null}', OldInvoice, OldInvoice(tags=[], notes=None)),
@@ -138,12 +164,11 @@ def test_json_of_another_language_or_version_is_read(text: str, kind: Any, expec
         ('{"order_id":19.99}', Full, "order_id is 19.99; expected int"),
         ('{"order_id":5.00000000000000000001}', Full, "order_id"),
         ('{"order_id":null}', Full, "order_id is null"),
-        ('{"ratio":9007199254740993}', dict[str, float], "ratio is 9007199254740993; expected float"),
+        (f'{{"ratio":{10**400}}}', dict[str, float], "ratio is 1000.*; expected float"),
         ('{"due":7}', dict[str, datetime], "due is 7; expected datetime"),
         ('{"stock":{"x":1}}', dict[str, dict[int, int]], "a key of stock"),
         ('{"order_id":7,"cents":2.5}', Union[Full, Partial], "cents is 2.5"),
-        ('{"to":"ann","subject":7}', Message, "subject is 7"),
-        ('{"item":{"to":"ann","number":7}}', Box[Message], "item fits the subclasses Text and Fax"),
+        ('{"to":"ann","subject":7}', Union[Message, Mail], "subject is 7"),
         ('{"item":[]}', Box[Point], "item.x is missing"),
         ("null", tuple[int, int], "has 0 items"),
         ("", list[int], "the value is missing"),
@@ -152,6 +177,43 @@ def test_json_of_another_language_or_version_is_read(text: str, kind: Any, expec
 def test_value_that_would_change_is_rejected(text: str, kind: Any, message: str) -> None:
     with pytest.raises(UnreadableValue, match=message):
         read(text.encode(), kind)
+
+
+def test_the_declared_class_is_used_if_no_single_subclass_fits(caplog: pytest.LogCaptureFixture) -> None:
+    assert (read(b'{"to":"ann","number":7}', Union[Message, Fax]), caplog.text) == (Fax("ann", 7), "")
+    for number in range(2):
+        assert read(write_json(Box(Fax("ann", number))), Box[Message]) == Box(Message("ann"))
+        assert read(write_json({"to": "ann", "subject": number}), Message) == Message("ann")
+    several, invalid = caplog.messages
+    assert "fits the subclasses Text and Fax" in several
+    assert "subject is 0; expected str" in invalid
+
+
+@pytest.mark.parametrize("text", ['"gross":0,"rates":[]', '"gross":null,"rates":null,"retries":null', '"gross":"x"'])
+def test_a_derived_field_is_not_replaced_with_a_zero_or_invalid_value(text: str) -> None:
+    assert read(f'{{"net":5,{text}}}'.encode(), Total) == Total(5)
+
+
+def test_other_fields_without_init_are_restored() -> None:
+    total = read(b'{"net":5,"gross":11,"retries":0}', Total)
+    assert (total.gross, total.retries) == (11, 0)
+    for zero in (None, "", uuid.UUID(int=0)):
+        assert read(write_json({"key": zero}), Event).key.version == 4
+
+
+@pytest.mark.parametrize(
+    ("value", "message"),
+    [
+        (Box([PurePosixPath("/a")]), r"item\[0\]: PurePosixPath is not JSON serializable"),
+        (Box({(1, 2): 3}), "item: a tuple cannot be a key"),
+        (Box({1: "a", "1": "b"}), 'item: two keys are written as "1"'),
+        (Box({"A": 0, "2031-01-02": 1, date(2031, 1, 2): 2}), 'item: two keys are written as "2031-01-02"'),
+        (Box(float("nan")), "item: Out of range"),
+    ],
+)
+def test_encoding_error_names_the_field(value: Any, message: str) -> None:
+    with pytest.raises(UnreadableValue, match=message):
+        write_json(value)
 
 
 def test_sets_have_a_stable_order() -> None:

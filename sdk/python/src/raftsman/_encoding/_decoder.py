@@ -6,17 +6,18 @@ import collections
 import collections.abc
 import contextlib
 import dataclasses
-import datetime
 import decimal
 import enum
 import functools
 import json
 import typing
+import uuid
 from typing import Any, Callable, NoReturn
 
 from . import _annotations, _encoder, _pydantic_models
 from ._annotations import NONE, UNIONS, Field, class_of, fields_of, name_of, unwrap
-from ._scalars import READER_ERRORS, READERS
+from ._scalars import READER_ERRORS, READERS, is_other_notation
+from ._warnings import warn_once
 
 _LISTS: dict[Any, Callable[[Any], Any]] = {
     **{kind: kind for kind in (list, tuple, set, frozenset, collections.deque)},
@@ -30,10 +31,8 @@ _DICTS: dict[Any, Callable[[Any], Any]] = {
 }
 #: A float holds every integer up to this one.
 _EXACT_INTEGER_MAX = 2**53
-
-
-class _MissingField(ValueError):
-    """A required field is absent."""
+#: Go's zero time and zero UUID, which no program means as a value.
+_PLACEHOLDERS = ("0001-01-01T00:00:00Z", str(uuid.UUID(int=0)))
 
 
 @dataclasses.dataclass
@@ -47,6 +46,8 @@ class _Fit:
     #: Declared fields that are absent, and undeclared keys that are kept.
     unmatched: int = 0
     matched: int = 0
+    #: The arguments of `warn_once`. They wait here, because only the chosen member of a union may warn.
+    warnings: tuple[tuple[Any, ...], ...] = ()
 
     def is_better_than(self, other: _Fit) -> bool:
         if (self.lost, self.coerced) != (other.lost, other.coerced):
@@ -59,6 +60,12 @@ class _Fit:
         self.coerced += other.coerced
         self.unmatched += other.unmatched
         self.matched += other.matched
+        self.warn(*other.warnings)
+
+    def warn(self, *warnings: tuple[Any, ...]) -> None:
+        for warning in warnings:
+            if all(warning[:2] != known[:2] for known in self.warnings):
+                self.warnings += (warning,)
 
 
 class Decoder:
@@ -94,6 +101,11 @@ class Decoder:
             return _DICTS[kind](self._dict(value, target, path))
         return self._instance(value, target, kind, path) if isinstance(kind, type) else value
 
+    def log_warnings(self) -> None:
+        """Logs what the conversions so far have left out."""
+        for warning in self._fit.warnings:
+            warn_once(*warning)
+
     def _instance(self, value: Any, target: Any, kind: Any, path: str) -> Any:
         if dataclasses.is_dataclass(kind) or _annotations.is_model(kind):
             return self.convert_record(value, target, path)
@@ -120,8 +132,7 @@ class Decoder:
             if not (best[1].lost or best[1].coerced or best[1].unmatched):
                 break
         if best is None or (best[1].lost and self._belongs_to_failed_member(value, members, best[0])):
-            kind = _MissingField if any(isinstance(problem, _MissingField) for problem in problems) else ValueError
-            raise kind("; ".join(dict.fromkeys(map(str, problems))))
+            raise ValueError("; ".join(dict.fromkeys(map(str, problems))))
         self._fit.add(best[1])
         return best[0]
 
@@ -163,21 +174,22 @@ class Decoder:
         return False
 
     def _subclass(self, value: Any, base: Any, path: str) -> Any:
-        """Returns an instance of the subclass that has exactly the value's keys, if there is one."""
+        """Returns an instance of the subclass that has exactly the value's keys, if exactly one can be built."""
         fitting = [kind for kind in _annotations.subclasses(base) if _pydantic_models.describes(value, kind)]
         candidates, problem = [], None
         for kind in fitting:
             if not any(parent in fitting for parent in kind.__mro__[1:]):
                 try:
                     candidates.append(self._measure(value, kind, path))
-                except ValueError as error:
-                    problem = error
+                except Exception as error:  # The job did not ask for this class, so its constructor must not fail the job.
+                    problem = f"its subclass {kind.__name__} cannot be decoded: {error}"
         if len(candidates) > 1:
             names = " and ".join(type(instance).__name__ for instance, _ in candidates)
-            raise ValueError(f"{path or 'the value'} fits the subclasses {names}; give each a Literal field with its own value")
-        if not candidates:
-            if problem:
-                raise problem
+            text = "%s is decoded as %s, because it fits the subclasses %s; give each a Literal field with its own value"
+            self._fit.warn((base, text, path or "a value", base.__name__, names))
+        elif problem and not candidates:
+            self._fit.warn((base, "%s is decoded as %s, because %s", path or "a value", base.__name__, problem))
+        if len(candidates) != 1:
             return None
         self._fit.add(candidates[0][1])
         self._fit.coerced += 1
@@ -196,13 +208,17 @@ class Decoder:
 
     def _restore(self, instance: Any, field: Field, value: Any, path: str) -> None:
         """Sets a field with `init=False`. It is always converted, so that the fit does not depend on a generated default."""
-        if _has_value(instance, field.name, value):
-            with contextlib.suppress(ValueError):
-                self._field(value, field, path)
+        is_kept = _has_value(instance, field.name, value)
+        try:
+            member = self._field(value, field, path)
+        except ValueError as error:
+            self._fit.coerced += not is_kept
+            if value and not is_kept:
+                self._fit.warn((type(instance), "%s ignores a field with init=False: %s", type(instance).__name__, str(error)))
             return
-        member = self._field(value, field, path)
-        with contextlib.suppress(AttributeError):  # The field may be a read-only property.
-            object.__setattr__(instance, field.name, member)
+        if not is_kept and not _is_unset_by_submitter(instance, field.name, value, member):
+            with contextlib.suppress(AttributeError):  # The field may be a read-only property.
+                object.__setattr__(instance, field.name, member)
 
     def _named_tuple(self, value: Any, target: Any, path: str) -> Any:
         fields = fields_of(target)
@@ -216,7 +232,7 @@ class Decoder:
         for field in fields:
             if field.name not in value:
                 if field.is_required:
-                    raise _MissingField(f"{_join(path, field.name)} is missing")
+                    raise ValueError(f"{_join(path, field.name)} is missing")
                 self._fit.unmatched += 1
             elif field.init:
                 arguments[field.name] = self._field(value[field.name], field, path)
@@ -229,7 +245,7 @@ class Decoder:
         return self.convert(value, field.annotation, _join(path, field.name))
 
     def _typed_dict(self, value: Any, target: Any, path: str) -> Any:
-        """Restores members such as bytes and times. As in Python itself, a member of another type is not an error."""
+        """Restores members such as bytes and times. As in Python itself, a member of another type is not an error by default."""
         if not isinstance(value, dict):
             _raise_mismatch(value, target, path)
         members, matched = dict(value), 0
@@ -239,10 +255,10 @@ class Decoder:
                     matched += 1
                     members[field.name] = self._field(value[field.name], field, path)
                 elif field.is_required:
-                    raise _MissingField(f"{_join(path, field.name)} is missing")
-            except ValueError as error:
-                if self._rejects_missing_fields and (isinstance(error, _MissingField) or value[field.name] is None):
-                    raise _MissingField(str(error)) from None
+                    raise ValueError(f"{_join(path, field.name)} is missing")
+            except ValueError:
+                if self._rejects_missing_fields:
+                    raise
                 self._fit.coerced += 1
         self._fit.matched += matched
         self._fit.unmatched += len(value) - matched
@@ -280,7 +296,7 @@ class Decoder:
 
     def _literal(self, value: Any, target: Any, path: str) -> Any:
         for choice in typing.get_args(target):
-            written = choice.value if isinstance(choice, enum.Enum) else choice
+            written = _written(choice) if isinstance(choice, enum.Enum) else choice
             if value == written and type(value) is type(written):
                 return choice
         self._fit.coerced += 1
@@ -291,27 +307,26 @@ class Decoder:
             return value
         with contextlib.suppress(*READER_ERRORS):
             if issubclass(kind, enum.Enum):
-                return kind(tuple(value) if isinstance(value, list) and all(item.value != value for item in kind) else value)
+                return _enum_member(value, kind)
             if kind in (int, float, decimal.Decimal) and type(value) in (int, float):
                 return self._number(value, kind)
             if kind in READERS and not isinstance(value, bool):
-                self._fit.coerced += kind is datetime.datetime and ":" not in value  # It is a date.
+                self._fit.coerced += is_other_notation(value, kind)
                 return READERS[kind](value)
         return _raise_mismatch(value, kind, path)
 
     def _number(self, value: float, kind: Any) -> Any:
-        """Converts between the types of numbers. Raises `ValueError` if that would change the number."""
+        """Converts between the types of numbers. Raises `ValueError` if an integer would not be exact."""
         exact = self._exact(value)
         if kind is decimal.Decimal:
             return exact
         converted = kind(value)
         # Go and JavaScript write a large float as its shortest digits, padded with zeros.
-        if exact not in (decimal.Decimal(converted), decimal.Decimal(repr(converted))):
+        is_exact = exact in (decimal.Decimal(converted), decimal.Decimal(repr(converted)))
+        # Beyond the limit, the submitter's float may already be rounded.
+        if kind is int and (not is_exact or abs(converted) >= _EXACT_INTEGER_MAX):
             raise ValueError
-        if kind is int:
-            self._fit.coerced += 1
-            if abs(converted) >= _EXACT_INTEGER_MAX:  # The submitter's float may already be rounded.
-                raise ValueError
+        self._fit.coerced += kind is int or not is_exact
         return converted
 
     def _exact(self, number: float) -> decimal.Decimal:
@@ -338,6 +353,41 @@ def _has_value(instance: Any, name: str, value: Any) -> bool:
         return _encoder.encode(getattr(instance, name)) == _encoder.encode(value)
     except (AttributeError, TypeError, ValueError):
         return False
+
+
+def _is_unset_by_submitter(instance: Any, name: str, value: Any, member: Any) -> bool:
+    """Go sends null or a zero value for a field that it leaves to the constructor. `member` is the converted `value`."""
+    if not hasattr(instance, name):
+        return False
+    if value in _PLACEHOLDERS or (value is None and member is not None):
+        return True
+    if value and not (isinstance(member, decimal.Decimal) and member.is_zero()):
+        return False
+    # Python can send a zero too, so it replaces a default. Only a value that the constructor has derived is kept.
+    declared = instance.__dataclass_fields__[name]
+    if declared.default_factory is not dataclasses.MISSING:
+        return hasattr(instance, "__post_init__")
+    return getattr(instance, name) is not declared.default
+
+
+def _enum_member(value: Any, kind: Any) -> Any:
+    try:
+        return kind(tuple(value) if isinstance(value, list) and all(item.value != value for item in kind) else value)
+    except ValueError:
+        for member in kind:  # Its value may have a type that JSON lacks, such as Decimal.
+            if _written(member) == value:
+                return member
+        raise
+
+
+def _written(member: enum.Enum) -> Any:
+    """Returns the parsed JSON of an enum's member, or the member itself if it has none."""
+    if isinstance(member.value, (str, int)):
+        return member.value
+    try:
+        return json.loads(_encoder.encode(member))
+    except (TypeError, ValueError):
+        return member
 
 
 def _join(path: str, name: str) -> str:

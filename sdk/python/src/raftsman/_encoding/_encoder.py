@@ -11,6 +11,7 @@ import decimal
 import enum
 import functools
 import json
+import re
 import typing
 import uuid
 from typing import Any
@@ -18,10 +19,27 @@ from typing import Any
 from . import _annotations
 
 _SETS = (set, frozenset, collections.abc.Set, collections.abc.MutableSet)
+#: A key that may have been a number, a boolean or `None`. Only such a key can repeat another one.
+_CONVERTED_KEY = re.compile(r',"(?:-?\d[\d.e+-]*|true|false|null)":')
 
 
 class SetItems(list[Any]):
     """The items of a set, whose order has no meaning."""
+
+
+def encode(value: Any) -> str:
+    """Returns a value as compact JSON text. Raises `TypeError`, `ValueError` or `RecursionError` if it has none."""
+    try:
+        text = _encode(value)
+        if _CONVERTED_KEY.search(text):
+            _check_keys(text)
+        return text
+    except (TypeError, ValueError):
+        pass  # The `json` module is fast, but it supports fewer types of keys, and its errors name no field.
+    try:
+        return _encode(_with_string_keys(value, ""))
+    except RecursionError:
+        raise ValueError("it has a circular reference, or is nested too deeply") from None
 
 
 def to_json_value(value: Any) -> Any:
@@ -50,8 +68,44 @@ def to_json_value(value: Any) -> Any:
     raise TypeError(f"{type(value).__name__} is not JSON serializable")
 
 
-#: Returns a value as compact JSON text. Raises `TypeError`, `ValueError` or `RecursionError` if it has none.
-encode = json.JSONEncoder(default=to_json_value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+def _require_unique_keys(pairs: list[tuple[str, Any]]) -> None:
+    if len(dict(pairs)) < len(pairs):
+        raise ValueError
+
+
+_encode = json.JSONEncoder(default=to_json_value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+_check_keys = json.JSONDecoder(object_pairs_hook=_require_unique_keys).decode
+
+
+def _with_string_keys(value: Any, path: str) -> Any:
+    """Converts a value and all its members to the types of JSON. An error names the `path` of the field."""
+    try:
+        while value is not None and not isinstance(value, (str, int, float, list, tuple, dict)):
+            value = to_json_value(value)
+        if isinstance(value, dict):
+            value = _convert_keys(value)
+        elif isinstance(value, float):
+            _encode(value)
+    except (TypeError, ValueError) as error:
+        raise ValueError(f"{path}: {error}" if path else str(error)) from None
+    if isinstance(value, dict):
+        return {key: _with_string_keys(item, f"{path}.{key}" if path else key) for key, item in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [_with_string_keys(item, f"{path}[{index}]") for index, item in enumerate(value)]
+    return value
+
+
+def _convert_keys(members: dict[Any, Any]) -> dict[str, Any]:
+    converted = {}
+    for key, item in members.items():
+        text = _encode(key)
+        if text[0] in "[{":
+            raise TypeError(f"a {type(key).__name__} cannot be a key, because its JSON is not a string or a number")
+        name = json.loads(text) if text[0] == '"' else text
+        if name in converted:
+            raise ValueError(f"two keys are written as {_encode(name)}")
+        converted[name] = item
+    return converted
 
 
 def _sorted(items: collections.abc.Collection[Any]) -> SetItems:

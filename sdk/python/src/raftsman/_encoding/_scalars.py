@@ -32,3 +32,10 @@ READERS: dict[type, Callable[[Any], Any]] = {
     bytearray: lambda text: bytearray(base64.b64decode(text, validate=True)),
 }
 READER_ERRORS = (ValueError, TypeError, AttributeError, ArithmeticError)
+#: A character that the written form of a type always has, although its reader does not need it.
+_SEPARATORS = {datetime.datetime: ":", datetime.date: "-", datetime.time: ":", uuid.UUID: "-"}
+
+
+def is_other_notation(value: Any, kind: type) -> bool:
+    """Whether another type has probably written the value: "20200101" can be read as a date, and "12.50" as a time."""
+    return kind in _SEPARATORS and _SEPARATORS[kind] not in value

@@ -63,7 +63,10 @@ def read(data: bytes, target: Any = Any, media_type: str = "", *, reject_missing
     try:
         if is_model(target):
             value = json.loads(data)
-            return Decoder(data, value).convert_record(value, target, "")
+            decoder = Decoder(data, value)
+            converted = decoder.convert_record(value, target, "")
+            decoder.log_warnings()
+            return converted
         value = _read_untyped(data, media_type)
         decoder = Decoder(data, value, reject_missing_fields=reject_missing_fields)
         kinds = [unwrap(kind) for kind in typing.get_args(target)] if typing.get_origin(target) in UNIONS else []
@@ -72,6 +75,7 @@ def read(data: bytes, target: Any = Any, media_type: str = "", *, reject_missing
         converted = _read_union(decoder, data, value, kinds, media_type) if kinds else decoder.convert(value, target, "")
         if value is None and converted is not None and is_absent(data, media_type):
             raise ValueError("the value is missing")  # Only an explicit null is an empty collection.
+        decoder.log_warnings()
         return converted
     except ValueError as error:
         raise UnreadableValue(f"invalid {name_of(target)}: {error}") from None
