@@ -314,7 +314,8 @@ def test_jobs_are_filtered_by_search_text_owner_and_tags() -> None:
 
 @pytest.mark.parametrize("status", [{"feature_level": 8}, (403, error_body("PERMISSION_DENIED"))])
 def test_trigger_sends_overrides(status: Any) -> None:
-    with jobtracker(lambda call: status if call.path == "/v1/cluster" else {"outcome": "TRIGGERED"}) as tracker:
+    responses = {"/v1/cluster": status, "/v1/jobs/42.0": (403, error_body("PERMISSION_DENIED"))}
+    with jobtracker(lambda call: responses.get(call.path, {"outcome": "TRIGGERED"})) as tracker:
         assert JobClient(tracker.address).job("42.0").trigger(payload={"id": 7}, params={"day": "monday"}) == "TRIGGERED"
         overrides = tracker.next("/v1/jobs/42.0/trigger").body["overrides"]
     assert overrides == {"content_type": "application/json", "payload": '{"id":7}', "params": {"day": "monday"}}

@@ -13,6 +13,7 @@ from ._api._async_transport import AsyncTransport
 from ._api._job_operations import NOT_GIVEN
 from ._api._operation import Operation, Pages, perform_async
 from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
+from .arguments import rebind
 from .calendars import AsyncCalendars
 from .client import JobClient, JobHandle, _Settings
 from .context import JobContext
@@ -118,7 +119,10 @@ class AsyncJobClient(Generic[Typed]):
         """See `JobClient.submit_many`."""
         batch = list(jobs)
         results = await self._perform(_submit.submit_many(self.client._submitter, batch, request_id))
-        return [item if isinstance(item, Rejected) else self._handle_for(job.kind, item) for job, item in zip(batch, results)]
+        return [
+            item if isinstance(item, Rejected) else self._handle_for(job._bound or job.kind, item)
+            for job, item in zip(batch, results)
+        ]
 
     def job(self, job_id: str) -> AsyncJobHandle:
         """See `JobClient.job`."""
@@ -281,7 +285,12 @@ class AsyncJobHandle(Generic[Result, Typed]):
         """See `JobHandle.trigger`."""
         return await self._client._perform(
             _job_operations.trigger(
-                self.job.client._level, self.id, reason, payload=payload, content_type=content_type, params=params
+                self.job.client._level,
+                self.id,
+                reason,
+                payload=rebind(self.job._bound, payload),
+                content_type=content_type,
+                params=params,
             )
         )
 
@@ -295,7 +304,7 @@ class AsyncJobHandle(Generic[Result, Typed]):
         request_id: str | None = None,
     ) -> str:
         """See `JobHandle.start_run`."""
-        overrides = {"payload": payload, "content_type": content_type, "params": params}
+        overrides = {"payload": rebind(self.job._bound, payload), "content_type": content_type, "params": params}
         return await self._client._perform(
             _job_operations.start_run(self.job.client._level, self.id, reason, request_id=request_id, **overrides)
         )
@@ -308,6 +317,7 @@ class AsyncJobHandle(Generic[Result, Typed]):
         self, *, payload: Any = NOT_GIVEN, expected_revision: int = 0, reason: str = "", **options: Unpack[JobOptions]
     ) -> str:
         """See `JobHandle.update`."""
+        payload = rebind(self.job._bound, payload)
         return await self._client._perform(
             _job_operations.update(
                 self.job.client._level, self.id, reason, payload=payload, expected_revision=expected_revision, options=options

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Mapping
 from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar, overload
 
 from ._encoding import _serialization
@@ -61,8 +61,9 @@ def bind(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> BoundJob
 
         client.submit(bind(remind, 7, priority="high"), priority=10)
 
-    Leave out the `JobContext`. The payload is a JSON object of the given arguments by name, and the worker supplies the
-    defaults of the others. Raises `TypeError` if an argument is missing or unknown.
+    Leave out the `JobContext`. The payload is a JSON object of the given arguments by name, or the argument itself if the
+    function has only one parameter. The worker supplies the defaults. Raises `TypeError` if an argument is missing or unknown,
+    and `UnreadableValue` if a part of one would arrive as another class.
     """
     return BoundJob(function, _signature(function).name_arguments(args, kwargs))
 
@@ -70,14 +71,25 @@ def bind(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> BoundJob
 def prepare_payload(kind: Any, payload: Any, options: Any) -> tuple[Any, Any]:
     """@private Returns a job's function and payload, and adds the media type of bound arguments to `options`."""
     if not isinstance(kind, BoundJob):
-        if payload is not None and (signature := getattr(kind, "__raftsman_signature__", None)):
+        signature = getattr(kind, "__raftsman_signature__", None)
+        if signature and payload is not None and options.get("content_type") != _serialization.ARGUMENTS:
             signature.check_payload(payload)
         return kind, payload
     given = [name for name in ("content_type", "payload_from", "items_from", "each_item") if options.get(name)]
     if payload is not None or given:
         raise TypeError(f"the arguments of {kind!r} are its payload, so it cannot also have {given[0] if given else 'a payload'}")
-    options["content_type"] = _serialization.ARGUMENTS
-    return kind.function, dict(kind.arguments)
+    payload, content_type = _signature(kind.function).payload_of(kind.arguments)
+    if content_type:
+        options["content_type"] = content_type
+    return kind.function, payload
+
+
+def rebind(bound: BoundJob[Any] | None, payload: Any) -> Any:
+    """@private Binds a new payload that names the single parameter of a bound job, whose media type does not mark it as bound."""
+    single = _signature(bound.function).single if bound else None
+    if bound and single and isinstance(payload, Mapping) and payload.keys() == {single.name}:
+        return bind(bound.function, payload[single.name])
+    return payload
 
 
 def _signature(function: Callable[..., Any]) -> JobSignature:

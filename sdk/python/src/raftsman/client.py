@@ -16,6 +16,7 @@ from ._api._operation import Operation, Pages, perform
 from ._api._transport import Transport
 from ._support import _aliases
 from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
+from .arguments import BoundJob, rebind
 from .calendars import Calendars
 from .context import JobContext
 from .errors import Rejected
@@ -167,7 +168,10 @@ class JobClient(Generic[Typed]):
         """Submits up to 10,000 jobs in one call. Returns a handle or a `Rejected` error for each job, in the same order."""
         batch = list(jobs)
         results = self._perform(_submit.submit_many(self._submitter, batch, request_id))
-        return [item if isinstance(item, Rejected) else self._handle_for(job.kind, item) for job, item in zip(batch, results)]
+        return [
+            item if isinstance(item, Rejected) else self._handle_for(job._bound or job.kind, item)
+            for job, item in zip(batch, results)
+        ]
 
     def job(self, job_id: str) -> JobHandle:
         """Returns a handle for a job id, such as `42.0`, without contacting the cluster."""
@@ -226,7 +230,8 @@ class JobClient(Generic[Typed]):
 
     def _handle_for(self, kind: Kind | Steps, result: dict[str, Any]) -> JobHandle:
         function = kind if self._typed_results and callable(kind) else None
-        return JobHandle(self, result["job_id"], result["outcome"], result["revision"], result.get("unchanged", False), function)
+        bound, unchanged = kind if isinstance(kind, BoundJob) else None, result.get("unchanged", False)
+        return JobHandle(self, result["job_id"], result["outcome"], result["revision"], unchanged, function, bound)
 
     def _perform(self, operation: Operation[T]) -> T:
         return perform(operation, lambda request: self._transport.fetch(request, self.request_timeout))
@@ -259,6 +264,8 @@ class JobHandle(Generic[Result, Typed]):
     unchanged: bool = field(default=False, compare=False)
     #: The function whose declared return type `result` converts to.
     _function: Callable[..., Any] | None = field(default=None, repr=False, compare=False)
+    #: The result of `bind`, if the job was submitted as one.
+    _bound: BoundJob[Any] | None = field(default=None, repr=False, compare=False)
 
     @overload
     def result(self: JobHandle[Value, Literal[True]], timeout: float | None = None, *, run_id: str | None = None) -> Value: ...  # type: ignore[overload-overlap]
@@ -366,11 +373,17 @@ class JobHandle(Generic[Result, Typed]):
         """Runs the job now, regardless of its schedule.
 
         `payload` replaces the job's payload, and `params` are added to its params, for this run only. They may have 64 KiB in
-        total. Raises `Conflict` if they are given and the cluster is below feature level 8.
+        total. The payload may be a result of `bind`. Raises `Conflict` if they are given and the cluster is below
+        feature level 8.
         """
         return self.client._perform(
             _job_operations.trigger(
-                self.client._level, self.id, reason, payload=payload, content_type=content_type, params=params
+                self.client._level,
+                self.id,
+                reason,
+                payload=rebind(self._bound, payload),
+                content_type=content_type,
+                params=params,
             )
         )
 
@@ -387,7 +400,7 @@ class JobHandle(Generic[Result, Typed]):
 
         Calls with the same `request_id` start only one run. Raises `NotFound` if the job does not exist.
         """
-        overrides = {"payload": payload, "content_type": content_type, "params": params}
+        overrides = {"payload": rebind(self._bound, payload), "content_type": content_type, "params": params}
         return self.client._perform(
             _job_operations.start_run(self.client._level, self.id, reason, request_id=request_id, **overrides)
         )
@@ -412,8 +425,10 @@ class JobHandle(Generic[Result, Typed]):
         """Changes only the given settings: `job.update(cron="0 0 3 * * ?", priority=5)`.
 
         If `expected_revision` is not 0 and the job has another revision, nothing changes and the outcome is
-        `REVISION_CONFLICT`. `None` removes a `gate`, `calendar`, `shift`, `start_time`, `end_time` or `spread`.
+        `REVISION_CONFLICT`. `None` removes a `gate`, `calendar`, `shift`, `start_time`, `end_time` or `spread`. The
+        `payload` may be a result of `bind`.
         """
+        payload = rebind(self._bound, payload)
         return self.client._perform(
             _job_operations.update(
                 self.client._level, self.id, reason, payload=payload, expected_revision=expected_revision, options=options

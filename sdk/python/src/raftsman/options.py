@@ -155,6 +155,7 @@ class Job:
     """A job that has not been submitted yet, for use with `JobClient.submit_many`."""
 
     def __init__(self, kind: Kind | Steps, payload: Any = None, **options: Unpack[JobOptions]) -> None:
+        self._bound = kind if isinstance(kind, BoundJob) else None
         if callable(kind):
             kind, payload = prepare_payload(kind, payload, options)
         self.kind, self.payload, self.options = kind, payload, options

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import builtins
+import enum
 import functools
 import sys
 from dataclasses import dataclass
-from datetime import date
-from typing import TYPE_CHECKING, Any, Callable, TypedDict, Union
+from datetime import date, timedelta
+from decimal import Decimal
+from typing import TYPE_CHECKING, Any, Callable, Optional, TypedDict, Union
 
 import pytest
 from typing_extensions import NotRequired
 
 from raftsman import AsyncJobClient, Failed, Job, JobClient, Later, Step, Steps, TaskTracker, UnreadableValue, bind
+from raftsman._api._submit import encode_job
+from raftsman._encoding import _ambiguity
 from raftsman.dev import DevCluster
 from raftsman.testing import JobRun, run_job
 from workers import TIMEOUT
@@ -40,6 +44,19 @@ class Cancel:
 Change = Union[Ship, Cancel]
 
 
+@dataclass
+class Payment:
+    cents: int
+
+
+class Refund(Payment):
+    pass
+
+
+class Level(enum.IntEnum):
+    HIGH = 1
+
+
 class Size(TypedDict):
     width: int
     unit: NotRequired[str]
@@ -59,6 +76,15 @@ def run(function: Callable[..., Any], payload: Any = None, **settings: Any) -> J
     own_tracker = TaskTracker()
     own_tracker.job("k", **settings)(function)
     return run_job(own_tracker, "k", payload)
+
+
+def job_taking(kind: Any, *default: Any) -> tuple[TaskTracker, Callable[..., str]]:
+    def show(value: Any) -> str:
+        return repr(value)
+
+    show.__annotations__["value"], show.__defaults__ = kind, default
+    own_tracker = TaskTracker()
+    return own_tracker, own_tracker.job("show")(show)
 
 
 def test_arguments_work_in_submits_batches_steps_and_schedules(raftsman_cluster: DevCluster) -> None:
@@ -83,14 +109,64 @@ def test_arguments_work_in_submits_batches_steps_and_schedules(raftsman_cluster:
         tracker.stop()
 
 
-def test_a_json_object_from_another_language_names_the_arguments() -> None:
+def test_a_new_payload_of_a_bound_job_names_its_arguments(raftsman_cluster: DevCluster) -> None:
+    own_tracker, client = TaskTracker("new-payloads"), JobClient()
+    one = own_tracker.job("one")(lambda user: user)
+    two = own_tracker.job("two")(lambda user, note="": user)
+    with own_tracker:
+        jobs = [client.submit(bound, on_demand=True) for bound in (bind(one, 1), bind(two, 1))]
+        for job, function in ((jobs[0], one), (jobs[1], two), (client.job(jobs[1].id), two)):
+            for payload in ({"user": 2}, bind(function, 2), 2):
+                assert job.result(TIMEOUT, run_id=job.start_run(payload=payload)) == 2
+            for payload, expected in (({"user": 3}, 3), (bind(function, 4), 4)):
+                job.update(payload=payload)
+                assert job.result(TIMEOUT, run_id=job.start_run()) == expected
+        plain = client.submit(one, 1, on_demand=True)
+        assert plain.result(TIMEOUT, run_id=plain.start_run(payload={"user": 2})) == {"user": 2}
+        with pytest.raises(TypeError, match="has the kind one"):
+            plain.update(payload=bind(two, 1))
+        assert client.submit(Steps().then(bind(one, None)), "not inherited").result(TIMEOUT) is None
+
+
+@pytest.mark.parametrize(("kind", "value"), [(str, "ann"), (bytes, b""), (dict, {"value": 1}), (Optional[int], None)])
+def test_a_single_parameter_is_bound_as_an_ordinary_payload(kind: Any, value: Any) -> None:
+    _, show = job_taking(kind)
+    assert encode_job(Job(bind(show, value))) == encode_job(Job(show, value))
+    assert Step(bind(show, value=value))._fields == Step(show, value)._fields
+
+
+def test_a_single_parameter_distinguishes_none_from_its_default() -> None:
+    own_tracker, show = job_taking(Optional[str], "x")
+    assert [run_job(own_tracker, bound).result() for bound in (bind(show), bind(show, None))] == ["'x'", "None"]
+    assert [encode_job(Job(bound))["payload"] for bound in (bind(show), bind(show, None))] == ["", "null"]
+    own_tracker, show = job_taking(str)
+    assert "value is 5; expected str" in run_job(own_tracker, bind(show, 5)).error
+
+
+def test_a_string_parameter_gets_the_text_of_an_unmarked_object(caplog: pytest.LogCaptureFixture) -> None:
     def greet(name: str, greeting: str = "hello") -> str:
         return f"{greeting} {name}"
 
+    assert (run(greet, '{"name":"ann"}').result(), caplog.text) == ('hello {"name":"ann"}', "")
+    assert run(greet, {"name": "ann"}).result() == 'hello {"name":"ann"}'
+    assert "arguments=named" in caplog.text
+    own_tracker, marked = TaskTracker(), "application/json; arguments=named"
+    own_tracker.job("greet")(greet)
+    assert run_job(own_tracker, "greet", {"name": "ann", "greeting": "hi"}, content_type=marked).result() == "hi ann"
+
+
+def test_null_for_a_keyword_only_parameter_is_its_default_unless_it_is_bound() -> None:
+    own_tracker = TaskTracker()
+    page = own_tracker.job("page")(lambda *, limit=5: limit)
+    assert (run_job(own_tracker, page, {"limit": None}).result(), run_job(own_tracker, bind(page, limit=None)).result()) == (
+        5,
+        None,
+    )
+
+
+def test_a_json_object_from_another_language_names_the_arguments() -> None:
     assert run_job(tracker, "remind", {"day": "2031-01-02", "user_id": 7}).result() == "remind 7 02 low"
     assert run_job(tracker, "copy", {"order": {"order_id": 1}, "kind": 1}).result() == Ship(2)
-    assert run(greet, {"name": "ann", "greeting": "hi"}).result() == "hi ann"
-    assert run(greet, '{"name":"ann"}').result() == 'hello {"name":"ann"}'
     assert run(lambda to, subject, context: context, {"to": 1, "subject": 2, "context": 3}).result() == 3
     assert run(lambda **values: values, {"a": 1}).result() == {"a": 1}
 
@@ -166,6 +242,59 @@ def test_a_union_member_that_would_arrive_as_another_is_not_submitted(caplog: py
             create(change, [Ship(7), Cancel(7)])
 
 
+@pytest.mark.parametrize(
+    ("kind", "value", "message"),
+    [
+        (list[Union[bytes, str]], [b"abc"], r"value\[0\] has the class bytes, but would arrive as str"),
+        (Union[Decimal, str], Decimal(1), "value has the class Decimal"),
+        (dict[str, Union[date, str]], {"due": DAY}, "value.due has the class date"),
+        (Union[timedelta, float], timedelta(1), "would arrive as float"),
+        (Union[Level, int], Level.HIGH, "would arrive as int"),
+        (Union[list[int], set[int]], {1}, "would arrive as list"),
+        (dict[Union[int, str], int], {1: 1}, "a key of value has the class int"),
+        (Payment, Refund(1), "has the class Refund, but would arrive as Payment"),
+    ],
+)
+def test_a_changed_class_is_an_error_in_bind_and_a_warning_in_a_submit(
+    kind: Any, value: Any, message: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    _, show = job_taking(kind)
+    with pytest.raises(UnreadableValue, match=message) as raised:
+        bind(show, value)
+    Job(show, value)
+    Job(show, value)
+    assert [str(raised.value) in text for text in caplog.messages] == [True]
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"), [(Any, DAY), (Any, b"abc"), (dict, {1: "a"}), (list[Any], [Decimal(1)]), (Any, Ship(1))]
+)
+def test_bind_rejects_a_value_that_needs_an_annotation(kind: Any, value: Any) -> None:
+    with pytest.raises(UnreadableValue, match=r"value.* would arrive as"):
+        bind(job_taking(kind)[1], value)
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        (Union[bytes, str], b"abc"),
+        (Union[bytes, int], b"12"),
+        (tuple[float, Union[int, str]], (1, 1)),
+        (Union[Ship, int], {"order_id": 1}),
+        (Any, {"a": (1, None, Level.HIGH)}),
+    ],
+)
+def test_a_value_that_keeps_its_meaning_can_be_bound(kind: Any, value: Any) -> None:
+    own_tracker, show = job_taking(kind)
+    assert run_job(own_tracker, bind(show, value)).outcome == "EXECUTE_SUCCESS"
+
+
+def test_plain_types_are_not_decoded_at_submit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(_ambiguity, "_serialization")
+    bind(job_taking(Optional[list[Ship]])[1], [Ship(1)])
+    Job(job_taking(dict[str, Any])[1], {"day": DAY})
+
+
 def test_decoding_options_of_a_job_override_those_of_its_tracker() -> None:
     def resize(sizes: list[Size]) -> None: ...
 
@@ -177,6 +306,7 @@ def test_decoding_options_of_a_job_override_those_of_its_tracker() -> None:
     assert [ran.outcome for ran in runs] == ["EXECUTE_EXCEPTION", "EXECUTE_FAILED", "EXECUTE_SUCCESS"]
     assert runs[0].error.endswith("[1].width is missing")
     assert "width is null" in run_job(strict, "both", [{"width": None}]).error
+    assert '[0].width is "x"; expected int' in run_job(strict, "both", [{"width": "x"}]).error
     assert run(resize, [{}]).outcome == "EXECUTE_SUCCESS"
 
 

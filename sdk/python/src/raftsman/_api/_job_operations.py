@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, Callable, TypeVar
 
 from .._encoding import _serialization
 from .._encoding._time_format import format_timestamp
 from .._runtime._job_function import result_type
+from ..arguments import BoundJob, prepare_payload
 from ..errors import Conflict, JobFailed, NotApplied, NotFinished, NotFound, Rejected, UnreadableValue
 from ..job_info import JobInfo, JobResult, LogLine
-from ..options import JobOptions, encode_options, write_payload
+from ..options import JobOptions, encode_options, resolve_kind, write_payload
 from ..progress import Backfill, Child, Explanation, StepStatus
 from ..steps import StepRef, step_name, step_names
 from ._levels import FeatureLevel
@@ -167,12 +169,12 @@ def terminate(level: FeatureLevel, job_id: str, reason: str, run_id: str | None,
 def trigger(
     level: FeatureLevel, job_id: str, reason: str, *, payload: Any, content_type: str | None, params: dict[str, str] | None
 ) -> Operation[str]:
-    fields = yield from _override_fields(level, payload, content_type, params)
+    fields = yield from _override_fields(level, job_id, payload, content_type, params)
     return (yield from change(job_id, "trigger", reason, **fields))
 
 
 def start_run(level: FeatureLevel, job_id: str, reason: str, *, request_id: str | None, **overrides: Any) -> Operation[str]:
-    fields = yield from _override_fields(level, **overrides)
+    fields = yield from _override_fields(level, job_id, **overrides)
     response = yield post("jobs", job_id, "trigger", body={**fields, **_reason_field(reason)}, request_id=request_id)
     if not response.get("run_id"):
         raise NotFound(f"job {job_id} does not exist", reason="JOB_NOT_FOUND")
@@ -180,17 +182,39 @@ def start_run(level: FeatureLevel, job_id: str, reason: str, *, request_id: str 
 
 
 def _override_fields(
-    level: FeatureLevel, payload: Any, content_type: str | None, params: dict[str, str] | None
+    level: FeatureLevel, job_id: str, payload: Any, content_type: str | None, params: dict[str, str] | None
 ) -> Operation[dict[str, Any]]:
     overrides: dict[str, Any] = {"content_type": content_type} if content_type else {}
     if payload is not NOT_GIVEN:
-        overrides.update(write_payload(payload, content_type))
+        overrides.update((yield from _new_payload(job_id, payload, content_type)))
     if params:
         overrides["params"] = params
     if not overrides:
         return {}
     yield from level.require_overrides()
     return {"overrides": overrides}
+
+
+def _new_payload(job_id: str, payload: Any, content_type: str | None) -> Operation[dict[str, Any]]:
+    """Returns the fields that replace a job's payload. A mapping that replaces named arguments stays marked as arguments."""
+    if isinstance(payload, BoundJob):
+        options = {"content_type": content_type}
+        kind, value = prepare_payload(payload, None, options)
+        stored_kind = (yield from _stored_spec(job_id)).get("kind")
+        if stored_kind not in (None, resolve_kind(kind)[0]):
+            raise TypeError(f"job {job_id} has the kind {stored_kind}, so it cannot take the arguments of {payload!r}")
+        return write_payload(value, options["content_type"])
+    fields = write_payload(payload, content_type)
+    stored = (yield from _stored_spec(job_id)) if isinstance(payload, Mapping) and not content_type else {}
+    if stored.get("content_type") == _serialization.ARGUMENTS:
+        fields["content_type"] = _serialization.ARGUMENTS
+    return fields
+
+
+def _stored_spec(job_id: str) -> Operation[dict[str, Any]]:
+    with contextlib.suppress(Rejected):  # The change itself reports a job that is missing or not allowed.
+        return dict((yield get("jobs", job_id)).get("job", {}).get("spec", {}))
+    return {}
 
 
 def retry(level: FeatureLevel, job_id: str, reason: str, rerun: Sequence[StepRef], skip: Sequence[StepRef]) -> Operation[str]:
@@ -203,8 +227,8 @@ def retry(level: FeatureLevel, job_id: str, reason: str, rerun: Sequence[StepRef
 def update(
     level: FeatureLevel, job_id: str, reason: str, *, payload: Any, expected_revision: int, options: JobOptions
 ) -> Operation[str]:
-    payload_fields = {} if payload is NOT_GIVEN else write_payload(payload, options.get("content_type"))
     fields = encode_options(options)
+    payload_fields = {} if payload is NOT_GIVEN else (yield from _new_payload(job_id, payload, options.get("content_type")))
     yield from level.require_for(fields)
     return (yield from change(job_id, "update", reason, job={**fields, **payload_fields}, expected_revision=expected_revision))
 

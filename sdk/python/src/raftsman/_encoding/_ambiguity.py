@@ -1,4 +1,4 @@
-"""Detects union members that JSON cannot distinguish, because it does not carry the name of a class."""
+"""Detects values that would arrive as another class, because JSON does not carry the name of a class."""
 
 from __future__ import annotations
 
@@ -7,20 +7,77 @@ import contextlib
 import dataclasses
 import itertools
 import typing
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
 
-from ..errors import UnreadableValue
 from . import _serialization
-from ._annotations import NONE, UNIONS, class_of, field_names, fields_of, is_record, nested_types, unwrap
+from ._annotations import NONE, UNIONS, class_of, field_names, fields_of, is_record, nested_types, subclasses, unwrap
 
 FIX = "give each class a Literal field with its own value"
+_JSON_SCALARS = (str, int, float, bool, NONE)
+_SEQUENCES = (list, tuple, collections.deque)
 
 
-def union_classes(annotation: Any) -> set[Any]:
-    """Returns the classes in an annotation that compete with another member of a union."""
-    members = (found for union in _unions(annotation) for member in union for found in nested_types(member))
-    return {class_of(member) for member in members if is_record(class_of(member))}
+class Change(NamedTuple):
+    """A part of a value that would arrive as another class."""
+
+    text: str
+    #: Whether both classes are records in a union, such as a `Cancel` that would arrive as a `Ship`.
+    swaps_records: bool = False
+
+
+class RoundTrip:
+    """Decodes values at their submit, but only those whose annotation leaves their class open."""
+
+    def __init__(self, annotation: Any) -> None:
+        self._annotation = annotation
+        types = list(nested_types(annotation))
+        members = [found for union in _unions(annotation) for member in union for found in nested_types(member)]
+        #: The classes that compete with another member of a union.
+        self._competing = {class_of(member) for member in members if isinstance(class_of(member), type)}
+        self._records = [class_of(found) for found in types if isinstance(class_of(found), type) and is_record(class_of(found))]
+        self._has_untyped_parts = any(map(_is_untyped, types))
+
+    def changes(self, value: Any, name: str, *, as_payload: bool, include_untyped: bool) -> Iterator[Change]:
+        """Yields the changes of a value that is sent as a whole payload, or else inside a JSON object of arguments."""
+        is_untyped = include_untyped and self._has_untyped_parts
+        if type(value) in _JSON_SCALARS or not (self._competing or is_untyped or self._holds_subclass(value)):
+            return
+        try:
+            if as_payload:
+                data, media_type = _serialization.write_payload(value)
+                decoded = _serialization.read(data, self._annotation, media_type)
+            else:
+                data = _serialization.write_json([value])
+                (decoded,) = _serialization.read(data, list[self._annotation], _serialization.JSON)  # type: ignore[name-defined]
+        except Exception:
+            return  # Middleware may yet correct the value. Otherwise the submit or the job reports it.
+        for part in _parts(_Part(name, value, decoded)):
+            if type(part.sent) is not type(part.received) and (change := self._change(part, is_untyped)):
+                yield change
+
+    def _holds_subclass(self, value: Any) -> bool:
+        """Subclasses are looked up each time, because they may be defined at any time."""
+        derived = {child for kind in self._records if kind.__subclasses__() for child in subclasses(kind)}
+        return bool(derived) and any(type(part.sent) in derived for part in _parts(_Part("", value, value)))
+
+    def _change(self, part: _Part, is_untyped: bool) -> Change | None:
+        """Other differences are conversions that the annotation asks for, such as that of an `int` to a `float`."""
+        sent, received = type(part.sent), type(part.received)
+        text = f"{part.path} has the class {sent.__name__}, but would arrive as {received.__name__}"
+        if is_record(sent) and is_record(received):
+            if sent in self._competing:
+                return Change(f"{text}; {FIX}", swaps_records=True)
+            is_generic_alias = getattr(sent, "__pydantic_generic_metadata__", {}).get("origin") is received
+            return Change(f"{text}; {FIX}") if issubclass(sent, received) and not is_generic_alias else None
+        if received is NONE or (sent in _JSON_SCALARS and not (part.is_key and received is str)):
+            return None
+        if sent in self._competing:
+            return Change(f"{text}; use a type whose members have different JSON")
+        is_equivalent = (isinstance(part.sent, received) and not is_record(sent)) or (sent is tuple and received is list)
+        if is_untyped and received in (*_JSON_SCALARS, list, dict) and not is_equivalent:
+            return Change(f"{text}; annotate its type")
+        return None
 
 
 def identical_classes(annotation: Any) -> Iterator[tuple[str, str]]:
@@ -33,28 +90,54 @@ def identical_classes(annotation: Any) -> Iterator[tuple[str, str]]:
                     yield class_of(pair[0]).__name__, class_of(pair[1]).__name__
 
 
-def check_round_trip(value: Any, annotation: Any, classes: set[Any], name: str) -> None:
-    """Raises `UnreadableValue` if an instance of one of the `union_classes` would be decoded as another class."""
-    try:
-        pending = [(name, value, _serialization.read(_serialization.write_json(value), annotation, _serialization.JSON))]
-    except (ValueError, TypeError):
-        return  # Middleware may yet correct the value. Otherwise the submit or the job reports it.
+class _Part(NamedTuple):
+    path: str
+    sent: Any
+    received: Any
+    is_key: bool = False
+
+
+def _parts(whole: _Part) -> Iterator[_Part]:
+    """Yields a value and everything inside it, each with its decoded counterpart."""
+    pending, seen = [whole], set[int]()
     while pending:
-        path, sent, received = pending.pop()
-        if type(sent) in classes and type(sent) is not type(received) and is_record(type(received)):
-            text = f"{path} has the class {type(sent).__name__}, but would arrive as {type(received).__name__}; {FIX}"
-            raise UnreadableValue(text, reason="INVALID_ARGUMENT")
+        yield (part := pending.pop())
+        path, sent, received, _ = part
+        if type(sent) in _JSON_SCALARS:
+            continue
+        if sent is received:  # A value that was not encoded may contain itself.
+            if id(sent) in seen:
+                continue
+            seen.add(id(sent))
         if is_record(type(sent)):
-            pending += [
-                (f"{path}.{key}", getattr(sent, key, None), getattr(received, key, None)) for key in field_names(type(sent))
-            ]
-        elif isinstance(sent, Mapping) and isinstance(received, Mapping):
-            pending += [(f"{path}.{key}", item, received.get(key)) for key, item in sent.items()]
+            names = field_names(type(sent))
+            pending += [_Part(f"{path}.{name}", getattr(sent, name, None), getattr(received, name, None)) for name in names]
+        elif isinstance(sent, Mapping) and isinstance(received, Mapping) and len(sent) == len(received):
+            for key, other in zip(sent, received):
+                if key not in received:
+                    pending.append(_Part(f"a key of {path}", key, other, is_key=True))
+                pending.append(_Part(f"{path}.{key}", sent[key], received[key if key in received else other]))
         elif isinstance(sent, (set, frozenset)) and isinstance(received, (set, frozenset)):
-            by_json = {_serialization.write_json(item): item for item in received}
-            pending += [(f"an item of {path}", item, by_json.get(_serialization.write_json(item))) for item in sent]
-        elif all(isinstance(each, (list, tuple, collections.deque)) for each in (sent, received)):
-            pending += [(f"{path}[{index}]", *pair) for index, pair in enumerate(zip(sent, received))]
+            pending += [_Part(f"an item of {path}", *pair) for pair in _pair_items(sent, received)]
+        elif isinstance(sent, _SEQUENCES) and isinstance(received, _SEQUENCES):
+            pending += [_Part(f"{path}[{index}]", *pair) for index, pair in enumerate(zip(sent, received))]
+
+
+def _pair_items(sent: Collection[Any], received: Collection[Any]) -> list[tuple[Any, Any]]:
+    if sent is received:
+        return [(item, item) for item in sent]
+    by_json = {_serialization.write_json(item): item for item in received}
+    return [(item, by_json.get(_serialization.write_json(item))) for item in sent]
+
+
+def _is_untyped(annotation: Any) -> bool:
+    """Whether a type is `Any`, or a collection that does not declare the type of its items."""
+    kind = class_of(annotation)
+    is_collection = isinstance(kind, type) and issubclass(kind, Iterable) and not issubclass(kind, (str, bytes, bytearray))
+    is_bare = (
+        is_collection and kind.__module__ in ("builtins", "collections", "collections.abc") and not typing.get_args(annotation)
+    )
+    return kind is Any or kind is object or is_bare
 
 
 def _unions(annotation: Any) -> Iterator[list[Any]]:

@@ -1,7 +1,8 @@
 """Maps between a job's payload and the parameters of its function.
 
 The payload is either the value of the first parameter, or a JSON object of arguments by name. `bind` marks the latter with its
-media type. Without that mark, a function that can be called with one payload gets it as a whole if it fits.
+media type. Without that mark, a function that can be called with one payload gets it as a whole if it fits. For a function with
+a single parameter, `bind` therefore sends an ordinary payload, which workers of every release read.
 """
 
 from __future__ import annotations
@@ -12,12 +13,14 @@ import inspect
 import logging
 import types
 import typing
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from inspect import Parameter
 from typing import Any, Callable
 
 from .._encoding import _ambiguity, _serialization
+from .._encoding._annotations import NONE, UNIONS, class_of, unwrap
 from .._encoding._decoder import Decoder
+from .._encoding._warnings import warn_once
 from ..context import JobContext
 from ..errors import UnreadableValue
 
@@ -26,6 +29,8 @@ logger = logging.getLogger("raftsman")
 _CONTEXT_NAMES = ("ctx", "context")
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+#: The types whose payloads are not JSON.
+_RAW = (str, bytes, bytearray, memoryview)
 
 
 class JobSignature:
@@ -51,8 +56,10 @@ class JobSignature:
         first = next((item for item in self._named.values() if item.kind in _POSITIONAL), None)
         #: The parameter that takes the whole payload, unless the function needs more than that.
         self._payload = first if first and self._required in ([], [first.name]) else None
+        #: The same parameter, if the function takes nothing else.
+        self.single = self._payload if len(self._named) == 1 and self._keywords is None else None
         self._types: dict[str, Any] = {}
-        self._union_classes: dict[str, set[Any]] = {}
+        self._round_trips: dict[str, _ambiguity.RoundTrip] = {}
 
     def resolve(self) -> None:
         """Resolves the types that every call needs. This is deferred because they may be defined after the function."""
@@ -74,17 +81,34 @@ class JobSignature:
                 raise TypeError(f"multiple values for argument {reserved[0]!r}")
         except TypeError as error:
             raise TypeError(f"invalid arguments for {self._name}: {error}") from None
+        arguments.update(extra)
+        as_payload = self.payload_of(arguments)[1] != _serialization.ARGUMENTS
         for name, value in arguments.items():
-            self._check_classes(self._named[name], value)
-        return {**arguments, **extra}
+            for change in self._changes(name, value, as_payload=as_payload, include_untyped=True):
+                raise UnreadableValue(change.text, reason="INVALID_ARGUMENT")
+        return arguments
+
+    def payload_of(self, arguments: Mapping[str, Any]) -> tuple[Any, str | None]:
+        """Returns the payload for arguments by name, and its media type unless that is the default for the payload."""
+        if self.single and not arguments:
+            return None, None
+        if self.single and self._survives_as_payload(self.single, value := arguments[self.single.name]):
+            if value is None and self.single.default is not None and self.single.default is not Parameter.empty:
+                return b"null", _serialization.JSON  # No payload would mean the default.
+            return value, None
+        return dict(arguments), _serialization.ARGUMENTS
 
     def check_payload(self, payload: Any) -> None:
-        """Raises `UnreadableValue` if a member of a union in the payload would arrive as another member."""
+        """Warns if a part of the payload would arrive as another class. Raises `UnreadableValue` for swapped records."""
         if self._payload:
-            self._check_classes(self._payload, payload)
-        elif isinstance(payload, Mapping):
-            for name in self._named.keys() & payload.keys():
-                self._check_classes(self._named[name], payload[name])
+            values = {self._payload.name: payload}
+        else:
+            values = {name: payload[name] for name in self._named if name in payload} if isinstance(payload, Mapping) else {}
+        for name, value in values.items():
+            for change in self._changes(name, value, as_payload=self._payload is not None, include_untyped=False):
+                if change.swaps_records:
+                    raise UnreadableValue(change.text, reason="INVALID_ARGUMENT")
+                warn_once(self, "in the payload of %s, %s", self._name, change.text)
 
     def decode(self, job: JobContext, *, reject_missing_fields: bool) -> dict[str, Any]:
         """Returns the arguments by name. Raises `ValueError` if the payload does not fit."""
@@ -105,9 +129,9 @@ class JobSignature:
             if not self._names_parameters(job):
                 raise
             return self._decode_arguments(job, reject_missing_fields)
-        # Any payload fits `str`, as its text.
-        if len(self._named) > 1 and isinstance(value, str) and self._names_parameters(job):
-            return self._decode_arguments(job, reject_missing_fields)
+        if len(self._named) > 1 and isinstance(value, (str, bytes)) and self._names_parameters(job):
+            text = "%s gets its whole payload as %s; to send arguments, use bind or the content type %s"
+            warn_once(self, text, self._name, parameter.name, _serialization.ARGUMENTS)
         return {parameter.name: value}
 
     def call(self, arguments: dict[str, Any], job: JobContext | None) -> Any:
@@ -146,8 +170,11 @@ class JobSignature:
                 unknown.append(name)
             elif value is None and parameter.default is None:
                 arguments[name] = None
+            elif value is None and not is_bound and _is_optional_keyword(parameter):
+                arguments[name] = parameter.default
             else:
                 arguments[name] = decoder.convert(value, self._type_of(parameter), name)
+        decoder.log_warnings()
         # A step inherits its workflow's payload, and a function with only optional keywords may be reading `ctx.payload`.
         if unknown and not job.step and (is_bound or self._required or self._payload):
             raise ValueError(f"{self._name} has no parameter {unknown[0]}")
@@ -155,12 +182,32 @@ class JobSignature:
             logger.warning("%s ignores the payload's key %r, because it has no such parameter", self._name, unknown[0])
         return arguments
 
-    def _check_classes(self, parameter: Parameter, value: Any) -> None:
-        if parameter.name not in self._union_classes:
-            with contextlib.suppress(TypeError):  # The type may not be defined yet.
-                self._union_classes[parameter.name] = _ambiguity.union_classes(self._type_of(parameter))
-        if classes := self._union_classes.get(parameter.name):
-            _ambiguity.check_round_trip(value, self._type_of(parameter), classes, parameter.name)
+    def _survives_as_payload(self, parameter: Parameter, value: Any) -> bool:
+        """Text and bytes are sent without quotes, so that they can be mistaken for JSON, and any JSON for them."""
+        target = Any
+        with contextlib.suppress(TypeError):  # The type may not be defined yet.
+            target = unwrap(self._type_of(parameter))
+        members = [unwrap(member) for member in typing.get_args(target)] if class_of(target) in UNIONS else [target]
+        if value is None:
+            return parameter.default is None or any(member in (Any, object, NONE) for member in members)
+        if type(value) is target or not (isinstance(value, _RAW) or any(member in _RAW for member in members)):
+            return True
+        try:
+            data, media_type = _serialization.write_payload(value)
+            received = _serialization.read(data, target, media_type)
+        except Exception:
+            return False
+        return isinstance(value, type(received)) or not (isinstance(received, _RAW) or isinstance(value, _RAW[1:]))
+
+    def _changes(self, name: str, value: Any, *, as_payload: bool, include_untyped: bool) -> Iterable[_ambiguity.Change]:
+        parameter = self._named.get(name, self._keywords)
+        assert parameter is not None
+        if parameter.name not in self._round_trips:
+            try:
+                self._round_trips[parameter.name] = _ambiguity.RoundTrip(self._type_of(parameter))
+            except TypeError:  # The type may not be defined yet.
+                return ()
+        return self._round_trips[parameter.name].changes(value, name, as_payload=as_payload, include_untyped=include_untyped)
 
     def _type_of(self, parameter: Parameter) -> Any:
         if parameter.name not in self._types:
@@ -194,6 +241,10 @@ def resolve_annotation(annotation: Any, function: Callable[..., Any]) -> Any:
 
 def function_name(function: Callable[..., Any]) -> str:
     return getattr(function, "__qualname__", repr(function))
+
+
+def _is_optional_keyword(parameter: Parameter) -> bool:
+    return parameter.kind is Parameter.KEYWORD_ONLY and parameter.default is not Parameter.empty
 
 
 def _parameters(function: Callable[..., Any]) -> list[Parameter]:
