@@ -11,7 +11,7 @@ import pytest
 
 from jobtracker import HANG_UP, Leader, Request, error_body, jobtracker
 from python_kit import wait_until
-from raftsman import Access, Gate, JobClient, NotAllowed, NotFound, Rejected, Steps, TaskTracker
+from raftsman import Access, Condition, Gate, JobClient, NotAllowed, NotFound, Rejected, Step, Steps, TaskTracker
 from raftsman.dev import DevCluster
 from workers import TIMEOUT
 
@@ -98,6 +98,44 @@ def test_a_finished_interval_schedule_does_not_start_again(raftsman_cluster: Dev
         tracker.stop()
     start_and_stop(tracker)
     assert client.task("report").id == first.id
+
+
+def test_a_finished_workflow_schedule_starts_again_only_if_its_steps_changed(raftsman_cluster: DevCluster) -> None:
+    def run(kind: str, payload: Any) -> str:
+        tracker = TaskTracker("finished-steps")
+        first, _ = (tracker.job(name, max_retries=0, run_timeout="1 min")(lambda: None) for name in "ab")
+        steps = Steps(
+            Step(
+                first,
+                {"regions": {"eu", "us"}, "rate": 1e-7},
+                name="z",
+                when="SUCCESS",
+                parallel=1024,
+                shards=2,
+                params={"p": ""},
+            ),
+            Step("a", b"\xff", name="y", optional=False, gate=Gate("steps", rate="100/s"), priority=0),
+            Step("a", None, name="x", after=["z", "y"], only_if=Condition(result_of="y", not_equals=""), when="ALWAYS"),
+            Step("a", '{ "a": 1.0 }', name="w", content_type="application/json", broadcast=False),
+            Step(None, name="pause", delay="1 ms"),
+            Step(Steps(Step(kind, payload, name="inner"), on_failure="STOP"), name="nested"),
+        )
+        tracker.every(steps, "1h", name="close", count=1)
+        tracker.start(TIMEOUT)
+        try:
+            job = JobClient(node_group="finished-steps").task("close")
+            job.wait(TIMEOUT)
+            return job.id
+        finally:
+            tracker.stop()
+
+    ids = [run("a", 1), run("a", 1), run("b", 1), run("b", 2)]
+    assert ids[0] == ids[1] and len(set(ids)) == 3
+
+
+def test_the_log_says_how_to_end_a_skipped_schedule(raftsman_cluster: DevCluster, caplog: pytest.LogCaptureFixture) -> None:
+    start_and_stop(replica("skipped"))
+    assert "a stored schedule of that name is left unchanged; to end it, cancel it or use schedule_set" in caplog.text
 
 
 def test_registration_can_be_switched_off(raftsman_cluster: DevCluster) -> None:

@@ -37,6 +37,12 @@ _RETRY_DELAY = 1.0
 _RENEW_AFTER_MAX = 30.0
 #: How the cluster says that a schedule has no occurrence left, by field.
 _ENDED_TEXTS = {"end_time": "leaves no occurrence", "start_time": "leaves no occurrence", "expression": "never fires after"}
+_FINISHED = "its job has finished"
+#: The fields of a step that say what runs and that the cluster stores as given. It rewrites others, such as retries and gates.
+_STEP_FIELDS = (
+    *("kind", "node_group", "params", "payload_from", "approval", "optional"),
+    *("items_from", "each_item", "shards", "auto_shards", "broadcast"),
+)
 #: The API's units of time, with their lengths in milliseconds.
 _UNITS = {
     "ms|millis|milliseconds": 1,
@@ -112,7 +118,10 @@ class ScheduleRegistration(Middleware):
             try:
                 if reason := self._register(name):
                     self._tasks.pop(name, None)
-                    logger.warning("schedule %r is skipped because it has no occurrence left: %s", name, reason)
+                    # Cancelling it would let an old replica end a schedule that a new version has extended.
+                    fix = "a stored schedule of that name is left unchanged; to end it, cancel it or use schedule_set"
+                    text = reason if reason == _FINISHED else f"{reason}; {fix}"
+                    logger.warning("schedule %r is skipped because it has no occurrence left: %s", name, text)
             except RequestAborted:
                 raise
             except Exception as error:
@@ -133,7 +142,7 @@ class ScheduleRegistration(Middleware):
         try:
             result = perform(_submit.submit(self._submitter, job, new_id()), self._send)
         except _ScheduleFinished:
-            return "its job has finished"
+            return _FINISHED
         except Rejected as error:
             if not _has_no_occurrence(error):
                 raise
@@ -222,7 +231,23 @@ def _has_finished(job: dict[str, Any], stored: dict[str, Any]) -> bool:
         and interval_ms == _milliseconds(stored_repeat["interval"])
         and parse_timestamp(repeat.get("first_time")) in (None, parse_timestamp(stored_repeat.get("first_time")))
         and (job["kind"], decode_field(job, "payload")) == (spec["kind"], decode_field(spec, "payload"))
+        and _work_of_steps(job) == _work_of_steps(spec)
     )
+
+
+def _work_of_steps(parent: dict[str, Any]) -> dict[str, Any]:
+    """Returns what the steps of a job or step run, in a form that is the same before and after the cluster has stored them."""
+    return {
+        step["name"]: (
+            [step.get(field) or None for field in _STEP_FIELDS],
+            decode_field(step, "payload"),
+            set(step.get("after", [])),
+            next((when for when in ("FAILURE", "ALWAYS") if str(step.get("when")).upper().endswith(when)), None),
+            {field: value for field, value in step.get("only_if", {}).items() if value},
+            _work_of_steps(step),
+        )
+        for step in parent.get("steps", [])
+    }
 
 
 def _milliseconds(duration: str) -> int:
