@@ -64,7 +64,14 @@ async def wait() -> None:
 async def program_in_a_thread(ctx: JobContext, how: str) -> None:
     program = await asyncio.to_thread(subprocess.Popen, ["sleep", "600"])
     ctx.log("INFO", str(program.pid))
+    if how == "time out":
+        await asyncio.wait_for(asyncio.to_thread(program.wait), 0.1)
     await asyncio.gather(asyncio.to_thread(program.wait), asyncio.to_thread(broken if how == "fail" else pid))
+
+
+@tracker.job("raise in a thread")
+async def raise_in_a_thread() -> None:
+    await asyncio.to_thread(broken)
 
 
 @tracker.job("exit in a task")

@@ -28,15 +28,17 @@ def test_each_job_has_its_own_context(tmp_path: Path, pool: str) -> None:
         assert {worker.run("tenant")["result"] for _ in range(3)} == {'"nobody"'}
 
 
-@pytest.mark.parametrize("how", ["stop", "fail"])
-def test_the_work_of_an_unsuccessful_job_ends_before_its_result(tmp_path: Path, how: str) -> None:
+@pytest.mark.parametrize(
+    ("how", "error"), [("stop", "terminated: by ann"), ("fail", "ValueError: no paper"), ("time out", "TimeoutError")]
+)
+def test_the_work_of_an_unsuccessful_job_ends_before_its_result(tmp_path: Path, how: str, error: str) -> None:
     with worker_command(tmp_path, TARGET) as worker:
         execution = worker.push("program in a thread", how)
         wait_until(lambda: len(worker.lines(execution)) >= 2)
         child, program = map(int, worker.lines(execution)[:2])
         if how == "stop":
             worker.leader.stop(execution, "by ann")
-        assert worker.result(execution)["error"].startswith("terminated: by ann" if how == "stop" else "ValueError: no paper")
+        assert worker.result(execution)["error"].startswith(error)
         assert not is_running(child)
         wait_until(lambda: not is_running(program))
         assert worker.run("square", 3)["result"] == "9"
@@ -45,6 +47,7 @@ def test_the_work_of_an_unsuccessful_job_ends_before_its_result(tmp_path: Path, 
 def test_a_background_task_runs_while_its_child_is_idle(tmp_path: Path) -> None:
     with worker_command(tmp_path, TARGET) as worker:
         pid = worker.run("pid")["result"]
+        worker.run("raise in a thread")
         worker.run("background")
         wait_until(lambda: "the background task ran" in worker.output())
         assert worker.run("pid")["result"] == pid

@@ -16,6 +16,7 @@ import pytest
 from jobtracker import Leader, Request, error_body, jobtracker
 from python_kit import Process, wait_until
 from raftsman import Access, Job, JobClient, JobContext, NotAllowed, TaskTracker, Worker
+from raftsman._runtime._fail_store import FailStore
 from raftsman.dev import DevCluster
 from workers import SEARCH_PATH, TIMEOUT
 
@@ -94,6 +95,38 @@ def test_a_full_worker_gets_no_runs_but_takes_part_in_broadcasts(raftsman_cluste
         assert waiting.info().state == "READY"
         shop.permits.release(3)
         assert waiting.wait(TIMEOUT).state == broadcast.wait(TIMEOUT).state == "SUCCEEDED"
+
+
+def test_a_group_whose_offer_grows_gets_its_waiting_run(raftsman_cluster: DevCluster) -> None:
+    client, other_ends = JobClient(node_group="grow-a"), threading.Event()
+    shop = Shop(["grow-a", "grow-b"], 2)
+    shop.worker.trackers[1].job("other")(lambda: other_ends.wait(TIMEOUT))
+    with shop.open():
+        client.submit("k")
+        other = client.submit("other", node_group="grow-b")
+        wait_until(lambda: all(session._running for session in shop.worker._sessions))
+        client.submit("k")
+        session = shop.worker._sessions[0]
+        wait_until(lambda: session._sent_offer == 1)
+        number = session._poll_number
+        wait_until(lambda: session._poll_number > number)  # The cluster's backoff after the return has passed.
+        other_ends.set()
+        other.wait(TIMEOUT)
+        wait_until(lambda: shop.running == 2)
+
+
+@pytest.mark.parametrize(("names", "stored_in"), [(["a", "b"], ""), (["b"], "group-b.d")])
+def test_stored_results_follow_a_tracker_that_joins_or_leaves_a_worker(tmp_path: Path, names: list[str], stored_in: str) -> None:
+    with contextlib.closing(FailStore(tmp_path / stored_in)) as store:
+        store.identity("earlier")
+        store.save({"execution": "7", "run_id": "7.0/0", "action": "EXECUTE_SUCCESS"}, [])
+    leaders = {name: Leader("60s") for name in names}
+    with jobtracker(lambda request: leaders[request.body["node_group"]].respond(request)) as server:
+        shop = Shop(names, 1, access=Access(server.address), results_dir=tmp_path)
+        with shop.open():
+            wait_until(lambda: not list(tmp_path.rglob("*.json")))
+    assert [(result["execution"], result["resent"]) for result in leaders["b"].results] == [("7", True)]
+    assert leaders["b"].polls[0]["identity"] == "earlier"
 
 
 def test_a_jobtracker_that_rejects_the_full_field_still_serves_all_groups() -> None:

@@ -1,8 +1,8 @@
 """The child's side of `pool="processes"`. It loads the tracker and runs one execution at a time in its main thread.
 
 The parent sends a `ChildSetup`, and then `run` and `stop` messages; it closes the connection to end the child. The child
-sends `ready` or `failed` once, `line` and `progress` for the job log, `record` for the application's log, and `done`.
-Items, returned steps and inputs go directly to the cluster.
+sends `step` before each start hook, `ready` or `failed` once, `line` and `progress` for the job log, `record` for the
+application's log, and `done`. Items, returned steps and inputs go directly to the cluster.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
+import contextvars
 import faulthandler
 import functools
 import logging
@@ -23,7 +24,7 @@ import traceback
 from collections.abc import Mapping
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Callable, NamedTuple
 
 from .._api._transport import Transport
 from ..errors import WorkerSetupError
@@ -40,6 +41,9 @@ from ._target import load_worker
 
 #: How long, in seconds, the tasks of a failed job have to end by themselves, and then after they were cancelled.
 _TASK_WAIT, _CANCEL_WAIT = 0.05, 1.0
+
+#: One item for each call that the current async job has given to a thread and that has not returned.
+_thread_calls = contextvars.ContextVar[set[object]]("raftsman_thread_calls")
 
 
 class _Group(NamedTuple):
@@ -67,7 +71,9 @@ def main(descriptor: int) -> None:
             stack.enter_context(capture_job_logs())
             # The loop outlives each job, so that async jobs can share connection pools.
             loop = stack.enter_context(contextlib.closing(asyncio.new_event_loop()))
-            stack.enter_context(process_hooks(list(trackers.values()), functools.partial(run_until_done, loop)))
+            _track_thread_calls(loop)
+            run_coroutine, on_step = functools.partial(run_until_done, loop), functools.partial(parent.send, "step")
+            stack.enter_context(process_hooks(list(trackers.values()), run_coroutine, on_step))
         except BaseException as error:
             parent.send("failed", str(error) if isinstance(error, WorkerSetupError) else traceback.format_exc().strip())
             parent.connection.poll(None)  # The parent ends this process once it has read the error.
@@ -92,18 +98,44 @@ def _serve(parent: _Parent, groups: Mapping[str, _Group], loop: asyncio.Abstract
 
 
 def _run_async(parent: _Parent, execution: Execution, loop: asyncio.AbstractEventLoop) -> None:
-    """Cancels the tasks that an unsuccessful job leaves behind, such as the other branches of a `gather`."""
-    earlier, result = asyncio.all_tasks(loop), dict[str, Any]()
+    """Cancels the tasks that an unsuccessful job leaves behind, such as the other branches of a `gather`.
+
+    Its calls in threads, such as one that `wait_for` has given up on, cannot be cancelled. They end with the process.
+    """
+    earlier, result, calls = asyncio.all_tasks(loop), dict[str, Any](), set[object]()
+    token = _thread_calls.set(calls)
     run_until_done(loop, execution.run_async(lambda _, message: result.update(message)))
-    left = set() if result["action"] == "EXECUTE_SUCCESS" else asyncio.all_tasks(loop) - earlier
-    if left:
-        run_until_done(loop, asyncio.wait(left, timeout=_TASK_WAIT))
-        left = asyncio.all_tasks(loop) - earlier
+    _thread_calls.reset(token)
+    has_failed = result["action"] != "EXECUTE_SUCCESS"
+    if has_failed and (calls or asyncio.all_tasks(loop) - earlier):
+        run_until_done(loop, asyncio.sleep(_TASK_WAIT))
+    left = asyncio.all_tasks(loop) - earlier if has_failed else set()
     if left:
         for task in left:
             task.cancel()
         run_until_done(loop, asyncio.wait(left, timeout=_CANCEL_WAIT))
-    parent.report_outcome(execution, result, has_left_tasks=bool(left))
+    parent.report_outcome(execution, result, has_left_work=has_failed and bool(left or calls))
+
+
+def _track_thread_calls(loop: asyncio.AbstractEventLoop) -> None:
+    """Maintains `_thread_calls`, because asyncio forgets a call whose future was cancelled."""
+    run_in_executor = loop.run_in_executor
+
+    def run_tracked(executor: Any, func: Callable[..., Any], *arguments: Any) -> asyncio.Future[Any]:
+        calls, item = _thread_calls.get(None), object()
+        if calls is None or not (executor is None or isinstance(executor, concurrent.futures.ThreadPoolExecutor)):
+            return run_in_executor(executor, func, *arguments)
+
+        def call() -> Any:
+            try:
+                return func(*arguments)
+            finally:
+                calls.remove(item)
+
+        calls.add(item)
+        return run_in_executor(executor, call)
+
+    vars(loop)["run_in_executor"] = run_tracked
 
 
 class _Parent:
@@ -120,10 +152,10 @@ class _Parent:
                 return True
         return False
 
-    def report_outcome(self, execution: Execution, result: dict[str, Any], *, has_left_tasks: bool = False) -> None:
+    def report_outcome(self, execution: Execution, result: dict[str, Any], *, has_left_work: bool = False) -> None:
         execution.log_buffer.close()
         _flush_output()
-        self.send("done", result, execution.job._stop_observed, _resident_bytes(), has_left_tasks)
+        self.send("done", result, execution.job._stop_observed, _resident_bytes(), has_left_work)
 
 
 class _ForwardingLog(JobLogBuffer):

@@ -9,10 +9,12 @@ import asyncio
 import contextlib
 import contextvars
 import ctypes
+import decimal
 import enum
 import logging
 import threading
 import time
+from collections.abc import Mapping
 from typing import Any, Callable
 
 from .._api._transport import RequestAborted
@@ -35,6 +37,7 @@ class StopCause(enum.Enum):
     TIMED_OUT = "ran longer than its run timeout"
     CUT_OFF = "stopped: the tasktracker was cut off from the cluster"
     DRAINING = "stopped: the tasktracker is draining"
+    NO_CHILD = "not started: no child process was ready"
 
 
 class Execution:
@@ -61,6 +64,8 @@ class Execution:
         self.has_ended = self.is_abandoned = False
         #: True once the execution is so far past its run timeout that it no longer occupies a slot.
         self.is_blocked = False
+        #: The context variables that start hooks have set in another thread.
+        self.variables: Mapping[contextvars.ContextVar[Any], Any] = {}
         self._grace, self._start_time = float("inf"), now()
         self._job_function, self._limits = function, limits
         self._lock = threading.Lock()
@@ -74,7 +79,7 @@ class Execution:
 
     def _run_in_context(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         start_time = now()
-        current.set(self.job)
+        self._prepare_context()
         with _django.restore_locale():
             self._thread = threading.get_ident()
             try:
@@ -92,7 +97,7 @@ class Execution:
     async def run_async(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         """Runs an async function on the current event loop."""
         start_time = now()
-        current.set(self.job)
+        self._prepare_context()
         task = asyncio.current_task()
         assert task is not None
         with self._lock:
@@ -109,6 +114,12 @@ class Execution:
         with self._lock:
             self._task = None
         on_finished(self, self._result_message(outcome, start_time))
+
+    def _prepare_context(self) -> None:
+        for variable, value in self.variables.items():
+            variable.set(value)
+        decimal.setcontext(decimal.getcontext().copy())  # It is changed in place, so a copy of the variable is not enough.
+        current.set(self.job)
 
     def stop(self, cause: StopCause, reason: str, grace: float) -> None:
         """Asks the job to stop, and starts the grace period. Only the first request has an effect."""
@@ -174,11 +185,11 @@ class Execution:
 
     @property
     def was_interrupted(self) -> bool:
-        """Whether the execution was interrupted by a lost connection or a drain timeout.
+        """Whether the execution was interrupted by a lost connection or a drain timeout, or found no child process.
 
         A job that failed before it observed the stop request counts as an ordinary failure.
         """
-        return self.cause in (StopCause.CUT_OFF, StopCause.DRAINING) and self.job._stop_observed
+        return self.cause in (StopCause.CUT_OFF, StopCause.DRAINING, StopCause.NO_CHILD) and self.job._stop_observed
 
     def _call(self) -> dict[str, Any]:
         try:

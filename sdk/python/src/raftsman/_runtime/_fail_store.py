@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import logging
 import os
@@ -64,6 +65,26 @@ class FailStore:
     def close(self) -> None:
         """Releases the directory for another process."""
         self._lock.close()
+
+
+def move_results(source: Path, stores: list[FailStore]) -> None:
+    """Moves the results of a directory that is no longer in use to each of `stores`, together with their identity.
+
+    A result does not name its node group. The cluster ignores it from every group but its own.
+    """
+    if not stores or not any(source.glob("*.json")):
+        return
+    # If the directory is locked, its own TaskTracker sends the results.
+    with contextlib.suppress(Rejected), contextlib.closing(FailStore(source)):
+        files, identity = list(source.glob("*.json")), source / "identity"
+        for store in stores:
+            # The cluster accepts the result of a running execution only from the identity that received it.
+            needs_identity = identity.exists() and not any(store._directory.glob("*.json"))
+            for file in [identity, *files] if needs_identity else files:
+                _write_atomically(store._directory / file.name, file.read_text(encoding="utf-8"))
+        for file in [*files, identity]:
+            file.unlink(missing_ok=True)
+        logger.info("sending %d results stored in %s; any node group but their own reports them as ignored", len(files), source)
 
 
 def _restrict(path: Path, mode: int) -> None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextlib
+import contextvars
 import inspect
 import logging
+import threading
 from collections.abc import Coroutine, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Callable
 
@@ -16,18 +19,65 @@ if TYPE_CHECKING:
 logger = logging.getLogger("raftsman")
 
 Hook = Callable[[], object]
+RunCoroutine = Callable[[Coroutine[Any, Any, contextvars.Context]], contextvars.Context]
+
+#: How often, in seconds, a worker that waits for its start hooks checks for a stop request.
+_TICK = 0.05
+
+
+class HookThread:
+    """Runs the hooks of `pool="threads"` in a daemon thread, so that a start hook that hangs cannot keep the worker alive."""
+
+    def __init__(self, trackers: Sequence[TaskTracker], run_coroutine: RunCoroutine, on_step: Callable[[str], None]) -> None:
+        self._started: concurrent.futures.Future[contextvars.Context] = concurrent.futures.Future()
+        self._closed = threading.Event()
+        hooks = process_hooks(trackers, run_coroutine, on_step)
+        self._thread = threading.Thread(target=self._run, args=(hooks,), name="raftsman-hooks", daemon=True)
+        self._thread.start()
+
+    def wait_until_started(self, should_stop: Callable[[], bool]) -> contextvars.Context | None:
+        """Returns the context variables that the start hooks have set, or `None` if `should_stop` ended the wait."""
+        while not concurrent.futures.wait([self._started], _TICK).done:
+            if should_stop():
+                return None
+        return self._started.result()
+
+    def close(self) -> None:
+        """Runs the stop hooks. It waits for them unless a start hook is still running."""
+        self._closed.set()
+        if self._started.done():
+            self._thread.join()
+
+    def _run(self, hooks: contextlib.AbstractContextManager[None]) -> None:
+        with contextlib.ExitStack() as stack:
+            try:
+                stack.enter_context(hooks)
+            except BaseException as error:
+                self._started.set_exception(error)
+                return
+            self._started.set_result(contextvars.copy_context())
+            self._closed.wait()
 
 
 @contextlib.contextmanager
-def process_hooks(trackers: Sequence[TaskTracker], run_coroutine: Callable[[Coroutine[Any, Any, Any]], object]) -> Iterator[None]:
-    """Runs the start hooks before the block and, if all succeeded, the stop hooks after it in reverse order."""
+def process_hooks(
+    trackers: Sequence[TaskTracker], run_coroutine: RunCoroutine, on_step: Callable[[str], object]
+) -> Iterator[None]:
+    """Runs the start hooks before the block and, if all succeeded, the stop hooks after it in reverse order.
+
+    `on_step` receives a description of each start hook before it runs.
+    """
 
     def run(hook: Hook, stage: str) -> str | None:
+        description = f"the {stage} hook {getattr(hook, '__qualname__', hook)}"
+        if stage == "start":
+            on_step(description)
         try:
             if inspect.iscoroutine(result := hook()):
-                run_coroutine(result)
+                for variable, value in run_coroutine(_context_after(result)).items():
+                    variable.set(value)
         except (Exception, SystemExit) as error:
-            failure = f"the {stage} hook {getattr(hook, '__qualname__', hook)} failed: {type(error).__name__}: {error}"
+            failure = f"{description} failed: {type(error).__name__}: {error}"
             logger.exception("%s", failure)
             return failure
         return None
@@ -50,6 +100,12 @@ def check_hook(hook: Hook) -> Hook:
     except TypeError:
         raise TypeError(f"invalid hook {hook!r}; use a function without arguments") from None
     return hook
+
+
+async def _context_after(hook: Coroutine[Any, Any, Any]) -> contextvars.Context:
+    """An async hook runs in a task, whose context variables would otherwise end with it."""
+    await hook
+    return contextvars.copy_context()
 
 
 def _distinct(hooks: list[Hook]) -> list[Hook]:

@@ -2,6 +2,8 @@
 
 Each child runs one execution at a time; `_child.py` describes the messages. Children are new interpreters, never forks,
 because the parent has threads.
+
+A child that takes too long to start is *stalled*. It keeps its place in the pool, but its slot is not offered to the cluster.
 """
 
 from __future__ import annotations
@@ -57,8 +59,11 @@ class _Child(ChildProcess):
             program = f"from raftsman._runtime._child import main; main({theirs.fileno()})"
             super().__init__(program, [], environment, pass_fds=[theirs.fileno()], stdin=subprocess.DEVNULL)
         self.jobs = self.memory_bytes = 0
-        self.is_ready = False
+        self.is_ready = self.is_stalled = False
         self._target, self._has_stop_hooks = ", ".join(map(str, setup.targets)), setup.has_stop_hooks
+        #: What the child is doing until it is ready, and why it has failed to start.
+        self.step = f"the import of {self._target}"
+        self.failure: WorkerSetupError | None = None
         self._exit_by = float("inf")
         self.send(setup)
 
@@ -79,16 +84,18 @@ class _Child(ChildProcess):
                 return ("idle",)
         return ("exited", self.finish(_EXIT_TIMEOUT))
 
-    def wait_until_ready(self, should_stop: Callable[[], bool]) -> None:
-        """Waits until the child has loaded the tracker, or until `should_stop`. Raises `WorkerSetupError` if loading fails."""
-        while not self.is_ready and not should_stop():
-            name, *values = self.receive()
-            if name in ("failed", "exited"):
-                cause = values[0] if name == "failed" else f"it {_describe_exit(values[0])}"
-                raise WorkerSetupError(f"a child process cannot load {self._target}: {cause}")
-            self.is_ready = name == "ready"
-            if name == "record":
-                _log_record(*values)
+    def continue_start(self) -> None:
+        """Handles the next message of a child that is starting, which may set `is_ready` or `failure`."""
+        name, *values = self.receive()
+        if name in ("failed", "exited"):
+            cause = values[0] if name == "failed" else f"it {_describe_exit(values[0])}"
+            self.failure = WorkerSetupError(f"a child process cannot load {self._target}: {cause}")
+        elif name == "ready":
+            self.is_ready = True
+        elif name == "step":
+            self.step = values[0]
+        elif name == "record":
+            _log_record(*values)
 
     def request_exit(self) -> None:
         """Closes the connection, which makes an idle child run its stop hooks and exit."""
@@ -110,55 +117,85 @@ class ProcessPool:
             raise WorkerSetupError('pool="processes" is not available on Windows; use pool="threads" and start several workers')
         self._setup, self._size, self._jobs_max, self._memory_bytes_max = setup, size, jobs_max, memory_bytes_max
         self._environment = dict(os.environ)
-        self._lock = threading.Lock()
+        #: After how many seconds a child that is starting counts as stalled. The sessions set it to their lease.
+        self.stalled_after = float("inf")
+        self._changed = threading.Condition()
+        self._starting: list[_Child] = []
+        #: The children that are ready or have failed to start.
         self._idle: collections.deque[_Child] = collections.deque()
         self._busy: set[_Child] = set()
-        #: The threads that wait for replaced children to exit.
-        self._recycling: list[threading.Thread] = []
+        #: The threads that wait for children to start or to exit.
+        self._threads: list[threading.Thread] = []
+        #: The number of executions that wait for a child.
+        self._waiting = 0
         self._is_closed = False
 
     def start(self, should_stop: Callable[[], bool]) -> None:
         """Starts the children and waits for them, so that a worker that cannot load its jobs never accepts one."""
-        for _ in range(self._size):
-            self._idle.append(_Child(self._setup, self._environment))
-        for child in self._idle:
-            child.wait_until_ready(should_stop)
+        with self._changed:
+            for _ in range(self._size):
+                self._add_child()
+        while not should_stop():
+            with self._changed:
+                for child in self._idle:
+                    if child.failure:
+                        raise child.failure
+                if not self._starting:
+                    return
+                self._changed.wait(_TICK)
 
-    def acquire(self) -> _Child:
-        """Returns an idle child, or a new one."""
-        with self._lock:
-            if self._is_closed:
-                raise WorkerSetupError("the process pool is closed")
-            while self._idle and self._idle[0].process.poll() is not None:
-                dead = self._idle.popleft()
-                logger.warning("idle child process %d %s", dead.process.pid, _describe_exit(dead.process.returncode))
-                dead.close()
-            child = self._idle.popleft() if self._idle else _Child(self._setup, self._environment)
-            self._busy.add(child)
-            return child
+    @property
+    def pending_step(self) -> str | None:
+        """What the oldest child that is starting has yet to finish, such as a start hook."""
+        with self._changed:
+            return next((f"{child.step} in child process {child.process.pid}" for child in self._starting), None)
+
+    @property
+    def usable_slots(self) -> int:
+        """The size of the pool without the stalled children."""
+        with self._changed:
+            size = max(len(self._starting) + len(self._idle) + len(self._busy), self._size)
+            return min(size - sum(child.is_stalled for child in self._starting), self._size)
+
+    def acquire(self, should_stop: Callable[[], bool]) -> _Child | None:
+        """Waits for an idle child. Returns `None` at `should_stop`, or if only stalled children are left to wait for."""
+        with self._changed:
+            self._waiting += 1
+            try:
+                while not (child := self._take_idle()):
+                    if self._is_closed:
+                        raise WorkerSetupError("the process pool is closed")
+                    if len(self._starting) < self._waiting:
+                        self._add_child()
+                    if should_stop() or all(other.is_stalled for other in self._starting):
+                        return None
+                    self._changed.wait(_TICK)
+                self._busy.add(child)
+                return child
+            finally:
+                self._waiting -= 1
 
     def release(self, child: _Child, *, is_reusable: bool) -> None:
         """Makes a child available again, or replaces it if it is not reusable or has reached a limit."""
         limit = self._reached_limit(child) if is_reusable else None
         if limit:
             logger.info("replacing child process %d: %s", child.process.pid, limit)
-        with self._lock:
+        with self._changed:
             self._busy.discard(child)
             if is_reusable and not limit and not self._is_closed:
                 self._idle.append(child)
+                self._changed.notify_all()
                 return
             if not self._is_closed and child.is_ready:
                 with contextlib.suppress(OSError):  # `acquire` tries again, and reports the error.
-                    self._idle.append(_Child(self._setup, self._environment))
-            recycling = threading.Thread(target=child.close, name="raftsman-recycle", daemon=True)
-            recycling.start()
-            self._recycling = [*filter(threading.Thread.is_alive, self._recycling), recycling]
+                    self._add_child()
+            self._run_in_thread(child.close)
 
     def close(self) -> None:
         """Kills the busy children, and waits for the others to run their exit handlers."""
-        with self._lock:
+        with self._changed:
             self._is_closed = True
-            idle, busy, recycling = list(self._idle), list(self._busy), self._recycling
+            idle, busy, threads = list(self._idle), list(self._busy), self._threads
             self._idle.clear()
         for child in busy:
             child.kill()
@@ -166,8 +203,42 @@ class ProcessPool:
             child.request_exit()
         for child in idle:
             child.close()
-        for thread in recycling:
+        for thread in threads:
             thread.join()
+
+    def _take_idle(self) -> _Child | None:
+        while self._idle and self._idle[0].is_ready and self._idle[0].process.poll() is not None:
+            dead = self._idle.popleft()
+            logger.warning("idle child process %d %s", dead.process.pid, _describe_exit(dead.process.returncode))
+            dead.close()
+        return self._idle.popleft() if self._idle else None
+
+    def _add_child(self) -> None:
+        child = _Child(self._setup, self._environment)
+        self._starting.append(child)
+        self._run_in_thread(lambda: self._watch_start(child))
+
+    def _run_in_thread(self, wait: Callable[[], None]) -> None:
+        thread = threading.Thread(target=wait, name="raftsman-child", daemon=True)
+        thread.start()
+        self._threads = [*filter(threading.Thread.is_alive, self._threads), thread]
+
+    def _watch_start(self, child: _Child) -> None:
+        started_at, logged_step = time.monotonic(), None
+        while not (child.is_ready or child.failure or self._is_closed):
+            child.is_stalled |= time.monotonic() >= started_at + self.stalled_after
+            if child.is_stalled and child.step != logged_step:
+                logged_step = child.step
+                text = "child process %d has not started within %g s, so its slot takes no jobs; waiting for %s"
+                logger.warning(text, child.process.pid, self.stalled_after, child.step)
+            child.continue_start()
+        with self._changed:
+            self._starting.remove(child)
+            if not self._is_closed:
+                self._idle.append(child)
+                self._changed.notify_all()
+                return
+        child.close()
 
     def _reached_limit(self, child: _Child) -> str | None:
         if self._jobs_max and child.jobs >= self._jobs_max:
@@ -189,11 +260,17 @@ class ProcessExecution(Execution):
     def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         """Runs the job in a child, and blocks until it has ended."""
         child, outcome, is_reusable = None, None, False
+        # The cluster counts the wait toward the run timeout, so the job must go back before that expires.
+        return_at = (time.monotonic() + self.timeout_at) / 2
         try:
-            child = self._pool.acquire()
-            child.wait_until_ready(lambda: self.cause is not None)
-            outcome = self._run_in(child)
-            is_reusable = not self._interrupted and child.process.poll() is None
+            child = self._pool.acquire(lambda: self.cause is not None or time.monotonic() >= return_at)
+            if child is None:
+                self.stop(StopCause.NO_CHILD, "", 0)
+            elif child.failure:
+                raise child.failure
+            else:
+                outcome = self._run_in(child)
+                is_reusable = not self._interrupted and child.process.poll() is None
         except (WorkerSetupError, OSError) as error:
             # The job has not started, so it goes back to the cluster without using up an attempt.
             self.stop(StopCause.DRAINING, "", 0)
@@ -254,11 +331,11 @@ class ProcessExecution(Execution):
             elif name == "exited":
                 return self._outcome_of_exit(child.process.pid, values[0])
             elif name == "done":
-                self.job._stop_observed, child.memory_bytes, has_left_tasks = values[1:]
+                self.job._stop_observed, child.memory_bytes, has_left_work = values[1:]
                 child.jobs += 1
-                if has_left_tasks or (has_sent_stop and self._job_function.interrupt):
+                if has_left_work or (has_sent_stop and self._job_function.interrupt):
                     # The job's threads and programs may still run. They must end before the result allows a retry.
-                    cause = "failed and left tasks running" if has_left_tasks else "was stopped"
+                    cause = "failed and left tasks or threads running" if has_left_work else "was stopped"
                     logger.info("replacing child process %d: its job %s", child.process.pid, cause)
                     child.close()
                 return dict(values[0])

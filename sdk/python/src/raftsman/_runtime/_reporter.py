@@ -6,6 +6,7 @@ postponed and split, so that an execution whose content a proxy rejects does not
 
 from __future__ import annotations
 
+import contextlib
 import heapq
 import logging
 import threading
@@ -71,6 +72,7 @@ class Reporter:
         self._log_buffers: dict[str, JobLogBuffer] = {}
         self._dirty: set[str] = set()
         self._last_rejection = ""
+        self._wants_dispatch = False
         self._throttled_log, self._throttled_lines_log = ThrottledLog(), ThrottledLog()
         self._closed = threading.Event()
 
@@ -101,6 +103,11 @@ class Reporter:
         self._unsent.append(execution)
         self._changed.notify_all()
 
+    def request_dispatch(self) -> None:
+        """Queues an empty return, after which the cluster dispatches to the group again. The caller must hold `changed`."""
+        self._wants_dispatch = True
+        self._changed.notify_all()
+
     def oldest_result_age(self) -> float:
         """Returns for how many seconds the oldest result has been unacknowledged, or 0 if there is none."""
         with self._changed:
@@ -128,7 +135,7 @@ class Reporter:
 
     def _is_urgent(self) -> bool:
         """Whether there is work that must not wait for the log batching delay."""
-        return bool(self._unsent or self._closed.is_set())
+        return bool(self._unsent or self._wants_dispatch or self._closed.is_set())
 
     def _flush(self) -> None:
         """Sends what is new, and then at most one postponed batch."""
@@ -139,7 +146,11 @@ class Reporter:
                 self._changed.wait_for(self._is_urgent, _LOG_BATCH_DELAY)
             executions = [item for item in dict.fromkeys([*self._unsent, *self._dirty]) if item not in self._postponed]
             self._unsent, self._dirty = [], set()
+            wants_dispatch, self._wants_dispatch = self._wants_dispatch, False
         self._deliver(_Batch(0.0, executions))
+        if wants_dispatch:
+            with contextlib.suppress(Undelivered, Rejected):  # The next submit or result also causes a dispatch.
+                self._send("return", executions=[], reason="NO_SLOT")
         if retry_at is not None and time.monotonic() >= retry_at and not self._closed.is_set():
             batch = heapq.heappop(self._retries)
             self._postponed.difference_update(batch.executions)

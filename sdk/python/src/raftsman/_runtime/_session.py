@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import collections
+import contextvars
 import functools
 import logging
 import os
@@ -47,6 +48,8 @@ _GRACES_UNTIL_FREE = 2
 _GRACES_UNTIL_FAILED = 4
 #: How long, in seconds, polls omit `full` after an older JobTracker has rejected it.
 _FULL_RETRY_DELAY = 60.0
+#: How long, in seconds, the cluster has to fill a raised capacity by itself. See `_request_dispatch_if_due`.
+_DISPATCH_WAIT = 0.05
 
 
 class Resources(NamedTuple):
@@ -57,6 +60,8 @@ class Resources(NamedTuple):
     processes: ProcessPool | None
     slots: SharedSlots | None
     sessions: list[Session]
+    #: The context variables that the start hooks have set in this process.
+    variables: dict[contextvars.ContextVar[Any], Any]
 
 
 class Session:
@@ -78,7 +83,7 @@ class Session:
     ) -> None:
         self._transport, self._functions, self._concurrency = transport, functions, concurrency
         self._labels, self._blocked_max = dict(labels), blocked_max
-        self._worker_pool, self._loop, self._processes, self._slots, self._sessions = resources
+        self._worker_pool, self._loop, self._processes, self._slots, self._sessions, self._variables = resources
         #: Set by `fail`. The worker then drains and raises this error.
         self.failure: Exception | None = None
         self._drain_timeout, self._on_connected = drain_timeout, on_connected
@@ -91,6 +96,8 @@ class Session:
         #: The number and the content of the newest poll.
         self._poll_number, self._sent_offer, self._sent_draining = 0, concurrency, False
         self._omits_full_until = 0.0
+        #: When to ask for a dispatch, and whether the capacity was raised since the last poll that returned no jobs.
+        self._dispatch_at, self._has_raised_capacity = float("inf"), False
         self._reporter = Reporter(transport, self._identity_fields, fail_store, self._changed)
         self._running: dict[str, Execution] = {}
         #: Executions that are still running although the cluster no longer counts them.
@@ -131,6 +138,11 @@ class Session:
         """Whether the session has been asked to end."""
         return self._draining
 
+    @property
+    def is_drain_overdue(self) -> bool:
+        """Whether the drain timeout has expired."""
+        return time.monotonic() >= self._drain_until
+
     def readiness_problem(self) -> str | None:
         """Returns why the session cannot run jobs, if it cannot."""
         if self._draining or self._closed.is_set():
@@ -141,6 +153,8 @@ class Session:
             return f"no poll has succeeded for more than {self._lease:g} s"
         if self._reporter.oldest_result_age() >= self._lease:
             return f"a result has been undeliverable for more than {self._lease:g} s"
+        if self._processes and not self._processes.usable_slots:
+            return f"no child process has started within {self._lease:g} s; waiting for {self._processes.pending_step}"
         return None
 
     def fail(self, error: Exception) -> None:
@@ -215,7 +229,10 @@ class Session:
             draining = self._sent_draining = self._draining
             # A poll that is still in flight would open a new session after this one has left.
             leave = draining and not running and not unacknowledged and not self._polls
-            offer = self._sent_offer = self._group.offer if self._group else self._concurrency
+            offer = self._group.offer if self._group else self._usable_slots()
+            if offer > max(self._sent_offer, 1):
+                self._dispatch_at, self._has_raised_capacity = time.monotonic() + _DISPATCH_WAIT, True
+            self._sent_offer = offer
             number = self._poll_number = self._poll_number + 1
             abort.clear()
             self._polls[number] = abort
@@ -224,9 +241,12 @@ class Session:
         body.update(owed=unacknowledged, draining=draining, leave=leave)
         if self._labels:  # An older JobTracker rejects the field.
             body["labels"] = self._labels
-        if self._group and not offer and time.monotonic() >= self._omits_full_until:
+        if (self._group or self._processes) and not offer and time.monotonic() >= self._omits_full_until:
             body["full"] = True
         return body
+
+    def _usable_slots(self) -> int:
+        return self._processes.usable_slots if self._processes else self._concurrency
 
     def _is_poll_due(self) -> bool:
         if self._poll_number not in self._polls or self._closed.is_set():
@@ -260,6 +280,10 @@ class Session:
         self._lease = parse_duration(response["stop_working_after"], 7.0)
         self._lease_until = sent_at + self._lease if is_newest else max(self._lease_until, sent_at + self._lease)
         self._apply_limits(response.get("limits", {}))
+        if self._processes:
+            self._processes.stalled_after = self._lease
+        if self._has_raised_capacity and is_newest and not response.get("jobs"):
+            self._dispatch_at, self._has_raised_capacity = 0.0, False  # The first request may have overtaken its poll.
         if response.get("drain", {}).get("leave") and not self._draining:
             logger.info("shutting down at an operator's request")
             self.drain(float("inf"))
@@ -317,6 +341,7 @@ class Session:
         execution = ProcessExecution(self._processes, self.fail, *arguments) if self._processes else Execution(*arguments)
         if push.get("run_timeout"):
             execution.timeout_at = time.monotonic() + parse_duration(push["run_timeout"], float("inf"))
+        execution.variables = self._variables
         self._running[execution.id] = execution
         if function.is_async and not self._processes:
             self._loop.submit(execution.run_async(self._on_finished))
@@ -337,7 +362,7 @@ class Session:
         with self._changed:
             del self._running[execution.id]
             if interrupted:
-                self._return_execution(execution.id, "INTERRUPTED")
+                self._return_execution(execution.id, "NO_SLOT" if execution.cause is StopCause.NO_CHILD else "INTERRUPTED")
             else:
                 self._record_ended(execution.id, None)
 
@@ -368,7 +393,9 @@ class Session:
                 if self._draining and not self._sent_draining:
                     self._abort_polls()
                 if self._slots and self._group:
+                    self._slots.resize(self._usable_slots())
                     self._slots.expire(self._group, now)
+                self._request_dispatch_if_due(now)
             for execution in running:
                 if now >= self._lease_until:
                     execution.stop(StopCause.CUT_OFF, "", min(self._grace, _SHORT_GRACE))
@@ -386,6 +413,13 @@ class Session:
                     "shutting down without notifying the cluster; no JobTracker responded in time, so results may be unreported"
                 )
                 return
+
+    def _request_dispatch_if_due(self, now: float) -> None:
+        """An older JobTracker does not dispatch when a poll raises the capacity, so ready runs would wait for the next result."""
+        if now >= self._dispatch_at:
+            self._dispatch_at = float("inf")
+            if len(self._running) < self._sent_offer and not self._draining:
+                self._reporter.request_dispatch()
 
     def _replace_blocked(self, running: list[Execution], now: float) -> None:
         """Frees the slots of jobs that ignore their timeout, and fails the session if there are too many."""

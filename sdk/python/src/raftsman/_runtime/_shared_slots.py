@@ -59,6 +59,13 @@ class SharedSlots:
         self._groups.append(GroupSlots(on_offer_change, self._size))
         return self._groups[-1]
 
+    def resize(self, size: int) -> None:
+        """Changes the number of slots, which ends the limits. Running executions may exceed it until they end."""
+        if size != self._size:
+            self._size = size
+            self._end_limits()
+            self._update_offers()
+
     def acquire(self, group: GroupSlots, execution: str, now: float) -> bool:
         """Takes a slot for an execution that has arrived, and returns whether there was one."""
         if group.reservations:
@@ -80,6 +87,9 @@ class SharedSlots:
         if not any(other.is_limited for other in self._groups):
             return
         group.is_limited, group.rests_until = True, 0.0
+        if sum(other.share for other in self._groups) >= self._size:  # A resize has removed the slot.
+            self._update_offers()
+            return
         successor = self._next_group(now) or group
         if successor is group or (successor.share == group.share and now < group.turn_until):
             group.reservations.append(now + _RESERVATION)
@@ -96,9 +106,12 @@ class SharedSlots:
             if successor := self._next_group(now):
                 self._start_turn(successor, now)
             else:
-                for other in self._groups:
-                    other.is_limited, other.is_waiting, other.reservations = False, False, []
+                self._end_limits()
             self._update_offers()
+
+    def _end_limits(self) -> None:
+        for group in self._groups:
+            group.is_limited, group.is_waiting, group.reservations = False, False, []
 
     def _next_group(self, now: float) -> GroupSlots | None:
         candidates = [group for group in self._groups if group.is_limited and group.rests_until <= now]

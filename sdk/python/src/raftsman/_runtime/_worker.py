@@ -22,9 +22,9 @@ from .._api._transport import Transport
 from .._support._signals import is_handled_by_application, on_shutdown_signal
 from ..errors import NotApplied
 from ._event_loop import JobLoop
-from ._fail_store import FailStore
+from ._fail_store import FailStore, move_results
 from ._health import Health, serve_health
-from ._hooks import process_hooks
+from ._hooks import HookThread
 from ._job_log import capture_job_logs
 from ._process_pool import ChildSetup, ProcessPool, parse_memory_limit
 from ._schedules import ScheduleRegistration
@@ -45,6 +45,8 @@ Number = TypeVar("Number", int, float)
 DEFAULT_LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 #: Each node group takes four threads and up to three connections.
 _GROUPS_MAX = 100
+#: After how many seconds the log names the start hook or import that a starting worker waits for.
+_SLOW_START = 10.0
 
 #: Background tasks of `run_async` that hold back a signal until they have drained.
 _draining_tasks: set[asyncio.Task[Any]] = set()
@@ -105,6 +107,10 @@ class Worker:
         self._thread: threading.Thread | None = None
         self._error: Exception | None = None
         self._ready = threading.Event()
+        #: The timeouts of this run's drain requests, which can arrive before the sessions exist.
+        self._drain_requests: list[float | None] = []
+        #: Until the sessions run, returns the start hook or import that the worker waits for.
+        self._pending_step: Callable[[], str | None] = lambda: None
 
     def run(self) -> None:
         """Runs jobs until SIGTERM, SIGINT or an operator's request to exit, and then waits for running jobs to finish.
@@ -113,6 +119,7 @@ class Worker:
         """
         if not logging.getLogger().handlers:
             logging.basicConfig(level=logging.INFO, format=DEFAULT_LOG_FORMAT)
+        self._reset()
         with self._open(None) as resources, on_shutdown_signal(lambda _: self._drain()):
             self._serve(resources)
 
@@ -131,6 +138,7 @@ class Worker:
                 _draining_tasks.add(task)
                 task.add_done_callback(functools.partial(_raise_after_last_drain, number))
 
+        self._reset()
         with self._open(asyncio.get_running_loop()) as resources, on_shutdown_signal(on_signal, forward=True):
             running = asyncio.ensure_future(asyncio.to_thread(self._serve, resources))
             try:
@@ -148,8 +156,7 @@ class Worker:
         """
         stop_if_loading_program()
         deadline = time.monotonic() + timeout
-        self._error = None
-        self._ready.clear()
+        self._reset()
 
         def run() -> None:
             try:
@@ -162,8 +169,10 @@ class Worker:
         self._thread = threading.Thread(target=run, name="raftsman-tasktracker", daemon=True)
         self._thread.start()
         if not self.wait_until_ready(timeout):
+            cause = f" because {step} has not finished" if (step := self._pending_step()) else ""
             self.stop(0)
-            raise NotApplied(f"the TaskTracker could not connect within {timeout} s", reason="NO_JOBTRACKER", retryable=True)
+            text = f"the TaskTracker could not connect within {timeout} s{cause}"
+            raise NotApplied(text, reason="NO_JOBTRACKER", retryable=True)
         sessions = self._sessions
         for registration in self._registrations:
             registration.wait(max(deadline - time.monotonic(), 0))
@@ -190,6 +199,8 @@ class Worker:
             return self._owner.health
         if self._error:
             return Health(live=False, ready=False, reason=f"stopped with an error: {self._error}")
+        if step := self._pending_step():
+            return Health(live=True, ready=False, reason=f"not connected to the cluster yet; waiting for {step}")
         sessions = self._sessions
         for tracker, session in zip(self.trackers, sessions):
             if problem := session.readiness_problem():
@@ -212,7 +223,13 @@ class Worker:
     def __exit__(self, *_: object) -> None:
         self.stop()
 
+    def _reset(self) -> None:
+        """Forgets the previous run. It is called before any thread starts, so that no later drain request is lost."""
+        self._error, self._owner, self._registrations, self._drain_requests = None, None, [], []
+        self._ready.clear()
+
     def _drain(self, timeout: float | None = None) -> None:
+        self._drain_requests.append(timeout)
         if sessions := self._sessions:
             sessions[0].drain(timeout)
 
@@ -225,8 +242,6 @@ class Worker:
     def _open(self, loop: asyncio.AbstractEventLoop | None) -> Iterator[Resources]:
         """Creates the sessions, and releases their resources afterwards."""
         stop_if_loading_program()
-        self._error, self._registrations = None, []
-        self._ready.clear()
         try:
             with contextlib.ExitStack() as stack:
                 for tracker in self.trackers:
@@ -236,13 +251,15 @@ class Worker:
                 is_shared = len(self.trackers) > 1
                 threads = WorkerPool(f"raftsman-{'job' if is_shared else self.trackers[0].node_group}")
                 slots = SharedSlots(self.concurrency) if is_shared else None
-                resources = Resources(threads, JobLoop(loop), self._process_pool(), slots, [])
+                resources = Resources(threads, JobLoop(loop), self._process_pool(), slots, [], {})
                 stack.enter_context(capture_job_logs())
                 for resource in (resources.threads, resources.loop, resources.processes):
                     if resource:
                         stack.callback(resource.close)
                 self._add_sessions(stack, resources)
                 self._sessions = resources.sessions
+                for timeout in self._drain_requests:
+                    resources.sessions[0].drain(timeout)
                 yield resources
         except Exception as error:
             self._error = error
@@ -253,11 +270,10 @@ class Worker:
     def _add_sessions(self, stack: contextlib.ExitStack[bool | None], resources: Resources) -> None:
         transports: dict[Access, Transport] = {}
         generated = generate_identity(socket.gethostname())
-        for tracker in self.trackers:
-            access, directory = tracker._access or Access(), self._results_dir_of(tracker)
+        for tracker, fail_store in zip(self.trackers, self._open_fail_stores(stack)):
+            access = tracker._access or Access()
             if access not in transports:
                 transports[access] = stack.enter_context(contextlib.closing(Transport(access)))
-            fail_store = stack.enter_context(contextlib.closing(FailStore(directory))) if directory else None
             tracker.identity = self.identity or tracker.identity or (fail_store.identity(generated) if fail_store else generated)
             session = Session(
                 transports[access],
@@ -276,12 +292,23 @@ class Worker:
                 self._registrations.append(ScheduleRegistration(tracker, transports[access], session))
                 stack.callback(self._registrations[-1].stop)
 
-    def _results_dir_of(self, tracker: TaskTracker) -> str | os.PathLike[str] | None:
-        """A stored result does not name its node group, so groups that share a directory each get a subdirectory."""
-        directory = self.results_dir or tracker.results_dir
-        if directory and sum((self.results_dir or other.results_dir) == directory for other in self.trackers) > 1:
-            return Path(directory, f"group-{urllib.parse.quote(tracker.node_group, safe='')}.d")
-        return directory
+    def _open_fail_stores(self, stack: contextlib.ExitStack[bool | None]) -> list[FailStore | None]:
+        """A stored result does not name its node group, so groups that share a directory each get a subdirectory.
+
+        An earlier process may have served other groups, and so have used the other layout.
+        """
+        sharing: dict[Path, list[str]] = {}
+        for tracker in self.trackers:
+            if configured := self.results_dir or tracker.results_dir:
+                sharing.setdefault(Path(configured), []).append(tracker.node_group)
+        stores: dict[str, FailStore] = {}
+        for directory, groups in sharing.items():
+            subdirectories = [directory / f"group-{urllib.parse.quote(group, safe='')}.d" for group in groups]
+            used, unused = (subdirectories, directory) if len(groups) > 1 else ([directory], subdirectories[0])
+            opened = [stack.enter_context(contextlib.closing(FailStore(path))) for path in used]
+            move_results(unused, opened)
+            stores.update(zip(groups, opened))
+        return [stores.get(tracker.node_group) for tracker in self.trackers]
 
     def _process_pool(self) -> ProcessPool | None:
         if self.pool != "processes":
@@ -291,15 +318,15 @@ class Worker:
         groups = {tracker.node_group: (list(tracker._functions), tracker._access or Access()) for tracker in self.trackers}
         has_stop_hooks = any(tracker._stop_hooks for tracker in self.trackers)
         setup = ChildSetup(self._targets or find_targets(self), groups, has_stop_hooks, sys.argv, logging.getLogger().level)
-        return ProcessPool(setup, self.concurrency, self.max_jobs_per_child, self.max_memory_per_child)
+        return ProcessPool(setup, self.concurrency or 1, self.max_jobs_per_child, self.max_memory_per_child)
 
     def _serve(self, resources: Resources) -> None:
         """Runs the sessions until all have ended, and raises the error that ended one."""
         first, *others = resources.sessions
-        if resources.processes:
-            resources.processes.start(should_stop=lambda: first.is_draining)
         threads = [threading.Thread(target=session.run, name="raftsman-session", daemon=True) for session in others]
-        with process_hooks([] if resources.processes else self.trackers, lambda hook: resources.loop.submit(hook).result()):
+        with contextlib.ExitStack() as stack:
+            if not self._prepare_for_jobs(stack, resources):
+                return
             try:
                 for thread in threads:
                     thread.start()
@@ -311,6 +338,40 @@ class Worker:
         for session in resources.sessions:
             if session.failure:
                 raise session.failure
+
+    def _prepare_for_jobs(self, stack: contextlib.ExitStack[bool | None], resources: Resources) -> bool:
+        """Starts the children or runs the start hooks. Returns false if the worker was stopped before they had finished."""
+        first, processes, warn_at = resources.sessions[0], resources.processes, time.monotonic() + _SLOW_START
+        hook: str | None = None
+        logged_step: str | None = None
+
+        def on_step(description: str) -> None:
+            nonlocal hook
+            hook = description
+
+        def should_stop() -> bool:
+            nonlocal logged_step
+            if time.monotonic() >= warn_at and (step := self._pending_step()) and step != logged_step:
+                logger.warning("the worker has not started within %g s; waiting for %s", _SLOW_START, step)
+                logged_step = step
+            return first.is_draining if processes else first.is_drain_overdue
+
+        self._pending_step = lambda: processes.pending_step if processes else hook
+        try:
+            if processes:
+                processes.start(should_stop)
+            else:
+                hooks = HookThread(self.trackers, lambda coroutine: resources.loop.submit(coroutine).result(), on_step)
+                stack.callback(hooks.close)
+                if (context := hooks.wait_until_started(should_stop)) is not None:
+                    resources.variables.update(context)
+                    return True
+            if not processes or processes.pending_step:
+                logger.warning("shutting down although %s has not finished", self._pending_step() or "the start")
+                return False
+            return True
+        finally:
+            self._pending_step = lambda: None
 
 
 def _check_trackers(given: Iterable[TaskTracker]) -> list[TaskTracker]:
