@@ -84,7 +84,7 @@ def move_results(source: Path, stores: list[FailStore]) -> None:
                 _write_atomically(store._directory / file.name, file.read_text(encoding="utf-8"))
         for file in [*files, identity]:
             file.unlink(missing_ok=True)
-        logger.info("sending %d results stored in %s; any node group but their own reports them as ignored", len(files), source)
+        logger.info("sending %d results stored in %s; other node groups may report them as ignored", len(files), source)
 
 
 def _restrict(path: Path, mode: int) -> None:
