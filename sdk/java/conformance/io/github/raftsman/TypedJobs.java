@@ -1,6 +1,8 @@
 package io.github.raftsman;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.JsonSetter;
+import com.fasterxml.jackson.annotation.Nulls;
 import java.math.BigDecimal;
 import java.time.OffsetDateTime;
 import java.time.format.DateTimeFormatter;
@@ -53,7 +55,10 @@ final class TypedJobs {
     }
 
     static final class Basket {
+        @JsonSetter(nulls = Nulls.AS_EMPTY)
         public List<String> tags;
+
+        @JsonSetter(nulls = Nulls.AS_EMPTY)
         public Map<String, Long> counts;
     }
 

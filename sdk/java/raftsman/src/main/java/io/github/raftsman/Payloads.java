@@ -1,20 +1,14 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.FieldException;
 import java.io.IOException;
 import java.lang.reflect.GenericArrayType;
 import java.lang.reflect.ParameterizedType;
 import java.lang.reflect.Type;
 import java.lang.reflect.TypeVariable;
 import java.lang.reflect.WildcardType;
-import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.Collection;
-import java.util.HashSet;
-import java.util.LinkedHashMap;
-import java.util.List;
-import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 
 /**
  * Encodes and decodes typed payloads and results. A {@code String} is UTF-8 text, a {@code byte[]} is unchanged,
@@ -87,7 +81,7 @@ final class Payloads {
         try {
             return json.encode(value, type);
         } catch (IOException e) {
-            throw failure("cannot encode " + type.getTypeName() + " as JSON", e);
+            throw failure("cannot encode " + type.getTypeName() + " as JSON: " + e.getMessage(), e);
         }
     }
 
@@ -102,7 +96,7 @@ final class Payloads {
             try {
                 codecFor(type).checkFields(bytes, type);
             } catch (IOException e) {
-                throw failure("cannot decode the JSON as " + type.getTypeName(), e);
+                throw undecodable(type, e);
             }
         }
         Object value = decode(bytes, type);
@@ -118,34 +112,39 @@ final class Payloads {
             if (bytes.length == 0) {
                 throw new IOException("it is empty");
             }
-            Object value = json.decode(bytes, type);
-            return value != null ? value : emptyCollection(type);
+            return json.decode(bytes, type);
         } catch (IOException e) {
-            throw failure("cannot decode the JSON as " + type.getTypeName(), e);
+            throw undecodable(type, e);
         }
-    }
-
-    /** Go writes an empty collection as null. Returns null for other types. */
-    private static Object emptyCollection(Type type) {
-        Type raw = type instanceof ParameterizedType ? ((ParameterizedType) type).getRawType() : type;
-        if (raw == List.class || raw == Collection.class) {
-            return new ArrayList<>();
-        }
-        return raw == Set.class ? new HashSet<>() : raw == Map.class ? new LinkedHashMap<>() : null;
     }
 
     /** Decodes the result of a successful run, which is empty if the runner returned none. */
     @SuppressWarnings("unchecked") // The definition ties the type to R.
     <R> R decodeResult(byte[] bytes, JobDefinition<?, R> definition) {
         Type type = definition.resultType();
+        if (Excerpt.isCutResult(bytes)
+                && (isJson(type) || (type == String.class && Texts.isJson(Texts.decode(bytes))))) {
+            // A cut inside a string leaves valid JSON. Plain text, such as a command's output, is still useful.
+            throw failure(
+                    "the result was truncated to " + Result.BYTES_MAX + " bytes; return a reference to large data",
+                    null);
+        }
         if (type == String.class) {
             return (R) Texts.unquote(Texts.decode(bytes));
         }
         return bytes.length == 0 && isJson(type) ? null : (R) decode(bytes, type);
     }
 
+    private static RaftsmanException undecodable(Type type, IOException cause) {
+        return failure(
+                cause instanceof FieldException
+                        ? cause.getMessage() + " (in " + type.getTypeName() + ')'
+                        : "cannot decode the JSON as " + type.getTypeName() + ": " + cause.getMessage(),
+                cause);
+    }
+
     private static RaftsmanException failure(String text, Exception cause) {
-        return new RaftsmanException("CONVERSION_FAILED", text + ": " + cause.getMessage(), false, false, cause);
+        return new RaftsmanException("CONVERSION_FAILED", text, false, false, cause);
     }
 
     /** Rejects a type variable, for which a codec would create maps instead of the expected objects. */

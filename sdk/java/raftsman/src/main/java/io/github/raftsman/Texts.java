@@ -22,6 +22,11 @@ final class Texts {
         return text != null && parse(text, "{[") != null;
     }
 
+    /** Returns whether the text is a JSON object, array or string. */
+    static boolean isJson(String text) {
+        return parse(text, "{[\"") != null;
+    }
+
     /** Returns the value of a JSON string, and any other text unchanged. */
     static String unquote(String text) {
         Object value = parse(text, "\"");

@@ -33,6 +33,7 @@ public final class TypedHandle<R> extends JobHandle {
      *
      * @return the decoded result
      * @throws JobFailedException if the job ended in another state
+     * @throws RaftsmanException if the result cannot be decoded, or is JSON that was truncated at the size limit
      */
     public R get() {
         return payloads.decodeResult(result().orThrow().bytes(), definition);
@@ -44,6 +45,7 @@ public final class TypedHandle<R> extends JobHandle {
      * @param timeout the longest time to wait
      * @return the decoded result
      * @throws JobFailedException if the job ended in another state
+     * @throws RaftsmanException if the result cannot be decoded, or is JSON that was truncated at the size limit
      * @throws JobTimeoutException if the job does not finish in time; the job itself is not affected
      */
     public R get(Duration timeout) {

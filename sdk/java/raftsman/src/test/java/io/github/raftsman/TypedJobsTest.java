@@ -86,14 +86,38 @@ class TypedJobsTest {
 
     @Test
     void conversionErrorsAreNotRetried() {
-        for (String payload : Arrays.asList("", "{", "[{\"cents\":\"many\"}]")) {
+        for (String payload : Arrays.asList("", "{", "7")) {
             Result result = shop.run(Job.of("sum").payload(payload)).result();
             assertEquals(Action.EXECUTE_FAILED, result.action());
             assertTrue(result.error().startsWith("invalid payload: cannot decode the JSON as java.util.List<"));
         }
+        String field = shop.run(Job.of("sum").payload("[{\"cents\":\"many\"}]")).toString();
+        assertTrue(field.startsWith("EXECUTE_FAILED: invalid payload: field \"[0].cents\": "), field);
         Result result = shop.run(Job.of("opaque")).result();
         assertEquals(Action.EXECUTE_FAILED, result.action());
         assertTrue(result.error().startsWith("invalid result: "), result.error());
+    }
+
+    @Test
+    void nullCollectionStaysNull() {
+        TaskTracker.Builder worker =
+                TaskTracker.builder("g").runner(SUM, (orders, job) -> Order.of(orders == null ? -1 : 0));
+        assertEquals(-1, JobTester.of(worker).run(SUM, null).value().cents);
+    }
+
+    @Test
+    void truncatedJsonResultIsNotDecoded() {
+        byte[] cut = Result.excerpt("{\"text\":\"" + repeated(70_000) + "\"}").bytes();
+        for (Class<?> type : Arrays.asList(Order.class, String.class)) {
+            JobDefinition<Void, ?> definition = JobDefinition.of("k", Void.class, type);
+            RaftsmanException error =
+                    assertThrows(RaftsmanException.class, () -> Payloads.DEFAULT.decodeResult(cut, definition));
+            assertTrue(error.getMessage().contains("truncated"), error.getMessage());
+        }
+        byte[] text = Result.excerpt(repeated(70_000)).bytes();
+        assertTrue(Payloads.DEFAULT
+                .decodeResult(text, JobDefinition.of("k", Void.class, String.class))
+                .contains(" bytes cut "));
     }
 
     @Test

@@ -1,11 +1,11 @@
 package io.github.raftsman.jackson;
 
-import com.fasterxml.jackson.annotation.JsonSetter;
-import com.fasterxml.jackson.annotation.Nulls;
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.util.JsonGeneratorDelegate;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JavaType;
+import com.fasterxml.jackson.databind.JsonMappingException;
+import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.ObjectReader;
 import com.fasterxml.jackson.databind.ObjectWriter;
@@ -14,6 +14,7 @@ import io.github.raftsman.JsonCodec;
 import java.io.IOException;
 import java.lang.reflect.Type;
 import java.util.Objects;
+import java.util.stream.Collectors;
 
 /** A codec that uses Jackson 2 ({@code com.fasterxml.jackson}). */
 public final class Jackson2Codec implements JsonCodec {
@@ -63,19 +64,26 @@ public final class Jackson2Codec implements JsonCodec {
     @Override
     public Object decode(byte[] json, Type type) throws IOException {
         if (decoder == null) {
-            decoder = withNullAsEmpty();
+            decoder = withValueChecks();
         }
         ObjectReader reader = reader(decoder, type);
         ObjectReader strict = reader.without(DeserializationFeature.ACCEPT_FLOAT_AS_INT);
-        return WholeNumbers.decode(json, strict::readValue, reader::readValue);
+        return WholeNumbers.decode(json, bytes -> read(strict, bytes), bytes -> read(reader, bytes));
     }
 
     @Override
     public void checkFields(byte[] json, Type type) throws IOException {
         if (fieldChecker == null) {
-            fieldChecker = withNullAsEmpty().copy().registerModule(Jackson2FieldCheck.module());
+            fieldChecker = withValueChecks().copy().registerModule(Jackson2FieldCheck.module());
         }
-        reader(fieldChecker, type).readValue(json);
+        JavaType declared = mapper.constructType(type);
+        if (!declared.isContainerType()
+                && !declared.isReferenceType()
+                && !declared.isJavaLangObject()
+                && !declared.isTypeOrSubTypeOf(JsonNode.class)) {
+            FieldRules.rejectNull(json);
+        }
+        read(reader(fieldChecker, type), json);
     }
 
     private static ObjectReader reader(ObjectMapper source, Type type) {
@@ -87,23 +95,23 @@ public final class Jackson2Codec implements JsonCodec {
                 : reader;
     }
 
-    /** The application's own rules for null take precedence. */
-    private ObjectMapper withNullAsEmpty() {
-        if (mapper.getDeserializationConfig().getDefaultSetterInfo().nonDefaultValueNulls() != null) {
-            return mapper;
-        }
-        ObjectMapper copy;
+    private static Object read(ObjectReader reader, byte[] json) throws IOException {
         try {
-            copy = mapper.copy();
-        } catch (IllegalStateException subclassWithoutCopy) {
+            return reader.readValue(json);
+        } catch (JsonMappingException e) {
+            String path = e.getPath().stream()
+                    .map(step -> FieldRules.step(step.getFieldName(), step.getIndex()))
+                    .collect(Collectors.joining());
+            throw FieldRules.mismatch(path, e.getOriginalMessage(), e);
+        }
+    }
+
+    private ObjectMapper withValueChecks() {
+        try {
+            return Jackson2ValueCheck.addTo(mapper.copy());
+        } catch (IllegalStateException | LinkageError subclassWithoutCopyOrOldJackson) {
             return mapper;
         }
-        for (Class<?> collection : FieldRules.COLLECTIONS) {
-            if (copy.configOverride(collection).getSetterInfo() == null) {
-                copy.configOverride(collection).setSetterInfo(JsonSetter.Value.forValueNulls(Nulls.AS_EMPTY));
-            }
-        }
-        return copy;
     }
 
     /** Reports to the buffer where collections start and end. */

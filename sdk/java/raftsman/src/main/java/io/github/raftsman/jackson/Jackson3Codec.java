@@ -1,22 +1,28 @@
 package io.github.raftsman.jackson;
 
-import com.fasterxml.jackson.annotation.JsonSetter;
-import com.fasterxml.jackson.annotation.Nulls;
 import io.github.raftsman.JsonCodec;
 import java.io.IOException;
 import java.lang.reflect.Type;
+import java.util.EnumSet;
 import java.util.Objects;
+import java.util.stream.Collectors;
 import tools.jackson.core.JacksonException;
 import tools.jackson.core.JsonGenerator;
 import tools.jackson.core.util.JsonGeneratorDelegate;
+import tools.jackson.databind.DatabindException;
 import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.JavaType;
+import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.ObjectMapper;
 import tools.jackson.databind.ObjectReader;
 import tools.jackson.databind.ObjectWriter;
+import tools.jackson.databind.cfg.CoercionAction;
+import tools.jackson.databind.cfg.CoercionConfigs;
+import tools.jackson.databind.cfg.CoercionInputShape;
 import tools.jackson.databind.cfg.DateTimeFeature;
 import tools.jackson.databind.cfg.MapperBuilder;
 import tools.jackson.databind.json.JsonMapper;
+import tools.jackson.databind.type.LogicalType;
 
 /** A codec that uses Jackson 3 ({@code tools.jackson}). */
 public final class Jackson3Codec implements JsonCodec {
@@ -69,7 +75,7 @@ public final class Jackson3Codec implements JsonCodec {
     @Override
     public Object decode(byte[] json, Type type) throws IOException {
         if (decoder == null) {
-            decoder = withNullAsEmpty();
+            decoder = withValueChecks().build();
         }
         ObjectReader reader = reader(decoder, type);
         ObjectReader strict = reader.without(DeserializationFeature.ACCEPT_FLOAT_AS_INT);
@@ -79,10 +85,15 @@ public final class Jackson3Codec implements JsonCodec {
     @Override
     public void checkFields(byte[] json, Type type) throws IOException {
         if (fieldChecker == null) {
-            fieldChecker = withNullAsEmpty()
-                    .rebuild()
-                    .addModule(Jackson3FieldCheck.module())
-                    .build();
+            fieldChecker =
+                    withValueChecks().addModule(Jackson3FieldCheck.module()).build();
+        }
+        JavaType declared = mapper.constructType(type);
+        if (!declared.isContainerType()
+                && !declared.isReferenceType()
+                && !declared.isJavaLangObject()
+                && !declared.isTypeOrSubTypeOf(JsonNode.class)) {
+            FieldRules.rejectNull(json);
         }
         read(reader(fieldChecker, type), json);
     }
@@ -99,24 +110,34 @@ public final class Jackson3Codec implements JsonCodec {
         try {
             return reader.readValue(json);
         } catch (JacksonException e) {
-            throw new IOException(e.getMessage(), e);
+            String path = e.getPath().stream()
+                    .map(step -> FieldRules.step(step.getPropertyName(), step.getIndex()))
+                    .collect(Collectors.joining());
+            // A syntax error keeps its position.
+            boolean isMismatch = e instanceof DatabindException || !path.isEmpty();
+            throw FieldRules.mismatch(path, isMismatch ? e.getOriginalMessage() : e.getMessage(), e);
         }
     }
 
-    /** The application's own rules for null take precedence. */
-    private ObjectMapper withNullAsEmpty() {
-        if (mapper.deserializationConfig().getDefaultNullHandling().nonDefaultValueNulls() != null) {
-            return mapper;
-        }
+    private MapperBuilder<?, ?> withValueChecks() {
         MapperBuilder<?, ?> copy = mapper.rebuild();
-        for (Class<?> collection : FieldRules.COLLECTIONS) {
-            copy.withConfigOverride(collection, override -> {
-                if (override.getNullHandling() == null) {
-                    override.setNullHandling(JsonSetter.Value.forValueNulls(Nulls.AS_EMPTY));
-                }
-            });
+        copy.addModule(Jackson3ValueCheck.module());
+        if (!mapper.isEnabled(DeserializationFeature.ACCEPT_EMPTY_STRING_AS_NULL_OBJECT)) {
+            copy.withAllCoercionConfigs(Jackson3Codec::rejectEmptyStrings);
         }
-        return copy.build();
+        return copy;
+    }
+
+    /** The application's own rules for empty strings take precedence. */
+    private static void rejectEmptyStrings(CoercionConfigs configs) {
+        if (configs.defaultCoercions().findAction(CoercionInputShape.EmptyString) != null) {
+            return;
+        }
+        for (LogicalType scalar : EnumSet.of(LogicalType.Integer, LogicalType.Float, LogicalType.Boolean)) {
+            if (configs.findOrCreateCoercion(scalar).findAction(CoercionInputShape.EmptyString) == null) {
+                configs.findOrCreateCoercion(scalar).setCoercion(CoercionInputShape.EmptyString, CoercionAction.Fail);
+            }
+        }
     }
 
     /** Reports to the buffer where collections start and end. */
