@@ -18,11 +18,27 @@ final class PollRetries {
     }
 
     Map<String, Object> send(ApiClient.Request poll) {
-        poll.retryRule = failure -> shouldRetry(poll, failure);
-        Map<String, Object> response = api.sendForJson(poll);
-        hasConnected = true;
-        lastFailure = "";
-        return response;
+        return send(poll, () -> {});
+    }
+
+    /** Calls {@code afterAttempt} whenever an attempt has succeeded or failed. */
+    Map<String, Object> send(ApiClient.Request poll, Runnable afterAttempt) {
+        poll.retryRule = failure -> {
+            afterAttempt.run();
+            return shouldRetry(poll, failure);
+        };
+        try {
+            Map<String, Object> response = api.sendForJson(poll);
+            hasConnected = true;
+            lastFailure = "";
+            return response;
+        } finally {
+            afterAttempt.run();
+        }
+    }
+
+    boolean hasConnected() {
+        return hasConnected;
     }
 
     /** Appends the error of the latest attempt, if it failed, to the description of a problem. */

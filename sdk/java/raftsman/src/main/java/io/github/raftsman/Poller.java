@@ -5,6 +5,8 @@ import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
@@ -25,6 +27,9 @@ final class Poller {
     private final Owner owner;
     private final PollRetries retries;
     private final AtomicLong lastPollNumber = new AtomicLong();
+    /** Opens when the current attempt to poll, or the first one, has ended. */
+    private volatile CountDownLatch attemptEnded = new CountDownLatch(1);
+
     private volatile long leaseDeadline;
     private volatile boolean hasResponse;
     private volatile Duration stopWorkingAfter = Duration.ofSeconds(7);
@@ -75,6 +80,11 @@ final class Poller {
         return hasResponse;
     }
 
+    /** Like {@link #hasResponse}, but the response to a final poll also counts. */
+    boolean hasConnected() {
+        return retries.hasConnected();
+    }
+
     /** Returns the cluster's {@code scheduler.terminate_grace} setting. */
     Duration terminateGrace() {
         return terminateGrace;
@@ -98,7 +108,7 @@ final class Poller {
             boolean[] isFinalPoll = new boolean[1];
             ApiClient.Request poll = pollRequest(pollNumber, isFinalPoll);
             try {
-                Map<String, Object> response = retries.send(poll);
+                Map<String, Object> response = retries.send(poll, () -> attemptEnded.countDown());
                 hasLeft = isFinalPoll[0];
                 isIdentityInUse = false;
                 if (!hasLeft) {
@@ -122,6 +132,14 @@ final class Poller {
         sendExtraPoll(false);
     }
 
+    /**
+     * Waits for a poll that is in flight, which would open the session again if a leave request overtook it. Returns
+     * whether the cluster has responded, in which case the loop leaves by itself.
+     */
+    boolean awaitPendingPoll(Duration timeout) throws InterruptedException {
+        return attemptEnded.await(timeout.toMillis(), TimeUnit.MILLISECONDS) && hasConnected();
+    }
+
     /** Ends the session that the first poll may have opened, although its response has not arrived. */
     void leaveUnconfirmedSession() {
         sendExtraPoll(executions.isEmpty());
@@ -143,6 +161,9 @@ final class Poller {
                 "/v1/poll",
                 null,
                 () -> {
+                    if (attemptEnded.getCount() == 0) {
+                        attemptEnded = new CountDownLatch(1);
+                    }
                     isFinalPoll[0] = owner.isDraining() && executions.isEmpty();
                     return body(pollNumber, isFinalPoll[0]);
                 },

@@ -59,6 +59,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private volatile long drainDeadline;
 
     private volatile RaftsmanException failure;
+    private volatile boolean hasDeadThread;
     private boolean isStarted;
     private Subscription leaderWatch;
     private volatile ScheduleRegistrar registrar;
@@ -137,6 +138,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
                 if (!api.pool().isClosed()) {
                     String message = "the thread " + Thread.currentThread().getName() + " died of " + e
                             + "; restart the process";
+                    hasDeadThread = true;
                     fail(new RaftsmanException("INTERNAL", message, false, true, e));
                 }
             }
@@ -275,11 +277,11 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             }
             if (poller.hasResponse()) {
                 Threads.start(threadName("leave"), poller::wakeUp);
-            } else if (stopped.getCount() > 0) {
+            } else if (!poller.awaitPendingPoll(LEAVE_TIMEOUT) && stopped.getCount() > 0) {
                 Threads.start(threadName("leave"), poller::leaveUnconfirmedSession)
                         .join(LEAVE_TIMEOUT.toMillis());
             }
-            if (!stopped.await(poller.hasResponse() ? LEAVE_TIMEOUT.toMillis() : 0, TimeUnit.MILLISECONDS)) {
+            if (!stopped.await(poller.hasConnected() ? LEAVE_TIMEOUT.toMillis() : 0, TimeUnit.MILLISECONDS)) {
                 LOG.warn(
                         "TaskTracker " + identity
                                 + " is stopping without notifying the cluster, which is not responding",
@@ -315,9 +317,12 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
 
     WorkerHealth health() {
         RaftsmanException cause = failure;
-        return cause != null
-                ? new WorkerHealth(false, "failed: " + cause.getMessage())
-                : new WorkerHealth(true, whyNotReady());
+        if (cause == null) {
+            return new WorkerHealth(true, whyNotReady());
+        }
+        // A failed probe would kill the jobs that the drain is waiting for.
+        boolean isLive = stopped.getCount() > 0 && !hasDeadThread;
+        return new WorkerHealth(isLive, (isLive ? "draining after a failure: " : "failed: ") + cause.getMessage());
     }
 
     private String whyNotReady() {

@@ -13,7 +13,7 @@ public final class WorkerHealth {
     /**
      * Returns whether the TaskTracker can continue without a restart. An unreachable cluster does not affect this.
      *
-     * @return false once the TaskTracker has failed
+     * @return false once the TaskTracker has stopped with an error, or one of its threads has died
      */
     public boolean isLive() {
         return isLive;

@@ -308,6 +308,27 @@ class TaskTrackerTest {
     }
 
     @Test
+    void leaveDoesNotOvertakeTheFirstPoll() throws Exception {
+        CountDownLatch mayRespond = new CountDownLatch(1);
+        jobTracker.on("POST /v1/poll", poll -> {
+            awaitQuietly(mayRespond);
+            return jobTracker.poll(poll);
+        });
+        run(job -> null);
+        jobTracker.await("poll");
+        Thread closing = Threads.start("closing", tracker::close);
+        while (closing.isAlive() && closing.getState() != Thread.State.TIMED_WAITING) {
+            Thread.sleep(1);
+        }
+        mayRespond.countDown();
+        closing.join();
+        assertTrue(tracker.awaitSession(Duration.ZERO));
+        // The poll loop sends the only further request, after it has received the response.
+        assertEquals(true, jobTracker.await("poll").body.get("leave"));
+        assertNull(jobTracker.requests.poll());
+    }
+
+    @Test
     void jobThatOutlastsTheDrainIsReturned() throws Exception {
         jobTracker.push("7", "k", "");
         CountDownLatch never = new CountDownLatch(1);
