@@ -4,15 +4,13 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
-import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
-import java.util.stream.Collectors;
+import java.util.function.Function;
 
 /** Registers a TaskTracker's schedules in the background. With a schedule set, it then keeps declaring them. */
 final class ScheduleRegistrar {
@@ -27,21 +25,27 @@ final class ScheduleRegistrar {
     private final String scheduleSet;
     private final Duration pruneAfter;
     private final Payloads payloads;
+    private final SubmitPipeline pipeline;
     private final JobClient client;
     private final Consumer<RaftsmanException> onRejection;
     private final CountDownLatch closed = new CountDownLatch(1);
     private final ThrottledLog failureLog = new ThrottledLog(LOG);
-    /** These are not declared, so that pruning ends an earlier revision that is still active. */
-    private final Set<Schedule> skipped = new HashSet<>();
+    /**
+     * The node group and task id of each registered schedule, after the middleware. A skipped schedule is absent, so
+     * that pruning ends an earlier revision that is still active.
+     */
+    private final Map<Schedule, Map<String, Object>> tasks = new LinkedHashMap<>();
 
     ScheduleRegistrar(List<Schedule> schedules, TaskTracker.Builder config, Consumer<RaftsmanException> onRejection) {
-        JobClient.Builder builder = JobClient.builder().access(config.access).requestTimeout(REQUEST_TIMEOUT);
-        config.registry.middleware.forEach(builder::middleware);
         this.schedules = schedules;
         this.scheduleSet = config.scheduleSet;
         this.pruneAfter = config.pruneAfter;
         this.payloads = config.registry.payloads;
-        this.client = builder.build();
+        this.pipeline = new SubmitPipeline(new KindDefaults(), config.registry.middleware);
+        this.client = JobClient.builder()
+                .access(config.access)
+                .requestTimeout(REQUEST_TIMEOUT)
+                .build();
         this.onRejection = onRejection;
     }
 
@@ -70,7 +74,7 @@ final class ScheduleRegistrar {
         Backoff backoff = new Backoff(1);
         while (isOpen()) {
             try {
-                register(schedule);
+                register(schedule, job -> reconcile(schedule, job));
                 return;
             } catch (RaftsmanException e) {
                 if (!isTemporary(e)) {
@@ -87,26 +91,45 @@ final class ScheduleRegistrar {
         return PollRetries.isOutage(e) || e.isRetryable() || e.isForeign() || e.status() == 401;
     }
 
-    private void register(Schedule schedule) {
-        JobStatus stored = schedule.needsStoredJob() ? find(schedule.job) : null;
-        if (stored != null && schedule.hasFinishedAs(stored, payloads)) {
-            skip(schedule, "job " + stored.jobId() + " has finished");
-        } else {
-            submit(schedule, stored == null ? schedule.job : schedule.keepingEncodingOf(stored.job(), payloads));
-        }
-    }
-
-    private void submit(Schedule schedule, Job encoded) {
+    /** Passes the schedule through the middleware, and then to the sender. */
+    private void register(Schedule schedule, Function<Job, SubmittedJob> sender) {
         try {
-            SubmittedJob job = client.submit(encoded);
-            LOG.info("schedule " + schedule.job.taskId() + (job.isUnchanged() ? " is unchanged" : " is registered")
-                    + " (job " + job.jobId() + ')');
+            pipeline.submit(
+                    Collections.singletonList(schedule.job),
+                    jobs -> Collections.singletonList(sender.apply(jobs.get(0))));
         } catch (InvalidRequestException e) {
             if (!Schedule.isPastItsEnd(e)) {
                 throw e;
             }
-            skip(schedule, e.getMessage());
+            // Cancelling the stored schedule would let an old replica end one that a newer version has extended.
+            skip(
+                    schedule,
+                    e.getMessage()
+                            + "; a stored schedule of that name is left unchanged, and runs until you cancel it or a schedule set prunes it");
         }
+    }
+
+    /** Submits the job that the middleware made of a schedule, unless that would run a finished schedule again. */
+    private SubmittedJob reconcile(Schedule declared, Job job) {
+        Schedule changed = new Schedule(job, declared.payloadType);
+        JobStatus stored = changed.needsStoredJob() ? find(job) : null;
+        if (stored == null) {
+            return submit(declared, job);
+        }
+        // The declared form also counts, because middleware can add a param that differs in every submit.
+        if (changed.hasFinishedAs(stored, payloads) || declared.hasFinishedAs(stored, payloads)) {
+            skip(declared, "job " + stored.jobId() + " has finished");
+            return new SubmittedJob(client, stored.jobId(), Outcome.EXISTS, stored.revision(), true, null);
+        }
+        return submit(declared, changed.keepingEncodingOf(stored.job(), payloads));
+    }
+
+    private SubmittedJob submit(Schedule schedule, Job job) {
+        SubmittedJob submitted = client.submit(job);
+        tasks.put(schedule, task(job));
+        LOG.info("schedule " + schedule.job.taskId() + (submitted.isUnchanged() ? " is unchanged" : " is registered")
+                + " (job " + submitted.jobId() + ')');
+        return submitted;
     }
 
     private JobStatus find(Job job) {
@@ -118,7 +141,7 @@ final class ScheduleRegistrar {
     }
 
     private void skip(Schedule schedule, String reason) {
-        skipped.add(schedule);
+        tasks.remove(schedule);
         LOG.warn("schedule " + schedule.job.taskId() + " has no occurrence left and is skipped: " + reason, null);
     }
 
@@ -131,7 +154,10 @@ final class ScheduleRegistrar {
                 retryDelay = RETRY_DELAY_MIN;
                 pause(renewAfter);
             } catch (RuntimeException e) {
-                warn("cannot declare the schedule set " + scheduleSet + "; retrying", e);
+                boolean isOldServer = e instanceof RaftsmanException
+                        && ((RaftsmanException) e).reason().equals("PATH_UNKNOWN");
+                String hint = isOldServer ? ", because pruning needs feature level 14; upgrade all JobTrackers" : "";
+                warn("cannot declare the schedule set " + scheduleSet + hint + "; retrying", e);
                 pause(retryDelay);
                 retryDelay = Collections.min(Arrays.asList(retryDelay.multipliedBy(2), renewAfter, RETRY_DELAY_MAX));
             }
@@ -141,12 +167,7 @@ final class ScheduleRegistrar {
     /** Returns the time until the next declaration. */
     private Duration declare() {
         Map<String, Object> body = new LinkedHashMap<>();
-        body.put(
-                "tasks",
-                schedules.stream()
-                        .filter(schedule -> !skipped.contains(schedule))
-                        .map(ScheduleRegistrar::task)
-                        .collect(Collectors.toList()));
+        body.put("tasks", new ArrayList<>(tasks.values()));
         if (pruneAfter != null) {
             body.put("prune_after", Json.duration(pruneAfter));
         }
@@ -158,8 +179,9 @@ final class ScheduleRegistrar {
         }
         for (Map<String, Object> missing : Json.objects(response, "missing")) {
             schedules.stream()
-                    .filter(schedule ->
-                            missing.entrySet().containsAll(task(schedule).entrySet()))
+                    .filter(schedule -> tasks.containsKey(schedule)
+                            && missing.entrySet()
+                                    .containsAll(tasks.get(schedule).entrySet()))
                     .forEach(this::registerAgain);
         }
         return Json.duration(response, "renew_after");
@@ -169,16 +191,16 @@ final class ScheduleRegistrar {
     private void registerAgain(Schedule schedule) {
         LOG.info("schedule " + schedule.job.taskId() + " was pruned but is still declared; registering it again");
         try {
-            submit(schedule, schedule.job);
+            register(schedule, job -> submit(schedule, job));
         } catch (RuntimeException e) {
             warn("schedule " + schedule.job.taskId() + " is not registered yet", e);
         }
     }
 
-    private static Map<String, Object> task(Schedule schedule) {
+    private static Map<String, Object> task(Job job) {
         Map<String, Object> task = new LinkedHashMap<>();
-        task.put("node_group", schedule.job.nodeGroup());
-        task.put("task_id", schedule.job.taskId());
+        task.put("node_group", job.nodeGroup());
+        task.put("task_id", job.taskId());
         return task;
     }
 

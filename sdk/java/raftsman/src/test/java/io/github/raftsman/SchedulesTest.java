@@ -6,11 +6,19 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import ch.qos.logback.classic.Logger;
+import ch.qos.logback.classic.spi.ILoggingEvent;
+import ch.qos.logback.core.AppenderBase;
+import java.time.Duration;
 import java.time.ZoneOffset;
 import java.util.List;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.slf4j.LoggerFactory;
 
 @Timeout(60)
 class SchedulesTest {
@@ -59,12 +67,12 @@ class SchedulesTest {
         assertThrows(SettingException.class, () -> TaskTracker.builder("g").schedule("once", Job.of("k")));
     }
 
+    private static TaskTracker.Builder builder(FakeJobTracker cluster) {
+        return TaskTracker.builder("g").addresses(cluster.address()).stopsWithProcess(false);
+    }
+
     private static TaskTracker start(FakeJobTracker cluster) {
-        return TaskTracker.builder("g")
-                .addresses(cluster.address())
-                .stopsWithProcess(false)
-                .runners(new Reports())
-                .start();
+        return builder(cluster).runners(new Reports()).start();
     }
 
     @Test
@@ -100,6 +108,112 @@ class SchedulesTest {
                 assertTrue(failure.getMessage().matches("cannot register the schedule report: .*PERMISSION_DENIED.*"));
                 assertFalse(tracker.isHealthy());
             }
+        }
+    }
+
+    @Test
+    void failedTaskTrackerIsLiveUntilItsDrainEnds() throws Exception {
+        Semaphore started = new Semaphore(0);
+        Semaphore mayEnd = new Semaphore(0);
+        try (FakeJobTracker cluster = new FakeJobTracker()) {
+            cluster.stopWorkingAfter = "1h";
+            cluster.push("7", "slow", "");
+            cluster.on("POST /v1/jobs", any -> {
+                started.acquireUninterruptibly();
+                return FakeJobTracker.Response.error(403, "PERMISSION_DENIED", false);
+            });
+            try (TaskTracker tracker = builder(cluster)
+                    .runners(new Reports())
+                    .runner("slow", job -> {
+                        started.release(100);
+                        mayEnd.acquire();
+                        return null;
+                    })
+                    .start()) {
+                cluster.await(request -> Boolean.TRUE.equals(request.body.get("draining")));
+                WorkerHealth draining = tracker.health();
+                mayEnd.release();
+                assertTrue(draining.isLive());
+                assertTrue(draining.reason().contains("PERMISSION_DENIED"), draining.reason());
+                assertThrows(RaftsmanException.class, tracker::join);
+                assertFalse(tracker.health().isLive());
+            }
+        }
+    }
+
+    @Test
+    void scheduleIsComparedAndDeclaredAsTheMiddlewareChangedIt() throws Exception {
+        try (FakeJobTracker cluster = new FakeJobTracker()) {
+            cluster.on(
+                    "GET /v1/groups/eu/tasks/prod-once",
+                    any -> FakeJobTracker.Response.ok(("{'job':{'job_id':'1.0','end_time':'2031-01-01T00:00:00Z',"
+                                    + "'counts':{'succeeded':1},'spec':{'kind':'k','params':{'request':'earlier'},"
+                                    + "'repeat':{'interval':'3600s','count':1}}}}")
+                            .replace('\'', '"')));
+            cluster.on("POST /v1/jobs", any -> FakeJobTracker.Response.ok("{\"outcome\":\"ACCEPTED\"}"));
+            cluster.on(
+                    "POST /v1/job-sets/shop/declare",
+                    any -> FakeJobTracker.Response.ok(
+                            "{'renew_after':'60s','missing':[{'node_group':'eu','task_id':'prod-daily'}]}"
+                                    .replace('\'', '"')));
+            try (TaskTracker tracker = builder(cluster)
+                    .runner(job -> null)
+                    .scheduleSet("shop")
+                    .schedule("once", Job.of("k").repeat(Duration.ofHours(1), 1))
+                    .schedule("daily", Job.of("k").cron("@daily"))
+                    .middleware(new JobMiddleware() {
+                        @Override
+                        public Job beforeSubmit(Job job) {
+                            return job.nodeGroup("eu")
+                                    .taskId("prod-" + job.taskId())
+                                    .param("request", "now");
+                        }
+                    })
+                    .start()) {
+                assertEquals("prod-daily", cluster.await("jobs").body.get("task_id"));
+                assertEquals(
+                        "[{\"node_group\":\"eu\",\"task_id\":\"prod-daily\"}]",
+                        Json.write(cluster.await("job-sets/shop/declare").body.get("tasks")));
+                assertEquals("prod-daily", cluster.await("jobs").body.get("task_id"));
+                assertNull(tracker.failure());
+            }
+        }
+    }
+
+    @Test
+    void warningsExplainAnEndedScheduleAndAServerWithoutPruning() throws Exception {
+        BlockingQueue<String> warnings = new LinkedBlockingQueue<>();
+        AppenderBase<ILoggingEvent> appender = new AppenderBase<ILoggingEvent>() {
+            @Override
+            protected void append(ILoggingEvent event) {
+                if (event.getMessage().contains("campaign")) {
+                    warnings.add(event.getMessage());
+                }
+            }
+        };
+        appender.start();
+        Logger logger = (Logger) LoggerFactory.getLogger(TaskTracker.class);
+        logger.addAppender(appender);
+        try (FakeJobTracker cluster = new FakeJobTracker()) {
+            String violation = "{'@type':'type.googleapis.com/google.rpc.BadRequest',"
+                    + "'field_violations':[{'field':'end_time','description':'leaves no occurrence'}]}";
+            String rejection = FakeJobTracker.Response.error(400, "INVALID_ARGUMENT", false)
+                    .body
+                    .replace("]", "," + violation.replace('\'', '"') + "]");
+            cluster.on("POST /v1/jobs", any -> new FakeJobTracker.Response(400, rejection));
+            try (TaskTracker tracker = builder(cluster)
+                    .runner(job -> null)
+                    .scheduleSet("campaigns")
+                    .schedule("campaign", Job.of("k").cron("@daily"))
+                    .start()) {
+                String skipped = warnings.take();
+                assertTrue(skipped.contains("a stored schedule of that name is left unchanged"), skipped);
+                String undeclared = warnings.take();
+                assertTrue(undeclared.contains("pruning needs feature level 14"), undeclared);
+                assertNull(tracker.failure());
+            }
+        } finally {
+            logger.detachAppender(appender);
         }
     }
 }
