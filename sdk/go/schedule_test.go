@@ -2,6 +2,7 @@ package raftsman_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -58,6 +59,52 @@ func TestFinishedRepeatStartsAgainOnlyWithALaterEndTime(t *testing.T) {
 	eventually(t, "the schedule has ended", func() bool { return !must(job.Get(f.ctx)).EndTime.IsZero() })
 	equal(t, register(end).ID, job.ID)
 	equal(t, register(end.Add(time.Hour)).ID == job.ID, false)
+}
+
+func TestFinishedWorkflowStartsAgainOnlyIfTheWorkOfItsStepsChanges(t *testing.T) {
+	f := setUp(t)
+	f.tracker.Handlers = map[string]raftsman.Handler{"a": func(context.Context, *raftsman.Execution) ([]byte, error) { return nil, nil }}
+	raftsmantest.Start(t, f.tracker)
+	zero, texts := 0, map[string]string{"payload": "", "a_b": "<é>"}
+	inner := []raftsman.Step{{Kind: "a", Payload: json.RawMessage(`{"b":1.0,"1":[9007199254740993,1e-7]}`)}}
+	steps := []raftsman.Step{
+		{Name: "z", Kind: "a", When: raftsman.WhenSuccess, Payload: []byte{255}, Params: texts, NodeGroup: f.group, Priority: &zero},
+		{Name: "y", Kind: "a", Payload: "", MaxRetries: &zero, Timeout: time.Minute, StartDeadline: time.Hour, Sticky: true},
+		{Name: "x", Kind: "a", After: []string{"z", "y"}, When: raftsman.WhenAlways, Payload: json.RawMessage("null")},
+		{Name: "from", Kind: "a", PayloadFrom: "z", MaySpawn: []raftsman.SpawnTarget{{Kind: "b"}, {Kind: "a"}}},
+		{Name: "items", Kind: "a", ItemsFrom: "z", GateKeyFromItem: true, Gate: &raftsman.Gate{Name: "g", Limits: &raftsman.GateLimits{Rate: "100/s"}}},
+		{Name: "shards", Kind: "a", Payload: `{ "a": 1 }`, FanOut: raftsman.FanOut{Shards: 1, Parallel: 1024, Tolerate: raftsman.TolerateAll}},
+		{Name: "auto", Kind: "a", Payload: `"a"`, ContentType: "application/json", FanOut: raftsman.FanOut{AutoShards: true}},
+		{Name: "all", Kind: "a", Payload: raftsman.None{}, Params: map[string]string{}, FanOut: raftsman.FanOut{Broadcast: true}},
+		{Name: "undo", Kind: "a", After: []string{"z"}, When: raftsman.WhenFailure, Approval: true, Labels: map[string]string{"a": "b"}, Feedback: true},
+		{Name: "pause", Delay: time.Millisecond},
+		{Name: "nested", Workflow: &raftsman.Workflow{Steps: inner, StopOnFailure: true}},
+		{Name: "result", Kind: "a", OnlyIf: raftsman.Condition{ResultOf: "z", Field: "a.0", Equals: "b"}, Optional: true, Secrets: []string{}},
+		{Name: "param", Kind: "a", OnlyIf: raftsman.Condition{Param: "p", Not: true}},
+	}
+	last := ""
+	startsAgain := func() bool {
+		once := raftsman.Options{Repeat: &raftsman.Repeat{Interval: time.Hour, Count: 1}, FeedbackGroup: f.group, StickyKey: "k"}
+		check(f.client.RegisterSchedules(f.ctx, raftsman.Schedule{Name: "close", Request: raftsman.Workflow{Steps: steps}.Request(1, once)}))
+		job, previous := must(f.client.Task(f.ctx, f.group, "close")), last
+		eventually(t, "the schedule has ended", func() bool { return !must(job.Get(f.ctx)).EndTime.IsZero() })
+		last = job.ID
+		return last != previous
+	}
+	equal(t, []bool{startsAgain(), startsAgain()}, []bool{true, false})
+	inner[0].Payload = json.RawMessage(`{"1":[9007199254740993,1e-7],"b":1.0}`)
+	steps[0], steps[1], steps[2].After = steps[1], steps[0], []string{"y", "z"}
+	equal(t, startsAgain(), false)
+	for i, change := range []func(){
+		func() { inner[0].Payload = 2 },
+		func() { texts["a_b"] = "other" },
+		func() { steps[8].Kind = "b" },
+		func() { steps[len(steps)-1].OnlyIf.Not = false },
+		func() { steps = steps[:len(steps)-1] },
+	} {
+		change()
+		equal(t, []any{i, startsAgain(), startsAgain()}, []any{i, true, false})
+	}
 }
 
 func TestPastEndTimeLeavesTheStoredScheduleUnchanged(t *testing.T) {

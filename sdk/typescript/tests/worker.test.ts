@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { continueWith, defineJob, JobClient, type Stopped, step } from "raftsman";
+import { type Condition, continueWith, defineJob, JobClient, type Step, type Stopped, step } from "raftsman";
 import { type Body, collect, fakeJobTracker, fixture, until, untilAborted } from "./support.js";
 
 const task = defineJob("task");
@@ -249,6 +249,58 @@ describe("a schedule", { concurrency: true }, () => {
     assert.throws(() => worker.schedule("two", task, undefined), /does not repeat/);
     await worker.start();
     await assert.rejects(client.task("one"), { reason: "JOB_NOT_FOUND" });
+  });
+
+  it("of a finished workflow starts again only if the work of its steps changes", async (t) => {
+    const { client, newWorker, nodeGroup } = fixture(t);
+    const task = defineJob<unknown>("task");
+    await newWorker()
+      .handle(task, () => null)
+      .start();
+    const inner = { payload: { b: 1, a: [1e-7, "é"] } as unknown };
+    const params = { payload: "", a_b: "c" };
+    const after = ["z", "y"];
+    let [undo, onlyIf]: [typeof task, Condition] = [task, { param: "p", notEquals: "" }];
+    let last = "";
+    const startsAgain = async (arrange = (steps: Step[]) => steps) => {
+      const steps = arrange([
+        step("z", task, { when: "SUCCESS", payload: null, params, nodeGroup, priority: 0, approval: false, after: [] }),
+        step("y", task, { payload: undefined, retries: 0, backoff: 1000, timeout: "1 min", startDeadline: "1h", sticky: true }),
+        step("x", task, { after, when: "ALWAYS", payload: "text", params: {}, broadcast: false }),
+        step("from", task, { payloadFrom: "z", maySpawn: [{ kind: "b" }, { kind: "a" }] }),
+        step("items", task, { itemsFrom: "z", gateKeyFromItem: true, gate: { name: "g", rate: "100/s" } }),
+        step("shards", task, { payload: { payload: 1 }, shards: 1, parallel: 1024, tolerate: "all" }),
+        step("auto", task, { payload: 1, contentType: "text/plain", shards: "auto" }),
+        step("all", task, { broadcast: true }),
+        step("undo", undo, { after: ["z"], when: "FAILURE", approval: true, labels: { a: "b" }, needFeedback: true }),
+        step("pause", null, { delay: 1 }),
+        step("nested", null, { steps: [step("inner", task, inner)], onFailure: "STOP" }),
+        step("result", task, { onlyIf: { resultOf: "z", field: "", equals: "b" }, optional: true, secrets: [] }),
+        step("param", task, { onlyIf, optional: false }),
+      ]);
+      const worker = newWorker().handle(defineJob("unused"), () => null);
+      await worker
+        .schedule("close", task, 1, { steps, every: { interval: "1h", count: 1 }, feedbackGroup: nodeGroup, stickyKey: "k" })
+        .start();
+      const [job, previous] = [await client.task("close"), last];
+      await until(async () => (await job.get()).endTime);
+      last = job.id;
+      return last !== previous;
+    };
+    assert.deepEqual([await startsAgain(), await startsAgain()], [true, false]);
+    inner.payload = { a: [1e-7, "é"], b: 1 };
+    after.reverse();
+    assert.equal(await startsAgain((steps) => steps.reverse()), false);
+    for (const change of [
+      () => (inner.payload = 2),
+      () => (params.a_b = "other"),
+      () => (undo = defineJob<unknown>("other")),
+      () => (onlyIf = { param: "p", equals: "" }),
+    ]) {
+      change();
+      assert.equal(await startsAgain(), true, String(change));
+    }
+    assert.equal(await startsAgain((steps) => steps.slice(0, -1)), true);
   });
 
   it("can be backfilled", async (t) => {

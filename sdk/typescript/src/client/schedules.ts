@@ -27,11 +27,22 @@ export interface Declaration {
   renewAfter: string;
 }
 
-interface Spec extends TaskKey {
-  kind: string;
+/** What a job and a step have in common. */
+interface Work {
   contentType?: string;
   payload?: Buffer;
   params?: Record<string, string>;
+  steps?: StepSpec[];
+}
+
+interface StepSpec extends Work, Fields {
+  after?: string[];
+  when?: string;
+  onlyIf?: Fields;
+}
+
+interface Spec extends TaskKey, Work {
+  kind: string;
   repeat?: { interval: string; count?: number; firstTime?: Date };
   endTime?: Date;
 }
@@ -43,6 +54,9 @@ interface StoredJob {
   run?: { runId: string };
   counts?: Record<string, number>;
 }
+
+/** The fields of a step that say what runs and that the cluster stores as given. It rewrites others, such as retries and gates. */
+const STEP_FIELDS = ["kind", "nodeGroup", "payloadFrom", "approval", "optional", "itemsFrom", "shards", "autoShards", "broadcast"];
 
 class ScheduleFinished extends Error {}
 
@@ -106,7 +120,7 @@ function dependsOnStoredJob({ payload, repeat, endTime }: Spec): boolean {
 }
 
 /** Ignores the order of keys and the layout of JSON. */
-function haveSamePayload(...specs: [Spec, Spec]): boolean {
+function haveSamePayload(...specs: [Work, Work]): boolean {
   const [first = Buffer.alloc(0), second = Buffer.alloc(0)] = specs.map(({ payload }) => payload);
   if (first.equals(second)) return true;
   try {
@@ -118,12 +132,26 @@ function haveSamePayload(...specs: [Spec, Spec]): boolean {
   }
 }
 
+/** Compares the work of the steps of two jobs or steps, in any order. */
+function haveSameSteps({ steps: first = [] }: Work, { steps: second = [] }: Work): boolean {
+  const essence = ({ params = {}, after = [], when = "", onlyIf = {}, ...step }: StepSpec) => [
+    STEP_FIELDS.map((field) => step[field] || undefined),
+    params,
+    new Set(after),
+    /FAILURE|ALWAYS/.exec(when.toUpperCase())?.[0],
+    { field: "", ...onlyIf },
+  ];
+  const isSame = (a: StepSpec, b: StepSpec) =>
+    a.name === b.name && isDeepStrictEqual(essence(a), essence(b)) && haveSamePayload(a, b) && haveSameSteps(a, b);
+  return first.length === second.length && first.every((a) => second.some((b) => isSame(a, b)));
+}
+
 /** Whether a submit would start a repeat job again that has had all its occurrences. The cluster itself rejects such a cron job. */
 function hasFinished(spec: Spec, stored?: StoredJob): boolean {
   const { repeat, endTime } = spec;
   if (!repeat || (stored && !stored.endTime)) return false;
   if (endTime && endTime.getTime() < Date.now()) return true;
-  if (!stored?.spec.repeat || !haveSamePayload(stored.spec, spec)) return false;
+  if (!stored?.spec.repeat || !haveSamePayload(stored.spec, spec) || !haveSameSteps(stored.spec, spec)) return false;
   const essence = ({ kind, params = {}, repeat: { interval, count = 0, firstTime } = repeat }: Spec) => [
     { kind, params, count },
     milliseconds(interval),
