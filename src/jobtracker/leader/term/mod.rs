@@ -365,7 +365,11 @@ impl LeaderState {
                 let reason = self.machine.read().tables().stop_reason(run, execution)?;
                 self.send_to(session, ToTracker::Terminate { execution, why: reason });
             }
-            Effect::SlotsChanged(session) => self.send_overrides(session)?,
+            Effect::SlotsChanged(session) => {
+                self.send_overrides(session)?;
+                // A TaskTracker that has raised its own capacity can take waiting runs.
+                self.mark_dirty_group_of(session);
+            }
             Effect::NeedsPlan(JobId(_)) => self.needs_plan = true,
             Effect::Finished(RunId { .. }) => {}
             Effect::Feedback(group) => self.feedback.recheck(group),

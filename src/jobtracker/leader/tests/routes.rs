@@ -202,6 +202,19 @@ fn labels_from_before_the_upgrade_are_registered_after_it_and_survive_a_resize()
 }
 
 #[test]
+fn raising_the_capacity_dispatches_the_runs_that_are_waiting() {
+    let mut term = begin();
+    let (stream, mut inbox) = connect(&mut term, "w", Labels::new());
+    term.receive(stream, FromTracker::Resize(1));
+    term.commit();
+    term.submit_jobs(vec![job("a"), job("b")]);
+    assert_eq!(pushed(&mut inbox).len(), 1);
+    term.receive(stream, FromTracker::Resize(2));
+    while term.commit_entry().is_some() {}
+    assert_eq!(pushed(&mut inbox).len(), 1);
+}
+
+#[test]
 fn routed_suspect_runs_alone_on_a_tasktracker_that_matches() {
     let mut term = begin();
     let (_, mut plain) = connect(&mut term, "plain", Labels::new());
