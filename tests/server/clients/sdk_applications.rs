@@ -2,10 +2,11 @@
 //! trace context, health, failure logs and the outbox recipe. They use the SDK's own cluster fixture.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use anyhow::Context as _;
-use raftsman::client::{GateLimits, Job, JobRef, Submit};
-use raftsman::domain::FieldError;
+use raftsman::client::{GateLimits, Job, JobRef, Step, Submit};
+use raftsman::domain::{FieldError, When};
 use raftsman::protocol::{Reason, pb};
 use raftsman::tasktracker::TaskTrackerBuilder;
 use raftsman::tasktracker::testing::{TestCluster, TestJob, Tester};
@@ -118,6 +119,32 @@ async fn registering_schedules_again_changes_nothing() {
     let error = register(vec![named("invalid", "at night"), named("b", "@daily")]).await.unwrap_err();
     assert!(error.to_string().contains("in the schedule invalid"), "{error}");
     spec(&client, JobRef::task("trade", "b")).await;
+}
+
+#[tokio::test]
+async fn finished_schedule_runs_again_only_if_its_work_has_changed() {
+    let (cluster, client) = start().await;
+    let tracker = TaskTracker::builder("trade").addresses(cluster.address()).register(export);
+    let _running = AbortOnDropHandle::new(tokio::spawn(tracker.run_until(std::future::pending())));
+    let runs = async |param: &str, customer: &str| {
+        let step = |name: &str, customer: &str| Step::of::<Export>(name).json(&export_of(customer)).unwrap();
+        let schedule = client
+            .submit_raw("", "")
+            .node_group("trade")
+            .task_id("close")
+            .param("p", param)
+            .step(step("z", "acme").shards(2).when(When::Success).retry(Retry::times(1)).priority(3))
+            .step(Step::sleep("y", Duration::from_millis(1)))
+            .step(Step::nested("x", [step("inner", customer)]).after("z").after("y").when(When::Always))
+            .repeat(Duration::from_secs(3600), Some(1));
+        let handles = client.register_schedules([schedule]).await.unwrap();
+        for handle in &handles {
+            handle.wait(None).await.unwrap();
+        }
+        handles.len()
+    };
+    assert_eq!([runs("1", "a").await, runs("1", "a").await], [1, 0]);
+    assert_eq!([runs("2", "a").await, runs("2", "b").await, runs("2", "b").await], [1, 1, 0]);
 }
 
 #[tokio::test]

@@ -100,8 +100,8 @@ def test_a_finished_interval_schedule_does_not_start_again(raftsman_cluster: Dev
     assert client.task("report").id == first.id
 
 
-def test_a_finished_workflow_schedule_starts_again_only_if_its_steps_changed(raftsman_cluster: DevCluster) -> None:
-    def run(kind: str, payload: Any) -> str:
+def test_a_finished_workflow_schedule_starts_again_only_if_its_work_changed(raftsman_cluster: DevCluster) -> None:
+    def run(kind: str, payload: Any, region: str = "eu") -> str:
         tracker = TaskTracker("finished-steps")
         first, _ = (tracker.job(name, max_retries=0, run_timeout="1 min")(lambda: None) for name in "ab")
         steps = Steps(
@@ -120,7 +120,7 @@ def test_a_finished_workflow_schedule_starts_again_only_if_its_steps_changed(raf
             Step(None, name="pause", delay="1 ms"),
             Step(Steps(Step(kind, payload, name="inner"), on_failure="STOP"), name="nested"),
         )
-        tracker.every(steps, "1h", name="close", count=1)
+        tracker.every(steps, "1h", name="close", count=1, params={"region": region})
         tracker.start(TIMEOUT)
         try:
             job = JobClient(node_group="finished-steps").task("close")
@@ -129,8 +129,8 @@ def test_a_finished_workflow_schedule_starts_again_only_if_its_steps_changed(raf
         finally:
             tracker.stop()
 
-    ids = [run("a", 1), run("a", 1), run("b", 1), run("b", 2)]
-    assert ids[0] == ids[1] and len(set(ids)) == 3
+    ids = [run("a", 1), run("a", 1), run("b", 1), run("b", 2), run("b", 2, "us")]
+    assert ids[0] == ids[1] and len(set(ids)) == 4
 
 
 def test_the_log_says_how_to_end_a_skipped_schedule(raftsman_cluster: DevCluster, caplog: pytest.LogCaptureFixture) -> None:

@@ -87,9 +87,18 @@ class ScheduleRegistration(Middleware):
     def around_submit(self, job: Job) -> Iterator[None]:
         """Compares the job with the stored one, so that neither another encoding nor a restart runs it again."""
         task = self._tasks[self._current] = {"node_group": job.options["node_group"], "task_id": job.options["task_id"]}
-        if (job.payload is not None or "steps" in job.options or "every" in job.options) and (stored := self._read(task)):
+        if stored := self._read(task):
+            if job_set := stored.get("job_set"):
+                text = "schedule %r is also in the files of job set %r, and each overwrites the other; define it in one place"
+                logger.warning(text, self._current, job_set)
             keep_stored_payloads(job, stored["spec"])
-            if self._current not in self._pruned and _has_finished(_submit.encode_job(job), stored):
+            # Only the declared params count, because middleware can add one that differs in every submit.
+            params = self._schedules[self._current].options.get("params") or {}
+            encoded = _submit.encode_job(job)
+            has_same_params = all(
+                encoded.get("params", {}).get(name) == stored["spec"].get("params", {}).get(name) for name in params
+            )
+            if self._current not in self._pruned and has_same_params and _has_finished(encoded, stored):
                 raise _ScheduleFinished
         yield
 
@@ -243,7 +252,7 @@ def _work_of_steps(parent: dict[str, Any]) -> dict[str, Any]:
             decode_field(step, "payload"),
             set(step.get("after", [])),
             next((when for when in ("FAILURE", "ALWAYS") if str(step.get("when")).upper().endswith(when)), None),
-            {field: value for field, value in step.get("only_if", {}).items() if value},
+            {field: value for field, value in step.get("only_if", {}).items() if value or field.endswith("equals")},
             _work_of_steps(step),
         )
         for step in parent.get("steps", [])
