@@ -5,6 +5,7 @@ import java.lang.reflect.Type;
 import java.time.Instant;
 import java.util.Arrays;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -43,9 +44,10 @@ final class Schedule {
         return job.json().containsKey("repeat")
                 && hasReachedItsEnd(status.json())
                 && timing(job).equals(timing(stored))
-                && job.kind().equals(stored.kind())
+                && kind(job.json()).equals(kind(stored.json()))
                 && stored.params().entrySet().containsAll(job.params().entrySet())
-                && hasSamePayload(stored, payloads);
+                && hasSamePayload(stored, payloads)
+                && hasSameSteps(stored, payloads);
     }
 
     /** Returns whether the cluster rejected the schedule only because it has no occurrence left. */
@@ -90,6 +92,58 @@ final class Schedule {
                 Json.instant(repeat, "first_time"),
                 Json.instant(job.json(), "start_time"),
                 Json.instant(job.json(), "end_time"));
+    }
+
+    /** The cluster stores a workflow without a kind under the kind {@code workflow}. */
+    private static String kind(Map<String, Object> jobOrStep) {
+        String kind = Json.text(jobOrStep, "kind", "");
+        return kind.isEmpty() && !Json.objects(jobOrStep, "steps").isEmpty() ? "workflow" : kind;
+    }
+
+    /** Compares the work of the steps, in any order. */
+    private boolean hasSameSteps(Job stored, Payloads payloads) {
+        Map<List<Object>, Job> storedSteps = new HashMap<>();
+        Json.objects(stored.json(), "steps").forEach(step -> storedSteps.put(work(step), Job.ofJson(step)));
+        for (Map<String, Object> json : Json.objects(job.json(), "steps")) {
+            Schedule step = new Schedule(Job.ofJson(json), byte[].class);
+            Job storedStep = storedSteps.remove(work(json));
+            if (storedStep == null
+                    || !step.hasSamePayload(storedStep, payloads)
+                    || !step.hasSameSteps(storedStep, payloads)) {
+                return false;
+            }
+        }
+        return storedSteps.isEmpty();
+    }
+
+    /**
+     * Returns the fields of a step that say what runs, with the defaults that the cluster shows and a request omits.
+     * The cluster rewrites other fields, such as retries and gates.
+     */
+    private static List<Object> work(Map<String, Object> step) {
+        Map<String, Object> condition = Json.object(step, "only_if");
+        String when = Json.text(step, "when", "");
+        return Arrays.asList(
+                Json.text(step, "name", ""),
+                kind(step),
+                Json.text(step, "node_group", ""),
+                Json.stringMap(step, "params"),
+                Json.text(step, "payload_from", ""),
+                new HashSet<>(Json.strings(step, "after")),
+                when.endsWith("FAILURE"),
+                when.endsWith("ALWAYS"),
+                Json.text(step, "approval", "false"),
+                Json.text(step, "optional", "false"),
+                Json.text(step, "items_from", ""),
+                Json.text(step, "each_item", "false"),
+                Json.number(step, "shards", 0),
+                Json.text(step, "auto_shards", "false"),
+                Json.text(step, "broadcast", "false"),
+                Json.text(condition, "param", ""),
+                Json.text(condition, "result_of", ""),
+                Json.text(condition, "field", ""),
+                condition.get("equals"),
+                condition.get("not_equals"));
     }
 
     private boolean hasSamePayload(Job stored, Payloads payloads) {

@@ -17,6 +17,8 @@ final class ScheduleRegistrar {
     private static final Log LOG = Log.of(TaskTracker.class);
     /** How long one round of attempts lasts. */
     private static final Duration REQUEST_TIMEOUT = Duration.ofSeconds(30);
+    /** How long a lookup may delay a registration that does not depend on it. */
+    private static final Duration OPTIONAL_LOOKUP_TIMEOUT = Duration.ofSeconds(5);
 
     private static final Duration RETRY_DELAY_MIN = Duration.ofMillis(100);
     private static final Duration RETRY_DELAY_MAX = Duration.ofSeconds(5);
@@ -112,7 +114,7 @@ final class ScheduleRegistrar {
     /** Submits the job that the middleware made of a schedule, unless that would run a finished schedule again. */
     private SubmittedJob reconcile(Schedule declared, Job job) {
         Schedule changed = new Schedule(job, declared.payloadType);
-        JobStatus stored = changed.needsStoredJob() ? find(job) : null;
+        JobStatus stored = changed.needsStoredJob() ? find(job) : tryToFind(job);
         if (stored == null) {
             return submit(declared, job);
         }
@@ -121,7 +123,16 @@ final class ScheduleRegistrar {
             skip(declared, "job " + stored.jobId() + " has finished");
             return new SubmittedJob(client, stored.jobId(), Outcome.EXISTS, stored.revision(), true, null);
         }
-        return submit(declared, changed.keepingEncodingOf(stored.job(), payloads));
+        SubmittedJob submitted =
+                submit(declared, changed.needsStoredJob() ? changed.keepingEncodingOf(stored.job(), payloads) : job);
+        String jobSet = Json.text(stored.json(), "job_set", "");
+        if (!jobSet.isEmpty()) {
+            LOG.warn(
+                    "schedule " + declared.job.taskId() + " is also defined by the files of job set " + jobSet
+                            + "; define it in one place, or the worker and `raftsman apply` keep overwriting each other",
+                    null);
+        }
+        return submitted;
     }
 
     private SubmittedJob submit(Schedule schedule, Job job) {
@@ -136,6 +147,15 @@ final class ScheduleRegistrar {
         try {
             return client.task(job.nodeGroup(), job.taskId()).status();
         } catch (NotFoundException e) {
+            return null;
+        }
+    }
+
+    /** Returns null after any failure, because only a warning depends on the result. */
+    private JobStatus tryToFind(Job job) {
+        try {
+            return client.task(job.nodeGroup(), job.taskId()).statusWithin(OPTIONAL_LOOKUP_TIMEOUT);
+        } catch (RaftsmanException e) {
             return null;
         }
     }

@@ -99,6 +99,21 @@ class SchedulesTest {
     }
 
     @Test
+    void failedLookupDoesNotStopAScheduleThatDoesNotDependOnIt() throws Exception {
+        try (FakeJobTracker cluster = new FakeJobTracker()) {
+            cluster.on(
+                    "GET /v1/groups/g/tasks/report",
+                    any -> FakeJobTracker.Response.error(403, "PERMISSION_DENIED", false));
+            cluster.on("POST /v1/jobs", any -> FakeJobTracker.Response.ok("{\"outcome\":\"ACCEPTED\"}"));
+            try (TaskTracker tracker = start(cluster)) {
+                cluster.await(request -> request.route.equals("GET /v1/groups/g/tasks/report"));
+                assertEquals("report", cluster.await("jobs").body.get("task_id"));
+                assertNull(tracker.failure());
+            }
+        }
+    }
+
+    @Test
     void rejectedScheduleFailsTheTaskTracker() throws Exception {
         try (FakeJobTracker cluster = new FakeJobTracker()) {
             cluster.on("POST /v1/jobs", any -> FakeJobTracker.Response.error(403, "PERMISSION_DENIED", false));
