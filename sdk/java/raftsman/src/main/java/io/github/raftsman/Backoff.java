@@ -10,6 +10,8 @@ import java.util.concurrent.ThreadLocalRandom;
 final class Backoff {
     private static final long BASE_MS = 5;
     private static final long MAX_MS = 250;
+    /** An attempt with less time would probably time out, and turn a known outcome into an unknown one. */
+    private static final long ATTEMPT_MIN_MS = 50;
 
     private final int jobTrackerCount;
     private int failures;
@@ -22,12 +24,12 @@ final class Backoff {
      * Sleeps before the next attempt.
      *
      * @param retryAfter the delay that the JobTracker requested, or null
-     * @param deadline the time after which no attempt may start
+     * @param deadline the time by which the next attempt must end
      * @return false if the deadline leaves no time for another attempt, or if the thread was interrupted
      */
     boolean await(Duration retryAfter, long deadline) {
         long ms = next(retryAfter).toMillis();
-        if (MonotonicClock.remaining(deadline).toMillis() <= ms) {
+        if (MonotonicClock.remaining(deadline).toMillis() - ATTEMPT_MIN_MS < ms) {
             return false;
         }
         try {
