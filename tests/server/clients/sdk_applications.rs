@@ -121,7 +121,7 @@ async fn registering_schedules_again_changes_nothing() {
     spec(&client, JobRef::task("trade", "b")).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn finished_schedule_runs_again_only_if_its_work_has_changed() {
     let (cluster, client) = start().await;
     let tracker = TaskTracker::builder("trade").addresses(cluster.address()).register(export);
