@@ -47,8 +47,12 @@ final class Driver {
 
     /** Handles SIGTERM. Commands are still processed during the drain. */
     private void onSigterm() {
-        if (tracker != null) {
-            tracker.close();
+        TaskTracker started;
+        synchronized (this) {
+            started = tracker;
+        }
+        if (started != null) {
+            started.close();
             emitLeft();
         }
         Runtime.getRuntime().halt(0);
@@ -358,8 +362,12 @@ final class Driver {
         } else {
             builder.runner(this::execute);
         }
-        TaskTracker started = builder.start();
-        tracker = started;
+        TaskTracker started;
+        // The first poll can provoke SIGTERM before start returns.
+        synchronized (this) {
+            started = builder.start();
+            tracker = started;
+        }
         start(() -> {
             try {
                 if (started.awaitSession(Duration.ofDays(1))) {

@@ -15,20 +15,24 @@ public abstract class AbstractJobNode<T extends Node, Context extends AppContext
 
     protected final NodeSettings settings = new NodeSettings();
     protected final AtomicBoolean started = new AtomicBoolean();
+    /** A shutdown hook can call {@link #stop} while the node is still starting, and must then wait for it. */
+    private final Object starting = new Object();
 
     /** Starts the node without waiting for a JobTracker. */
     @Override
     public final void start() {
-        if (started.compareAndSet(false, true)) {
-            settings.logIgnoredSettings();
-            try {
-                beforeStart();
-                begin();
-                keepAlive();
-                afterStart();
-            } catch (RuntimeException e) {
-                started.set(false);
-                throw e;
+        synchronized (starting) {
+            if (started.compareAndSet(false, true)) {
+                settings.logIgnoredSettings();
+                try {
+                    beforeStart();
+                    begin();
+                    keepAlive();
+                    afterStart();
+                } catch (RuntimeException e) {
+                    started.set(false);
+                    throw e;
+                }
             }
         }
     }
@@ -36,11 +40,14 @@ public abstract class AbstractJobNode<T extends Node, Context extends AppContext
     /** Waits for running work to finish, then stops the node. */
     @Override
     public final void stop() {
-        if (started.compareAndSet(true, false)) {
-            beforeStop();
-            end();
-            afterStop();
+        synchronized (starting) {
+            if (!started.compareAndSet(true, false)) {
+                return;
+            }
         }
+        beforeStop();
+        end();
+        afterStop();
     }
 
     @Override
