@@ -23,8 +23,10 @@ pub(crate) fn start(line: Value, functions: &Functions) -> TaskTrackerHandle {
             result = tracker.run_until(async { signalled = terminate.recv().await.is_some() }) => result.map_err(Into::into),
             Err(error) = register_and_report_ready(&line, watched) => Err(error),
         };
-        let error = result.err().map(|error: anyhow::Error| json!({ "message": error.to_string() }));
-        emit(&json!({ "event": "left", "error": error }));
+        emit(&result.map_or_else(
+            |error: anyhow::Error| json!({ "event": "left", "error": { "message": error.to_string() } }),
+            |()| json!({ "event": "left" }),
+        ));
         if signalled {
             std::process::exit(0);
         }
