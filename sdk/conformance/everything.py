@@ -13,7 +13,7 @@ import subprocess
 import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -27,7 +27,8 @@ from python_kit import Process, exit_on_signals, log_tail
 from suite.driver import Sdk
 
 LINES_SHOWN = 60
-SDKS_AT_A_TIME = 4
+# Each SDK runs up to 14 drivers at once. With more load on two cores, the mock cluster misses the SDKs' own timeouts.
+SDKS_AT_A_TIME = 3
 # A check takes a few minutes if it has to download its dependencies.
 CHECK_TIMEOUT = 900.0
 # The lines that are shown from a successful check: skipped parts, and the slowest tests of pytest.
@@ -35,7 +36,7 @@ NOTEWORTHY = re.compile(r"SKIPPED|[\d.]+s (setup|call|teardown) ")
 
 
 class Checks(threading.Thread):
-    """Runs each SDK's check.sh in turn. They use the CPU time that the conformance cases leave idle."""
+    """Runs each SDK's check.sh in turn. They use the CPU time that the cases on real clusters leave idle."""
 
     def __init__(self, folders: list[Path], raftsman: Path) -> None:
         super().__init__(daemon=True)
@@ -74,18 +75,18 @@ def main() -> int:
     exit_on_signals()
     raftsman, *folders = (Path(argument).resolve() for argument in sys.argv[1:])
     sdks = [Sdk.at(folder) for folder in folders]
+    # Separate processes keep the mock clusters from waiting for one interpreter lock.
+    with ProcessPoolExecutor(SDKS_AT_A_TIME) as pool:
+        running = [*(pool.submit(run.check, sdk) for sdk in sdks), pool.submit(example_trackers.check)]
+    results = [check.result() for check in running]
     checks = Checks(folders, raftsman)
     checks.start()
     try:
-        with ThreadPoolExecutor(SDKS_AT_A_TIME) as pool:
-            running = [*(pool.submit(run.check, sdk) for sdk in sdks), pool.submit(example_trackers.check)]
-        results = [check.result() for check in running]
         results.append(job_fields.check(raftsman, [*(sdk for sdk in sdks if not sdk.limits), *BUILT_IN]))
         results += [real_cluster.run_part(part, sdks, raftsman) for part in real_cluster.PARTS]
         checks.join()
     finally:
         checks.stop()
-    print(run.DURATIONS.report())
     passed, total = sum(results) + checks.passed, len(results) + len(checks.scripts)
     print(f"sdk: {passed} passed, {total - passed} failed", flush=True)
     return 0 if passed == total else 1

@@ -82,7 +82,10 @@ def main() -> int:
 
 def check(sdk: Sdk) -> bool:
     """Returns whether the driver passes all cases. A complete SDK also runs the mutants."""
-    return run_tests(sdk.name, case_tests(sdk) + ([] if sdk.limits else mutant_tests(sdk)))
+    DURATIONS.clear()
+    passed = run_tests(sdk.name, case_tests(sdk) + ([] if sdk.limits else mutant_tests(sdk)))
+    print(DURATIONS.report(count=2), flush=True)
+    return passed
 
 
 def all_cases(sdk: Sdk) -> list[Case]:

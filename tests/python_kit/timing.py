@@ -57,6 +57,9 @@ class Durations:
         finally:
             self._records.append((time.monotonic() - started_at, name))
 
+    def clear(self) -> None:
+        self._records.clear()
+
     def report(self, count: int = 5) -> str:
         slowest = sorted(self._records, reverse=True)[:count]
         return "\n".join(["Slowest tests:", *(f"{seconds:7.1f} s  {name}" for seconds, name in slowest)])
