@@ -22,10 +22,12 @@ state() {
 }
 
 skip_unless_changed() {
-    if [[ "$(cat "$CACHE/$1" 2> /dev/null)" == "$(state)" ]]; then
+    # A file that is edited during the check must not count as checked.
+    state_at_start="$(state)"
+    if [[ "$(cat "$CACHE/$1" 2> /dev/null)" == "$state_at_start" ]]; then
         echo "Java SDK: nothing has changed since it was $1"
         exit 0
     fi
 }
 
-remember() { state > "$CACHE/$1"; }
+remember() { echo "${state_at_start:-$(state)}" > "$CACHE/$1"; }
