@@ -90,7 +90,7 @@ admin('who would revoke his own token is warned', async ({ page, click, sees }, 
   await sees('You are logged in with this token', page.getByRole('dialog'))
   await click('Cancel')
   await call('POST', '/v1/access/tokens', { name: 'first', role: 'ADMIN' })
-  await rowOf(page, 'first').nth(1).waitFor()
+  await page.getByRole('button', { name: 'Revoke first', exact: true }).nth(1).waitFor()
   await click('Revoke first')
   await sees('one of 2 tokens', page.getByRole('dialog'))
   await click('Cancel')
