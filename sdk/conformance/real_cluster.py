@@ -12,11 +12,13 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import kit_path  # noqa: F401
-from cluster_cases import failover, released, restarts, schedules, values
+from cluster_cases import connections, failover, released, restarts, schedules, values
 from python_kit import ProcessExitedError, exit_on_signals, time_limit
 from suite.driver import Sdk
 
-PARTS = ("values", "schedules", "failover", "restarts")
+# These parts have one case for each complete SDK.
+SCENARIOS = {"connections": connections.run, "failover": failover.run, "restarts": restarts.run}
+PARTS = ("values", "schedules", *SCENARIOS)
 # Each part takes less than a minute on an idle host.
 PART_SECONDS_MAX = 900
 
@@ -52,7 +54,7 @@ def run_part(part: str, sdks: list[Sdk], raftsman: Path, words: Sequence[str] = 
             if part in ("values", "schedules"):
                 passed = (values.run if part == "values" else schedules.run)(applicable, raftsman, folder, words)
             else:
-                passed = (failover.run if part == "failover" else restarts.run)(applicable, raftsman, folder)
+                passed = SCENARIOS[part](applicable, raftsman, folder)
     except (AssertionError, ProcessExitedError) as error:
         print(f"FAILED {part}: {error}", flush=True)
         passed = False

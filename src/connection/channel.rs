@@ -13,6 +13,8 @@ use super::{Address, ConnectConfig};
 
 /// How long a connect may take, after the DNS lookup.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same with TLS. An overloaded load balancer takes longer for its handshakes, and abandoned ones add to its load.
+const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The idle time before an HTTP/2 ping. Pings matter only for idle connections, because [`super::Target`]
 /// checks the ones in use. Every TaskTracker has a connection to each JobTracker, and pinging each once a
 /// second would cost more than all sessions together.
@@ -30,7 +32,7 @@ pub type GrpcChannel = InterceptedService<Channel, Bearer>;
 /// Connects to the JobTracker at `address`, and also returns the token that the channel sends.
 ///
 /// # Errors
-/// If the JobTracker does not accept the connection within a second, or the token cannot be loaded.
+/// If the JobTracker does not accept the connection in time, or the token cannot be loaded.
 pub(super) async fn connect(
     config: &ConnectConfig,
     address: &Address,
@@ -39,7 +41,7 @@ pub(super) async fn connect(
     let connector = Connector {
         dialer: config.dialer.clone(),
         address: address.as_str().into(),
-        within: CONNECT_TIMEOUT,
+        within: if config.dialer.uses_tls() { TLS_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT },
     };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?
         .http2_keep_alive_interval(KEEPALIVE)

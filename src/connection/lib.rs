@@ -56,6 +56,9 @@ const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 const FIRST_UPDATE_TIMEOUT: Duration = Duration::from_secs(3);
 /// After one JobTracker rejects the connection, the others get this long to accept it.
 const REJECTION_DELAY: Duration = Duration::from_millis(300);
+/// The pause after a failed TLS handshake while another JobTracker is connected. It doubles with each further failure.
+const HANDSHAKE_PAUSE_FIRST: Duration = Duration::from_millis(100);
+const HANDSHAKE_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// A caller that waits this long for a message triggers a health check of the connection.
 const HEALTH_CHECK_AFTER: Duration = Duration::from_secs(2);
 
@@ -180,6 +183,8 @@ struct State {
     followed: BTreeSet<Address>,
     /// The errors of JobTrackers that respond but serve no clients, such as removed ones.
     out_of_service: BTreeMap<Address, String>,
+    /// The last logged rejection of each address that has not accepted a connection since.
+    logged_rejections: BTreeMap<Address, String>,
     connections_made: u64,
     failure_log: LogThrottle,
 }
@@ -208,6 +213,7 @@ impl ClusterConnection {
             connections: BTreeMap::new(),
             followed: BTreeSet::new(),
             out_of_service: BTreeMap::new(),
+            logged_rejections: BTreeMap::new(),
             connections_made: 0,
             failure_log: LogThrottle::default(),
         };
@@ -381,31 +387,59 @@ impl Shared {
         let seed =
             address.as_str().bytes().fold(self.seed, |seed, byte| seed.rotate_left(5) ^ u64::from(byte));
         let mut backoff = Backoff::seeded(seed);
+        let mut pause = Duration::ZERO;
         let closed = self.closed.clone();
         let forever = async {
             loop {
-                let why = self.follow_once(&address, &mut backoff).await;
+                let why = match channel::connect(&self.config, &address).await {
+                    Ok((channel, bearer)) => {
+                        pause = Duration::ZERO;
+                        self.follow_once(&address, channel, bearer, &mut backoff).await
+                    }
+                    Err(error) => {
+                        pause = match is_ordinary_failure(error.as_ref()) {
+                            true => Duration::ZERO,
+                            false => (2 * pause).clamp(HANDSHAKE_PAUSE_FIRST, HANDSHAKE_PAUSE_MAX),
+                        };
+                        self.on_connect_error(&address, error.as_ref())
+                    }
+                };
                 raftsman_log::debug!(%address, %why, "connection to a JobTracker ended");
                 self.change(|state| state.close(&address));
                 tokio::time::sleep(backoff.next_delay()).await;
+                self.pause_while_connected(pause).await;
             }
         };
         closed.run_until_cancelled(forever).await;
     }
 
-    /// Connects, subscribes and processes updates until the connection ends. Returns the reason.
-    async fn follow_once(self: &Arc<Shared>, address: &Address, backoff: &mut Backoff) -> String {
-        let (channel, bearer) = match channel::connect(&self.config, address).await {
-            Ok(connected) => connected,
-            Err(error) => {
-                self.state.lock().out_of_service.remove(address);
-                let why = root_cause(error.as_ref());
-                if !is_ordinary_failure(error.as_ref()) {
-                    self.record_rejection(RpcError::not_applied(Reason::NoJobTracker, why.clone()));
-                }
-                return format!("cannot connect: {why}");
-            }
-        };
+    /// Waits for `pause`, or until no JobTracker is connected.
+    async fn pause_while_connected(&self, pause: Duration) {
+        if !pause.is_zero() {
+            let mut view = self.view.subscribe();
+            let disconnected = view.wait_for(|view| view.target.is_none());
+            let _timed_out = tokio::time::timeout(pause, disconnected).await.is_err();
+        }
+    }
+
+    /// Records why a connection could not be opened, and returns the reason.
+    fn on_connect_error(&self, address: &Address, error: &(dyn std::error::Error + 'static)) -> String {
+        self.state.lock().out_of_service.remove(address);
+        let why = root_cause(error);
+        if !is_ordinary_failure(error) {
+            self.record_rejection(address, RpcError::not_applied(Reason::NoJobTracker, why.clone()));
+        }
+        format!("cannot connect: {why}")
+    }
+
+    /// Subscribes and processes updates until the connection ends. Returns the reason.
+    async fn follow_once(
+        self: &Arc<Shared>,
+        address: &Address,
+        channel: GrpcChannel,
+        bearer: Bearer,
+        backoff: &mut Backoff,
+    ) -> String {
         let mut client = LeadershipServiceClient::new(channel.clone());
         let mut stream = match subscribe(&mut client).await {
             Ok(stream) => stream,
@@ -447,16 +481,16 @@ impl Shared {
         let error = RpcError::from_response(status);
         if is_plain {
             let text = format!("{address} accepts only TLS; use https://{address}");
-            self.record_rejection(RpcError::not_applied(Reason::NoJobTracker, text));
+            self.record_rejection(address, RpcError::not_applied(Reason::NoJobTracker, text));
         } else if error.is_denial() {
-            self.record_rejection(error);
+            self.record_rejection(address, error);
         } else if has_details || error.is_foreign() {
             self.state.lock().out_of_service.insert(address.clone(), error.message.clone());
             if error.is_foreign()
                 && !error.is_retryable()
                 && self.config.addresses == std::slice::from_ref(address)
             {
-                self.record_rejection(RpcError { reason: Reason::NoJobTracker, ..error });
+                self.record_rejection(address, RpcError { reason: Reason::NoJobTracker, ..error });
             } else if error.is_foreign() && self.state.lock().failure_log.allows() {
                 raftsman_log::warn!(%address, fault = %error, "cannot connect to a JobTracker; retrying");
             }
@@ -464,12 +498,15 @@ impl Shared {
         why
     }
 
-    /// Publishes and logs a rejection, unless it repeats the previous one.
-    fn record_rejection(&self, rpc_error: RpcError) {
+    /// Publishes a rejection, and logs it unless it repeats the previous one of this address.
+    fn record_rejection(&self, address: &Address, rpc_error: RpcError) {
+        let logged = self.state.lock().logged_rejections.insert(address.clone(), rpc_error.message.clone());
+        if logged.as_ref() != Some(&rpc_error.message) {
+            raftsman_log::warn!(fault = %rpc_error, "connection to a JobTracker was rejected");
+        }
         self.rejection.send_if_modified(|last| {
             let is_new = last.as_ref().is_none_or(|last| last.message != rpc_error.message);
             if is_new {
-                raftsman_log::warn!(fault = %rpc_error, "connection to a JobTracker was rejected");
                 *last = Some(rpc_error);
             }
             is_new
@@ -518,6 +555,7 @@ impl Shared {
                 state.connections.insert(from.clone(), new);
                 state.roster.up(from);
                 state.out_of_service.remove(from);
+                state.logged_rejections.remove(from);
                 self.rejection.send_replace(None);
             }
             if self.config.addresses.contains(from) {

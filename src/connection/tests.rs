@@ -1,6 +1,7 @@
 //! Tests the cluster connection against fake JobTrackers that implement only the leadership service.
 
 use pb::leadership_service_server::LeadershipServiceServer;
+use raftsman_net::tls::{Files, Mode};
 
 use super::testing::{FakeLeadership, FakeServer};
 use super::*;
@@ -126,4 +127,21 @@ async fn dropping_the_handle_closes_its_connections() {
     wait_for_view(&connection, leads(&n1)).await;
     drop(connection);
     n1.leadership.0.closed().await;
+}
+
+/// Behind a load balancer with its own certificate, every advertised address fails like this for as long as the program runs.
+#[tokio::test]
+async fn address_that_fails_the_tls_handshake_is_tried_less_often_while_another_works() {
+    let untrusted = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let n1 = FakeNode::start().await;
+    n1.leadership.announce(untrusted.local_addr().unwrap(), 1);
+    let dialer = Dialer::of(Mode::Prefer, &Files::default(), false).unwrap();
+    let started = tokio::time::Instant::now();
+    let connection = ClusterConnection::open(ConnectConfig { dialer, ..plain_config([n1.address()]) }, 1);
+    for _ in 0..5 {
+        let attempt = tokio::time::timeout(Duration::from_secs(20), untrusted.accept()).await;
+        drop(attempt.expect("the address is tried again"));
+    }
+    assert!(started.elapsed() >= Duration::from_millis(100 + 200 + 400 + 800), "{:?}", started.elapsed());
+    assert_eq!(connection.target().await.address, n1.address());
 }

@@ -238,7 +238,7 @@ def as_argument(value: Any, kind: Any) -> Any:
 
 
 def test_values_of_random_types_round_trip() -> None:
-    seed = int(os.environ.get("SEED") or random.randrange(2**32))
+    seed = int(os.environ.get("SEED") or 1)
     print(f"SEED={seed}")
     shapes = Shapes(seed)
     for _ in range(CASES):

@@ -74,6 +74,12 @@ impl Dialer {
         Dialer::with(mode, false, || Reloadable::verified(files.clone(), config, super::verify::as_client))
     }
 
+    /// Whether connections begin with a TLS handshake.
+    #[doc(hidden)]
+    pub fn uses_tls(&self) -> bool {
+        self.0.tls.is_some()
+    }
+
     /// Returns the certificate in use, or `None` if the dialer connects in plain text.
     #[cfg(feature = "server")]
     pub fn certificate(&self) -> Option<super::ActiveCertificate> {

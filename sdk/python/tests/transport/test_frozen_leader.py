@@ -160,7 +160,7 @@ def test_subscriptions_end_with_their_use(cluster: Cluster, end: str, monkeypatc
 
 
 def test_a_tls_handshake_with_a_frozen_node_can_be_interrupted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_connection, "CONNECT_TIMEOUT", TIMEOUT)
+    monkeypatch.setattr(_connection, "HANDSHAKE_TIMEOUT", TIMEOUT)
     with socket.create_server(("127.0.0.1", 0)) as frozen:
         address = f"127.0.0.1:{frozen.getsockname()[1]}"
         connection = Connection(address, _transport.Router(Access(address, tls="require")).dialer)

@@ -7,15 +7,18 @@ import select
 import socket
 import ssl
 import time
+from functools import partial
 from typing import Any, Callable, TypeVar
 
-from ._access import CONNECT_TIMEOUT, Dialer
+from ._access import Dialer
 from ._http import RECEIVE_BYTES, HttpResponse, ResponseParser, encode_request
 
 T = TypeVar("T")
 
 #: An attempt is slow once it has waited this many seconds. Only slow attempts are checked for a change of leader.
 SLOW_AFTER = 0.05
+#: An overloaded load balancer can take seconds for a TLS handshake, and abandoned handshakes add to its load.
+HANDSHAKE_TIMEOUT = 3.0
 
 
 class Connection:
@@ -42,7 +45,8 @@ class Connection:
         self.was_sent = self._is_receiving = False
         if self._socket is None:
             self._authorization = self._dialer.authorization()
-            self._socket = self._dialer.connect(self.address, self._shake_hands, has_token=self._authorization is not None)
+            shake_hands = partial(self._shake_hands, min(timeout, HANDSHAKE_TIMEOUT))
+            self._socket = self._dialer.connect(self.address, shake_hands, has_token=self._authorization is not None)
         if self._authorization:
             headers = {**headers, "Authorization": self._authorization}
         unsent = memoryview(encode_request(method, target, self.address, headers, body))
@@ -89,10 +93,10 @@ class Connection:
         if connection is not None:
             connection.close()
 
-    def _shake_hands(self, connection: ssl.SSLSocket) -> None:
+    def _shake_hands(self, timeout: float, connection: ssl.SSLSocket) -> None:
         """The kernel accepts connections for a frozen process, so the TLS handshake is the first step that waits for it."""
         self._socket = connection
-        self._wait_for(connection.do_handshake, False, CONNECT_TIMEOUT)
+        self._wait_for(connection.do_handshake, False, timeout)
 
     def _wait_for(self, operation: Callable[[Any], T], argument: object, timeout: float) -> T:
         if self.on_slow and timeout > SLOW_AFTER:
