@@ -9,11 +9,12 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use raftsman_domain::{BizLogLevel, BizLogLine, Clock, ExecutionId};
 use raftsman_protocol::{line_to_wire, pb};
 use tokio::sync::Notify;
 
+use super::blocked_runners::share_woken_task;
 use super::excerpt::excerpt;
 
 /// The log size limit per execution, unless the session sets another.
@@ -155,8 +156,7 @@ impl Journal {
         let mut logs = self.logs.lock();
         if let Some(log) = logs.by_execution.get_mut(&execution) {
             log.progress = Some((done, total));
-            logs.written.insert(execution);
-            self.written.notify_one();
+            self.announce(logs, execution);
         }
     }
 
@@ -180,9 +180,17 @@ impl Journal {
         log.bytes += bytes;
         log.number += 1;
         log.lines.push(self.stamp(log.number, level, text));
-        logs.written.insert(execution);
+        self.announce(logs, execution);
+    }
+
+    /// Wakes the main loop, unless it has yet to fetch an earlier update of this execution.
+    fn announce(&self, mut logs: MutexGuard<'_, ExecutionLogs>, execution: ExecutionId) {
+        let is_first = logs.written.insert(execution);
         drop(logs);
-        self.written.notify_one();
+        if is_first {
+            self.written.notify_one();
+            share_woken_task();
+        }
     }
 
     fn stamp(&self, number: u64, level: BizLogLevel, text: String) -> pb::BizLogLine {

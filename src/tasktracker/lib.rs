@@ -22,6 +22,7 @@
 //! `stream` carries the gRPC messages, `journal` buffers log lines and progress, and `workflow` sends
 //! items and steps and reads inputs.
 
+mod blocked_runners;
 mod context;
 mod endpoint;
 #[cfg(feature = "cli")]
@@ -71,6 +72,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::AbortOnDropHandle;
 
+use blocked_runners::Watchdog;
 use health::Lifecycle;
 use journal::Journal;
 use pool::{RunnerPool, Runners};
@@ -406,6 +408,7 @@ impl TaskTrackerBuilder {
     /// connect.
     pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), TaskTrackerError> {
         let drain = CancellationToken::new();
+        let _watchdog = Watchdog::of_current_runtime();
         let lifecycle = self.lifecycle.clone();
         let record_failure =
             |error: &TaskTrackerError| drop(lifecycle.send_replace(Lifecycle::Failed(error.to_string())));

@@ -475,3 +475,56 @@ fn a_kind_that_is_registered_twice_panics_at_the_start() {
     let note = async |_: JobContext, _: Note| Ok(());
     let _ = TaskTracker::builder("trade").register::<Note, _>(note).register::<Note, _>(note);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heartbeats_continue_while_a_runner_blocks_its_thread() {
+    const HEARTBEATS: usize = 5;
+    let mut node = FakeNode::start().await;
+    node.leadership.announce(node.server.address, 1);
+    let (release, released) = std::sync::mpsc::channel();
+    let released = Arc::new(StdMutex::new(released));
+    let runner = move |context: JobContext, note: Note| {
+        let released = Arc::clone(&released);
+        async move {
+            // After the sleep, this thread is the one that has polled the sockets and timers.
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            if note.0 == "logs" {
+                context.biz_logger().info("calling a synchronous library");
+            }
+            released.lock().unwrap().recv_timeout(Duration::from_secs(10))?;
+            JobResult::Ok(())
+        }
+    };
+    let tracker = TaskTracker::builder("g").addresses(node.server.address.to_string()).register(runner);
+    let _running = AbortOnDropHandle::new(tokio::spawn(tracker.run_until(std::future::pending())));
+    let mut session = node.session().await;
+    session.hello().await;
+    let welcome = pb::Welcome {
+        term: 1,
+        heartbeat_interval: Some(prost_types::Duration { seconds: 0, nanos: 50_000_000 }),
+        stop_working_after: Some(prost_types::Duration { seconds: 60, nanos: 0 }),
+        ..Default::default()
+    };
+    session.send(FromCluster::Welcome(welcome)).await;
+    for (number, note) in [(1, "is silent"), (2, "logs")] {
+        session.push(number, 1, note).await;
+        let mut heartbeats = 0;
+        while heartbeats < HEARTBEATS {
+            match session.requests.message().await.unwrap().unwrap().message.unwrap() {
+                ToCluster::Heartbeat(beat) => {
+                    heartbeats += 1;
+                    session
+                        .send(FromCluster::HeartbeatAck(pb::HeartbeatAck { sequence: beat.sequence }))
+                        .await;
+                }
+                ToCluster::Completed(_) => {
+                    panic!("heartbeats stopped while a runner that {note} was blocked")
+                }
+                _ => {}
+            }
+        }
+        release.send(()).unwrap();
+        assert_eq!(session.result().await.action(), pb::Action::ExecuteSuccess, "the runner that {note}");
+        session.ack(number).await;
+    }
+}
