@@ -64,7 +64,7 @@ build_java() {
     local group=$work/maven/io/github/raftsman pom module
     install -D -m 644 pom.xml "$group/raftsman-parent/$version/raftsman-parent-$version.pom"
     install -m 644 "$source/LICENSE" "$group"
-    for pom in */pom.xml; do
+    for pom in raftsman*/pom.xml; do
         module=${pom%/*}
         [ -f "$out/$module/$module-$version.jar" ] || fail "sdk/java/$pom must have version $version"
         install -D -m 644 "$pom" "$group/$module/$version/$module-$version.pom"
