@@ -13,17 +13,21 @@ OIDC_PROVIDER=8.8.1
 MINUTES_MAX=30
 RAFTSMAN=$(realpath "${1:?pass the path of the raftsman binary}")
 RAFTSMAN_CONSOLE_TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/browser
-CHROMIUM=${CHROMIUM:-$(command -v chromium || command -v chromium-browser || command -v google-chrome || true)}
+# The headless shell needs half the CPU time of the whole browser, so it is preferred where this script can install it.
+CHROMIUM=${CHROMIUM:-$(command -v chromium-headless-shell || true)}
+if [ -z "$CHROMIUM" ] && ! { [ "$(id -u)" = 0 ] && grep -qx ID=debian /etc/os-release; }; then
+    CHROMIUM=$(command -v chromium || command -v chromium-browser || command -v google-chrome || true)
+fi
 shift
 
 missing=()
-[ -n "$CHROMIUM" ] || missing+=(chromium)
+[ -n "$CHROMIUM" ] || missing+=(chromium-headless-shell)
 command -v npm > /dev/null || missing+=(nodejs npm)
 # Without a Chinese font, the screenshots show boxes instead of characters.
 fc-list :lang=zh 2> /dev/null | grep -q . || missing+=(fontconfig fonts-wqy-microhei)
 if [ ${#missing[@]} -gt 0 ]; then
     scripts/test/apt.sh install "${missing[@]}"
-    CHROMIUM=${CHROMIUM:-$(command -v chromium)}
+    CHROMIUM=${CHROMIUM:-$(command -v chromium-headless-shell)}
 fi
 
 # The package is only unpacked, because installing it would start a server on port 80.

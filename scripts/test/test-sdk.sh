@@ -32,6 +32,8 @@ done
 if [[ " ${folders[*]} " == *" sdk/go "* ]]; then PATH=$(sdk/go/find-go.sh):$PATH; fi
 python=$(sdk/conformance/venv.sh)/python3
 
+# The checks start hundreds of Python processes that write no bytecode, and each one would compile the SDK again.
+python3 -m compileall -q sdk/python/src
 "$python" -B sdk/conformance/run.py --build "${folders[@]}"
 log "the drivers are built"
 [ $# != 0 ] || scripts/test/test-generated-client.sh "$RAFTSMAN_BINARY"
