@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import datetime
 import decimal
+import logging
 import threading
 from typing import Any
 
@@ -44,6 +45,35 @@ def test_a_job_that_swallows_stopped_is_killed(leader: Leader) -> None:
         leader.stop(1, "enough")
         assert result(leader, 1)["error"] == "terminated: enough"
     assert [isinstance(error, Stopped) for error in caught] == [True]
+
+
+def test_the_log_line_of_a_stopped_job_is_not_interrupted(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An exception within `logging` can leave a handler's lock held, which blocks every thread that logs."""
+    leader.limits = {"terminate_grace": "10ms"}
+    tracker, interruptions = make_tracker(leader), []
+
+    class SlowHandler(logging.Handler):
+        def emit(self, record: logging.LogRecord) -> None:
+            polls = len(leader.polls) + 20
+            try:
+                while record.exc_info and len(leader.polls) < polls:
+                    threading.Event().wait(0.01)
+            except BaseException as error:
+                interruptions.append(error)
+
+    monkeypatch.setattr(logging.getLogger("raftsman"), "handlers", [SlowHandler()])
+
+    @tracker.job("k")
+    def work() -> None:
+        while True:
+            threading.Event().wait(0.01)
+
+    with tracker:
+        leader.push(1)
+        wait_until_running(leader, 1)
+        leader.stop(1, "enough")
+        assert result(leader, 1)["error"] == "terminated: enough"
+    assert not interruptions
 
 
 def test_a_job_that_returns_late_from_c_still_receives_stopped_first(leader: Leader) -> None:

@@ -83,13 +83,16 @@ class Execution:
         with _django.restore_locale():
             self._thread = threading.get_ident()
             try:
-                outcome = self._call()
+                ended = self._call()
             except (Stopped, Killed) as error:  # The stop request arrived just after the function returned.
-                outcome = self._failure_outcome(error)
+                ended = error
             try:
                 self._detach_thread()
             except (Stopped, Killed):
                 self._detach_thread()
+            # A failure is logged only now, because an injected exception could leave a lock of `logging` held.
+            outcome = self._failure_outcome(ended) if isinstance(ended, BaseException) else ended
+            del ended  # Its traceback refers to this frame, and the cycle would keep the job's variables alive.
         _django.close_stale_connections()
         current.set(None)
         on_finished(self, self._result_message(outcome, start_time))
@@ -191,7 +194,7 @@ class Execution:
         """
         return self.cause in (StopCause.CUT_OFF, StopCause.DRAINING, StopCause.NO_CHILD) and self.job._stop_observed
 
-    def _call(self) -> dict[str, Any]:
+    def _call(self) -> dict[str, Any] | BaseException:
         try:
             _django.close_stale_connections()
             outcome = None
@@ -204,7 +207,7 @@ class Execution:
                 outcome = self._success_outcome(value)
             return outcome or self._success_outcome(None)  # Middleware may have suppressed an exception.
         except BaseException as error:
-            return self._failure_outcome(error)
+            return error
 
     async def _call_async(self) -> dict[str, Any]:
         outcome = None
