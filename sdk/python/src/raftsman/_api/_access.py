@@ -19,6 +19,7 @@ from ..errors import Rejected, redact
 
 _ADDRESS_DEFAULT = "127.0.0.1:5870"
 CONNECT_TIMEOUT = 1.0
+_CLOSED_ERRORS = (ssl.SSLEOFError, ssl.SSLSyscallError, ssl.SSLZeroReturnError)
 _ADDRESS = re.compile(r"(?:https?://)?(?P<host>\[[0-9A-Fa-f:.%]+\]|[^/@\s,\[\]]+):(?P<port>\d{1,5})/?")
 
 
@@ -112,7 +113,10 @@ class Dialer:
         return connection
 
     def check_fallback(self, address: str, error: ssl.SSLError) -> None:
-        """Raises `ConnectionSetupError` unless plain text may be tried after this failed TLS handshake."""
+        """Raises an `OSError` unless plain text may be tried after this failed TLS handshake."""
+        if isinstance(error, _CLOSED_ERRORS) or error.reason == "UNEXPECTED_EOF_WHILE_READING":
+            # A JobTracker or a proxy that is restarting does this, so the request is retried.
+            raise ConnectionResetError("the connection was closed during the TLS handshake") from None
         if self._mode != "prefer" or not _is_plaintext_peer(error):
             raise ConnectionSetupError(f"TLS handshake with {address} failed: {_describe_tls_error(error)}") from None
 
