@@ -8,6 +8,8 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman job submit order.ship -g trade --payload-file", r#"echo '{"order_id":1}' > order.json"#),
     ("raftsman job resume --task-id", "raftsman job suspend --task-id nightly -g reports"),
     ("raftsman group delete", EMPTY_GROUP),
+    // An earlier listener may have consumed all feedback.
+    ("raftsman feedback listen", "raftsman job submit echo --feedback shop --wait"),
     ("raftsman fail-store status", SAVE),
     ("raftsman fail-store resend", DEAD),
     ("raftsman fail-store discard", DEAD),
