@@ -29,10 +29,14 @@ export const clockOffset = signal(0)
 export const hasLeader = signal(true)
 /** Whether the cluster requires a token and the user is not logged in. */
 export const loginRequired = signal(false)
-/** @typedef {{session_id: string, name: string, subject: string, method: string, role: string, node_groups?: string[], available_roles?: string[], create_time: string, expire_time: string}} LoginSession */
+/**
+ * @typedef {{session_id: string, name: string, subject: string, method: string, role: string, node_groups?: string[],
+ *   available_roles?: string[], create_time: string, expire_time: string}} LoginSession
+ */
 /**
  * The user's identity and permissions, or null until they are loaded. `asked` is true if authentication is enabled.
- * @type {import('@preact/signals').Signal<{asked?: boolean, name?: string, role?: string, roles?: string[], rights?: string[], node_groups?: string[], kinds?: string[], login_session?: LoginSession} | null>}
+ * @type {import('@preact/signals').Signal<{asked?: boolean, name?: string, role?: string, roles?: string[], rights?:
+ *   string[], node_groups?: string[], kinds?: string[], login_session?: LoginSession} | null>}
  */
 export const caller = signal(null)
 /** Whether the last request reached the JobTracker. */
@@ -108,7 +112,9 @@ export function parseError(status, text) {
     // Only a JobTracker is certain to send JSON.
   }
   if (body?.error?.message) return new ApiError(status, body)
-  return [502, 503, 504].includes(status) ? new ApiError(0, null) : new ApiError(status, { error: { message: text.slice(0, 500) } })
+  return [502, 503, 504].includes(status)
+    ? new ApiError(0, null)
+    : new ApiError(status, { error: { message: text.slice(0, 500) } })
 }
 
 /** @param {string | null} date */
@@ -144,7 +150,8 @@ export async function readText(path, query = {}, signal) {
   }
 }
 
-export const newIdempotencyKey = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('')
+export const newIdempotencyKey = () =>
+  Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('')
 
 /**
  * Sends a write request. After a retryable error, such as a missing leader, it is retried with the same idempotency key, so it is applied

@@ -1,7 +1,12 @@
 // Formats times, durations, numbers and payloads.
 import { language } from './i18n.js'
 
-const UNITS = /** @type {const} */ ([['day', 86_400_000], ['hour', 3_600_000], ['minute', 60_000], ['second', 1000]])
+const UNITS = /** @type {const} */ ([
+  ['day', 86_400_000],
+  ['hour', 3_600_000],
+  ['minute', 60_000],
+  ['second', 1000],
+])
 
 /** Formats a relative time, such as `3 min. ago` or `in 8 sec.` @param {number} at @param {number} now */
 export function relativeTime(at, now) {
@@ -17,14 +22,20 @@ const calendarDay = (at) => Math.floor((at - new Date(at).getTimezoneOffset() * 
 
 /** @param {string | number} at */
 export const timeOfDay = (at, seconds = true) =>
-  new Date(at).toLocaleTimeString(language(), { hour: '2-digit', minute: '2-digit', second: seconds ? '2-digit' : undefined, hour12: false })
+  new Date(at).toLocaleTimeString(language(), {
+    hour: '2-digit',
+    minute: '2-digit',
+    second: seconds ? '2-digit' : undefined,
+    hour12: false,
+  })
 
 /** @param {string | number} at */
 export const dateTime = (at) =>
   new Date(at).toLocaleString(language(), { dateStyle: 'medium', timeStyle: 'medium', hour12: false })
 
 /** Converts the value of a datetime-local input to an RFC 3339 timestamp for the API. @param {string} local */
-export const toTimestamp = (local) => (local && !Number.isNaN(Date.parse(local)) ? new Date(local).toISOString() : undefined)
+export const toTimestamp = (local) =>
+  local && !Number.isNaN(Date.parse(local)) ? new Date(local).toISOString() : undefined
 
 /** Converts a time to the value of a datetime-local input in the browser's time zone. @param {string | number} at */
 export function toLocalInput(at) {
@@ -35,7 +46,8 @@ export function toLocalInput(at) {
 /** Returns the range from 18:00 yesterday to 09:00 today in the browser's time zone. @param {number} now */
 export function lastNight(now) {
   const today = new Date(now)
-  const at = (/** @type {number} */ days, /** @type {number} */ hour) => new Date(today.getFullYear(), today.getMonth(), today.getDate() + days, hour).getTime()
+  const at = (/** @type {number} */ days, /** @type {number} */ hour) =>
+    new Date(today.getFullYear(), today.getMonth(), today.getDate() + days, hour).getTime()
   return { from: at(-1, 18), to: at(0, 9) }
 }
 
@@ -43,16 +55,27 @@ export function lastNight(now) {
 export function timeZone() {
   const format = new Intl.DateTimeFormat('en', { timeZoneName: 'longOffset' })
   const name = format.resolvedOptions().timeZone
-  const offset = format.formatToParts().find((part) => part.type === 'timeZoneName')?.value.replace('GMT', 'UTC')
+  const offset = format
+    .formatToParts()
+    .find((part) => part.type === 'timeZoneName')
+    ?.value.replace('GMT', 'UTC')
   return name === 'UTC' ? name : `${name} (${offset})`
 }
 
-const UNIT_MS = /** @type {Record<string, number>} */ ({ ms: 1, s: 1000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 })
+const UNIT_MS = /** @type {Record<string, number>} */ ({
+  ms: 1,
+  s: 1000,
+  m: 60_000,
+  min: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+})
 
 /** Parses an API duration such as `1m30s` into milliseconds. @param {string | undefined} text */
 export function parseDuration(text) {
   let sum = 0
-  for (const [, number, unit] of (text ?? '').matchAll(/([\d.]+)\s*([a-z]+)/g)) sum += Number(number) * (UNIT_MS[unit] ?? 0)
+  for (const [, number, unit] of (text ?? '').matchAll(/([\d.]+)\s*([a-z]+)/g))
+    sum += Number(number) * (UNIT_MS[unit] ?? 0)
   return sum
 }
 
@@ -60,7 +83,8 @@ export function parseDuration(text) {
  * Formats a value in two units, and omits the minor one if it is 0.
  * @param {number} major @param {string} majorUnit @param {number} minor @param {string} minorUnit
  */
-const twoUnits = (major, majorUnit, minor, minorUnit) => (minor ? `${major} ${majorUnit} ${minor} ${minorUnit}` : `${major} ${majorUnit}`)
+const twoUnits = (major, majorUnit, minor, minorUnit) =>
+  minor ? `${major} ${majorUnit} ${minor} ${minorUnit}` : `${major} ${majorUnit}`
 
 /** @param {number} ms */
 export function duration(ms) {
@@ -73,7 +97,8 @@ export function duration(ms) {
 }
 
 /** @param {number} amount */
-export const number = (amount) => new Intl.NumberFormat(language(), { maximumFractionDigits: amount < 10 ? 1 : 0 }).format(amount)
+export const number = (amount) =>
+  new Intl.NumberFormat(language(), { maximumFractionDigits: amount < 10 ? 1 : 0 }).format(amount)
 
 /** @param {number} amount */
 export const compact = (amount) =>
@@ -87,7 +112,11 @@ export function bytes(size) {
 
 /** Formats a value in the unit that the API reports. @param {number} value @param {string} [unit] */
 export const inUnit = (value, unit) =>
-  unit === 'ms' || unit === 'MILLISECONDS' ? duration(value) : unit === 'bytes' || unit === 'BYTES' ? bytes(value) : compact(value)
+  unit === 'ms' || unit === 'MILLISECONDS'
+    ? duration(value)
+    : unit === 'bytes' || unit === 'BYTES'
+      ? bytes(value)
+      : compact(value)
 
 const TOKENS = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g
 

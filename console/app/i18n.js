@@ -10,7 +10,8 @@ export const LANGUAGES = { en: 'English', 'zh-CN': '简体中文' }
 
 /**
  * The active language. `server` translates the English texts that the API returns.
- * @type {import('@preact/signals').Signal<{language: keyof typeof LANGUAGES, messages: Record<MessageKey, string>, server?: typeof import('../locales/zh-server-messages.js')}>}
+ * @type {import('@preact/signals').Signal<{language: keyof typeof LANGUAGES, messages: Record<MessageKey, string>,
+ *   server?: typeof import('../locales/zh-server-messages.js')}>}
  */
 const locale = signal({ language: 'en', messages: en })
 
@@ -18,7 +19,9 @@ const locale = signal({ language: 'en', messages: en })
 export async function setLanguage(language, save = true) {
   if (save) localStorage.setItem(LANGUAGE_KEY, language)
   const chinese = language.startsWith('zh')
-  const [zh, server] = chinese ? await Promise.all([import('../locales/zh.js'), import('../locales/zh-server-messages.js')]) : []
+  const [zh, server] = chinese
+    ? await Promise.all([import('../locales/zh.js'), import('../locales/zh-server-messages.js')])
+    : []
   locale.value = { language: chinese ? 'zh-CN' : 'en', messages: zh?.default ?? en, server }
   document.documentElement.lang = locale.value.language
 }
@@ -43,11 +46,18 @@ export function serverText(key, english, values = {}) {
   return text ? interpolate(text, values) : english
 }
 
-/** Returns a wait reason, a run's error or a job log message for display. Only the beginning of a clause is replaced. @param {string} message */
-export const displayMessage = (message = '') => message.split(': ').map((clause) => {
-  const old = Object.keys(REWORDED_MESSAGES).find((start) => clause.startsWith(start))
-  return old ? serverText(`line.${clause}`, REWORDED_MESSAGES[old] + clause.slice(old.length)) : clause
-}).join(': ')
+/**
+ * Returns a wait reason, a run's error or a job log message for display. Only the beginning of a clause is replaced.
+ * @param {string} message
+ */
+export const displayMessage = (message = '') =>
+  message
+    .split(': ')
+    .map((clause) => {
+      const old = Object.keys(REWORDED_MESSAGES).find((start) => clause.startsWith(start))
+      return old ? serverText(`line.${clause}`, REWORDED_MESSAGES[old] + clause.slice(old.length)) : clause
+    })
+    .join(': ')
 
 /** Translates a warning or the reason for an exclusion in a cron preview. @param {string} english */
 export const previewText = (english) => locale.value.server?.previewText(english) ?? english

@@ -33,6 +33,8 @@ export async function loadCaller(onLoaded) {
 // All tabs share the cookie, so a login or a role switch in one of them applies to the others.
 addEventListener('focus', async () => {
   if (!loginRequired.peek() && !caller.peek()?.asked) return
-  const user = await fetch(`${PREFIX}/v1/access/caller`).then((response) => (response.ok ? response.json() : null)).catch(() => null)
+  const user = await fetch(`${PREFIX}/v1/access/caller`)
+    .then((response) => (response.ok ? response.json() : null))
+    .catch(() => null)
   if (user && (loginRequired.peek() || accessOf(user) !== accessOf(caller.peek()))) location.reload()
 })

@@ -23,7 +23,10 @@ setInterval(() => {
   if (!refreshSuspended.peek()) now.value = Date.now() + clockOffset.peek()
 }, 1000)
 
-/** @type {import('@preact/signals').Signal<{state: 'connecting' | 'has-leader' | 'leaderless' | 'unreachable', leader?: Address, term?: number, since: number}>} */
+/**
+ * @type {import('@preact/signals').Signal<{state: 'connecting' | 'has-leader' | 'leaderless' | 'unreachable', leader?:
+ *   Address, term?: number, since: number}>}
+ */
 export const leadership = signal({ state: 'connecting', since: Date.now() })
 /** @type {import('@preact/signals').Signal<Address[]>} */
 export const jobtrackers = signal([])
@@ -93,7 +96,9 @@ function subscribe(url, onMessage, onError) {
  * Loads data on mount, when `inputs` change, after each write, and periodically while the tab is visible and refresh is not paused. The
  * previous data is kept while a request is in flight or after it fails.
  * @template T
- * @param {(signal: AbortSignal) => Promise<T>} load @param {unknown[]} inputs @param {number} [interval] the polling interval in milliseconds; 0 disables polling
+ * @param {(signal: AbortSignal) => Promise<T>} load
+ * @param {unknown[]} inputs
+ * @param {number} [interval] the polling interval in milliseconds; 0 disables polling
  * @returns {{data?: T, error?: any, reload: () => void}}
  */
 export function usePolling(load, inputs, interval = 2000) {

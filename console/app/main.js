@@ -35,17 +35,37 @@ const PAGES = [
   ['/cluster', () => import('../pages/cluster.js')],
 ]
 const OVERVIEW = /** @type {typeof PAGES[0]} */ (['/', () => import('../pages/overview.js')])
-const MENU = /** @type {const} */ (['overview', 'jobs', 'schedules', 'calendars', 'gates', 'groups', 'tasktrackers', 'logs', 'monitor', 'feedback', 'alarms', 'audit', 'access', 'cluster'])
+const MENU = /** @type {const} */ ([
+  'overview',
+  'jobs',
+  'schedules',
+  'calendars',
+  'gates',
+  'groups',
+  'tasktrackers',
+  'logs',
+  'monitor',
+  'feedback',
+  'alarms',
+  'audit',
+  'access',
+  'cluster',
+])
 
 const urlOf = (/** @type {string} */ name) => (name === 'overview' ? '/' : name === 'new' ? '/jobs/new' : `/${name}`)
 
 /** Pages that show cluster-wide data. */
 const CLUSTER_PAGES = new Set(['alarms', 'audit', 'access', 'cluster'])
 /** Returns why the user cannot open a page, or a falsy value if access is allowed. @param {string} name */
-const denialReason = (name) => (name === 'audit' && missingPermission('OPERATE')) || (name === 'access' && missingPermission('ADMINISTER')) || (CLUSTER_PAGES.has(name) && missingClusterAccess())
+const denialReason = (name) =>
+  (name === 'audit' && missingPermission('OPERATE')) ||
+  (name === 'access' && missingPermission('ADMINISTER')) ||
+  (CLUSTER_PAGES.has(name) && missingClusterAccess())
 
 const pageOf = (/** @type {string} */ pathname) =>
-  pathname === '/' ? OVERVIEW : PAGES.find(([start]) => pathname === start || pathname.startsWith(start.endsWith('/') ? start : `${start}/`))
+  pathname === '/'
+    ? OVERVIEW
+    : PAGES.find(([start]) => pathname === start || pathname.startsWith(start.endsWith('/') ? start : `${start}/`))
 
 const THEME_KEY = 'raftsman.theme'
 const theme = signal(localStorage.getItem(THEME_KEY) ?? 'auto')
@@ -95,7 +115,9 @@ function Page() {
     first.current = false
   }, [loaded.content, path.value])
   // Pages wait for the user's identity, because cluster-wide requests with a restricted token would be rejected.
-  let content = caller.value && (accessDenied() ?? (loaded.page === page && loaded.content && html`<${loaded.content} key=${path.value} />`))
+  let content =
+    caller.value &&
+    (accessDenied() ?? (loaded.page === page && loaded.content && html`<${loaded.content} key=${path.value} />`))
   if (!page) content = html`<h1>${t('page.not.found')}</h1><p><a href="/">${t('menu.overview')}</a></p>`
   if (loaded.failed) content = html`<h1>${t('unreachable')}</h1>`
   return html`<main id="main" ref=${main}>${content}</main>`
@@ -106,10 +128,25 @@ function accessDenied() {
   const name = MENU.find((name) => path.value === `/${name}`) ?? 'overview'
   const { parameter, group } = viewedGroup.value
   const isOtherGroup = group && !isGroupAllowed(group)
-  const reason = isOtherGroup ? t(caller.value?.login_session ? 'denied.group.person' : 'denied.group', { name: caller.value?.name, scope: allowedGroups().join(', '), group }) : denialReason(name) || (name === 'monitor' && queryParam('of') === 'JOBTRACKER' && missingClusterAccess())
+  const reason = isOtherGroup
+    ? t(caller.value?.login_session ? 'denied.group.person' : 'denied.group', {
+        name: caller.value?.name,
+        scope: allowedGroups().join(', '),
+        group,
+      })
+    : denialReason(name) || (name === 'monitor' && queryParam('of') === 'JOBTRACKER' && missingClusterAccess())
   return reason
     ? html`<${Heading} title=${t(`menu.${name}`)} /><${Card}><${EmptyState} title=${reason}>
-      ${isOtherGroup ? allowedGroups().map((allowed) => html`<a class="button" href=${urlWith({ [parameter]: allowed, page: undefined })}>${allowed}</a> `) : html`<a href="/">${t('menu.overview')}</a>`}<//><//>`
+          ${
+            isOtherGroup
+              ? allowedGroups().map(
+                  (allowed) =>
+                    html`<a class="button" href=${urlWith({ [parameter]: allowed, page: undefined })}>${allowed}</a> `,
+                )
+              : html`<a href="/">${t('menu.overview')}</a>`
+          }
+        <//>
+      <//>`
     : null
 }
 
@@ -120,33 +157,66 @@ function OutageBanner() {
   const others = jobtrackers.value.filter((node) => node.client_address && node.client_address !== location.host)
   return html`<div class="outage ${state}" role="alert">
     <strong>${t(state === 'leaderless' ? 'leaderless' : 'unreachable')}</strong>
-    <span>${t(state === 'leaderless' ? 'leaderless.detail' : 'unreachable.detail', { duration: duration(Math.max(1, Math.round((now.value - since) / 1000)) * 1000) })}</span>
-    ${state === 'unreachable' && others.length > 0 && html`<span class="other-nodes">${t('open.elsewhere')} ${others.map((node) => html`<a class="button" href=${`${location.protocol}//${node.client_address}${currentUrl.value}`}>${node.name}</a>`)}</span>`}
+    <span>
+      ${t(state === 'leaderless' ? 'leaderless.detail' : 'unreachable.detail', {
+        duration: duration(Math.max(1, Math.round((now.value - since) / 1000)) * 1000),
+      })}
+    </span>
+    ${
+      state === 'unreachable' &&
+      others.length > 0 &&
+      html`<span class="other-nodes">
+        ${t('open.elsewhere')} ${others.map(
+          (node) =>
+            html`<a class="button" href=${`${location.protocol}//${node.client_address}${currentUrl.value}`}>${node.name}</a>`,
+        )}
+      </span>`
+    }
   </div>`
 }
 
 /** Returns the URL that finds a job ID, run ID or task ID. @param {string} text */
 function searchUrl(text) {
   const id = text.match(/^(\d+\.\d+)(\/\d+)?$/)
-  return id ? `/jobs/${id[1]}${id[2] ? `?open=${encodeURIComponent(text)}` : ''}` : text ? `/jobs?task=${encodeURIComponent(text)}` : '/jobs'
+  return id
+    ? `/jobs/${id[1]}${id[2] ? `?open=${encodeURIComponent(text)}` : ''}`
+    : text
+      ? `/jobs?task=${encodeURIComponent(text)}`
+      : '/jobs'
 }
 
 function Search() {
   /** @param {SubmitEvent} event */
   const submit = (event) => {
     event.preventDefault()
-    const field = /** @type {HTMLInputElement} */ (/** @type {HTMLFormElement} */ (event.target).elements.namedItem('search'))
+    const field = /** @type {HTMLInputElement} */ (
+      /** @type {HTMLFormElement} */ (event.target).elements.namedItem('search')
+    )
     navigate(searchUrl(field.value.trim()))
     field.blur()
   }
   return html`<form role="search" onSubmit=${submit}><${Icon} name="search" />
-    <input name="search" type="search" placeholder=${t('search')} aria-label=${t('search')} autocomplete="off" spellcheck=${false} /><kbd>/</kbd></form>`
+    <input
+      name="search"
+      type="search"
+      placeholder=${t('search')}
+      aria-label=${t('search')}
+      autocomplete="off"
+      spellcheck=${false} />
+    <kbd>/</kbd>
+  </form>`
 }
 
 /** Returns the palette's entries: the pages whose name or URL contains the text, then a search for the text. @param {string} text */
 function paletteEntries(text) {
-  const pages = /** @type {const} */ ([...MENU, 'new']).map((name) => ({ url: urlOf(name), icon: name === 'new' ? 'plus' : name, label: t(`menu.${name}`) }))
-  const matches = pages.filter(({ url, label }) => [label, url].some((candidate) => candidate.toLowerCase().includes(text.toLowerCase())))
+  const pages = /** @type {const} */ ([...MENU, 'new']).map((name) => ({
+    url: urlOf(name),
+    icon: name === 'new' ? 'plus' : name,
+    label: t(`menu.${name}`),
+  }))
+  const matches = pages.filter(({ url, label }) =>
+    [label, url].some((candidate) => candidate.toLowerCase().includes(text.toLowerCase())),
+  )
   return text ? [...matches, { url: searchUrl(text), icon: 'search', label: t('palette.search', { text }) }] : matches
 }
 
@@ -178,10 +248,28 @@ function Palette() {
   }
   return html`<dialog ref=${dialog} class="palette" closedby="any" aria-label=${t('palette')} onClose=${() => setClosed(true)}>
     <form onSubmit=${(/** @type {Event} */ e) => choose(e, entries[selected].url)}>
-      <input role="combobox" aria-label=${t('palette.hint')} placeholder=${t('palette.hint')} aria-expanded="true" aria-autocomplete="list" aria-controls="palette-options" aria-activedescendant=${`palette-option-${selected}`}
-        autocomplete="off" spellcheck=${false} onInput=${(/** @type {any} */ e) => setInput({ text: e.target.value, selected: 0 })} onKeyDown=${move} />
+      <input
+        role="combobox"
+        aria-label=${t('palette.hint')}
+        placeholder=${t('palette.hint')}
+        aria-expanded="true"
+        aria-autocomplete="list"
+        aria-controls="palette-options"
+        aria-activedescendant=${`palette-option-${selected}`}
+        autocomplete="off"
+        spellcheck=${false}
+        onInput=${(/** @type {any} */ e) => setInput({ text: e.target.value, selected: 0 })}
+        onKeyDown=${move} />
       <ul id="palette-options" role="listbox" aria-label=${t('palette')}>${entries.map(
-        ({ url, icon, label }, index) => html`<li id=${`palette-option-${index}`} role="option" aria-selected=${index === selected ? 'true' : 'false'} onClick=${(/** @type {Event} */ e) => choose(e, url)}><${Icon} name=${icon} />${label}</li>`,
+        ({ url, icon, label }, index) =>
+          html`<li
+            id=${`palette-option-${index}`}
+            role="option"
+            aria-selected=${index === selected ? 'true' : 'false'}
+            onClick=${(/** @type {Event} */ e) => choose(e, url)}>
+            <${Icon} name=${icon} />
+            ${label}
+          </li>`,
       )}</ul>
     </form>
   </dialog>`
@@ -189,29 +277,57 @@ function Palette() {
 
 function Leader() {
   const { state, leader, term } = leadership.value
-  return html`<a class="leader ${state}" href=${denialReason('cluster') ? undefined : '/cluster'}>${state === 'has-leader' ? t('leader', { name: leader?.name, term }) : t(state === 'connecting' ? 'connecting' : state)}</a>`
+  return html`<a class="leader ${state}" href=${denialReason('cluster') ? undefined : '/cluster'}>
+    ${state === 'has-leader' ? t('leader', { name: leader?.name, term }) : t(state === 'connecting' ? 'connecting' : state)}
+  </a>`
 }
 
 function Menu() {
   const page = pageOf(path.value)
   const current = page?.[2] ?? page?.[0]
   return html`<aside class=${menuOpen.value ? 'open' : ''}>
-    <a class="brand" href="/"><svg viewBox="0 0 32 32" aria-hidden="true"><rect width="32" height="32" rx="8" /><path d="M8 11h16M8 16.500h16" /><path class="water" d="M6 23c2.500-2 4.500-2 7 0s4.500 2 7 0 4.500-2 6 0" /></svg>Raftsman</a>
+    <a class="brand" href="/">
+      <svg viewBox="0 0 32 32" aria-hidden="true">
+        <rect width="32" height="32" rx="8" />
+        <path d="M8 11h16M8 16.500h16" />
+        <path class="water" d="M6 23c2.500-2 4.500-2 7 0s4.500 2 7 0 4.500-2 6 0" />
+      </svg>Raftsman</a>
     <nav aria-label=${t('menu')}>
-      <a class="button primary" href="/jobs/new" aria-current=${current === '/jobs/new' ? 'page' : undefined}><${Icon} name="plus" />${t('menu.new')}</a>
+      <a class="button primary" href="/jobs/new" aria-current=${current === '/jobs/new' ? 'page' : undefined}>
+        <${Icon} name="plus" />
+        ${t('menu.new')}
+      </a>
       ${MENU.map((name) => {
         const url = urlOf(name)
         const reason = denialReason(name) || undefined
-        return html`<a href=${url} aria-current=${current === url ? 'page' : undefined} aria-disabled=${reason && 'true'} aria-description=${reason} title=${reason}><${Icon} name=${name} />${t(`menu.${name}`)}</a>`
+        return html`<a
+          href=${url}
+          aria-current=${current === url ? 'page' : undefined}
+          aria-disabled=${reason && 'true'}
+          aria-description=${reason}
+          title=${reason}>
+          <${Icon} name=${name} />
+          ${t(`menu.${name}`)}
+        </a>`
       })}
     </nav>
     <footer>
       ${!loginRequired.value && html`<${Account} />`}
       <a href="/docs">${t('menu.docs')}</a>
-      <label><span class="visually-hidden">${t('language')}</span><select value=${language()} onChange=${(/** @type {any} */ e) => setLanguage(e.target.value)}>
-        ${Object.entries(LANGUAGES).map(([value, name]) => html`<option value=${value}>${name}</option>`)}</select></label>
-      <label><span class="visually-hidden">${t('theme')}</span><select value=${theme.value} onChange=${(/** @type {any} */ e) => setTheme(e.target.value)}>
-        ${/** @type {const} */ (['auto', 'light', 'dark']).map((value) => html`<option value=${value}>${t(`theme.${value}`)}</option>`)}</select></label>
+      <label>
+        <span class="visually-hidden">${t('language')}</span>
+        <select value=${language()} onChange=${(/** @type {any} */ e) => setLanguage(e.target.value)}>
+          ${Object.entries(LANGUAGES).map(([value, name]) => html`<option value=${value}>${name}</option>`)}</select></label>
+      <label>
+        <span class="visually-hidden">${t('theme')}</span>
+        <select value=${theme.value} onChange=${(/** @type {any} */ e) => setTheme(e.target.value)}>
+          ${
+            /** @type {const} */ (['auto', 'light', 'dark']).map(
+              (value) => html`<option value=${value}>${t(`theme.${value}`)}</option>`,
+            )
+          }
+        </select>
+      </label>
     </footer>
   </aside>`
 }
@@ -221,11 +337,22 @@ const App = () => html`
   <${Menu} />
   <div class="frame">
     <header class="bar">
-      <button type="button" class="ghost burger" aria-label=${t('menu')} aria-expanded=${menuOpen.value ? 'true' : 'false'} onClick=${() => (menuOpen.value = !menuOpen.value)}><${Icon} name="menu" /></button>
+      <button
+        type="button"
+        class="ghost burger"
+        aria-label=${t('menu')}
+        aria-expanded=${menuOpen.value ? 'true' : 'false'}
+        onClick=${() => (menuOpen.value = !menuOpen.value)}>
+        <${Icon} name="menu" />
+      </button>
       <${Search} />
       ${!loginRequired.value && html`<${Leader} />`}
       <span class="zone" title=${t('zone.hint')}><span class="visually-hidden">${t('zone.hint')} </span>${timeZone()}</span>
-      <button type="button" class="refresh ${paused.value ? 'off' : ''}" title=${t('refresh.hint')} onClick=${() => (paused.value = !paused.value)}>
+      <button
+        type="button"
+        class="refresh ${paused.value ? 'off' : ''}"
+        title=${t('refresh.hint')}
+        onClick=${() => (paused.value = !paused.value)}>
         <${Icon} name=${paused.value ? 'play' : 'pause'} />${t(paused.value ? 'refresh.resume' : 'refresh.pause')}</button>
     </header>
     ${!loginRequired.value && html`<${OutageBanner} />`}
@@ -262,7 +389,10 @@ const languageLoaded = initLanguage()
 loadCaller(() => {
   navigate(currentUrl.peek(), { replace: true })
   // This module restores an unfinished bulk action from storage, so the user must be known first.
-  Promise.all([import('../components/bulk-actions.js'), languageLoaded]).then(([bulk]) => (bulkProgress.value = bulk.BulkProgress), () => {})
+  Promise.all([import('../components/bulk-actions.js'), languageLoaded]).then(
+    ([bulk]) => (bulkProgress.value = bulk.BulkProgress),
+    () => {},
+  )
 })
 await languageLoaded
 render(html`<${App} />`, /** @type {HTMLElement} */ (document.getElementById('app')))

@@ -52,7 +52,17 @@ export function defaultGroup() {
 }
 
 /** Pages that cover all node groups unless the URL names one. */
-const GROUP_PAGES = new Set(['/', '/jobs', '/schedules', '/gates', '/groups', '/tasktrackers', '/logs', '/monitor', '/feedback'])
+const GROUP_PAGES = new Set([
+  '/',
+  '/jobs',
+  '/schedules',
+  '/gates',
+  '/groups',
+  '/tasktrackers',
+  '/logs',
+  '/monitor',
+  '/feedback',
+])
 
 /**
  * Returns the query parameter that holds the node group, or an empty string if the view needs none.

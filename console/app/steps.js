@@ -4,7 +4,8 @@
 export const stepState = (status) => (status.awaiting_approval ? 'AWAITING_APPROVAL' : status.state)
 
 /** Whether a step has a variable number of children. @param {any} step a step's definition */
-export const isFanOut = (step) => Boolean(step.items_from || step.each_item || step.shards || step.auto_shards || step.broadcast || step.planned_times)
+export const isFanOut = (step) =>
+  Boolean(step.items_from || step.each_item || step.shards || step.auto_shards || step.broadcast || step.planned_times)
 
 /**
  * Whether a step's child has steps, which the step defines or the child has returned. A step without a kind, such as an approval, ends
@@ -40,7 +41,12 @@ export function spansOf(steps, start, currentTime) {
   const started = steps.filter((status) => Date.parse(status.start_time) >= start)
   // The page's clock advances only once a second, so it can be behind the times that the server reports.
   const latest = Math.max(currentTime, ...started.map((status) => Date.parse(status.end_time ?? status.start_time)))
-  return new Map(started.map((status) => [status.step.name, { from: Date.parse(status.start_time), to: status.end_time ? Date.parse(status.end_time) : latest }]))
+  return new Map(
+    started.map((status) => [
+      status.step.name,
+      { from: Date.parse(status.start_time), to: status.end_time ? Date.parse(status.end_time) : latest },
+    ]),
+  )
 }
 
 /**
@@ -54,7 +60,8 @@ export function criticalPath(steps, spans) {
   /** A step that never started, such as a blocked one, still passes on the end of its predecessors. @param {string} name */
   const endOf = (name) => spans.get(name)?.to ?? (Date.parse(byName.get(name)?.end_time) || 0)
   /** Several steps can end in one log entry. The deepest of them ended last. @param {string[]} names */
-  const lastOf = (names) => names.toSorted((a, b) => endOf(a) - endOf(b) || (depths.get(a) ?? 0) - (depths.get(b) ?? 0)).at(-1)
+  const lastOf = (names) =>
+    names.toSorted((a, b) => endOf(a) - endOf(b) || (depths.get(a) ?? 0) - (depths.get(b) ?? 0)).at(-1)
   /** @type {Set<string>} */
   const path = new Set()
   for (let name = lastOf([...spans.keys()]); name !== undefined; name = lastOf(byName.get(name)?.predecessors ?? [])) {

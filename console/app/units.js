@@ -9,7 +9,14 @@ const SIZE_UNITS = { TiB: 2 ** 40, GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, B: 
 /** The suffixes that each unit of the API accepts, in lower case. A duration needs one. @type {Record<string, Map<string, number>>} */
 const SUFFIXES = {
   MILLISECONDS: new Map([...Object.entries(DURATION_UNITS), ['min', 60_000], ['w', 604_800_000]]),
-  BYTES: new Map([...Object.entries(SIZE_UNITS).map(([name, size]) => /** @type {const} */ ([name.toLowerCase(), size])), ['', 1], ['kb', 1e3], ['mb', 1e6], ['gb', 1e9], ['tb', 1e12]]),
+  BYTES: new Map([
+    ...Object.entries(SIZE_UNITS).map(([name, size]) => /** @type {const} */ ([name.toLowerCase(), size])),
+    ['', 1],
+    ['kb', 1e3],
+    ['mb', 1e6],
+    ['gb', 1e9],
+    ['tb', 1e12],
+  ]),
 }
 
 /** @param {number} value @param {string} unit `MILLISECONDS`, `BYTES` or `COUNT` */
@@ -33,7 +40,10 @@ export function parseAmount(input, unit) {
   if (text === '0') return 0
   if (!(unit in SUFFIXES)) return /^\d+$/.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : undefined
   const parts = [...text.matchAll(/(\d+(?:\.\d+)?) *([a-z]*) */g)]
-  if (!parts.length || parts.map(([part]) => part).join('') !== text || (unit === 'BYTES' && parts.length > 1)) return undefined
-  const amount = Math.round(parts.reduce((sum, [, number, suffix]) => sum + Number(number) * (SUFFIXES[unit].get(suffix) ?? Number.NaN), 0))
+  if (!parts.length || parts.map(([part]) => part).join('') !== text || (unit === 'BYTES' && parts.length > 1))
+    return undefined
+  const amount = Math.round(
+    parts.reduce((sum, [, number, suffix]) => sum + Number(number) * (SUFFIXES[unit].get(suffix) ?? Number.NaN), 0),
+  )
   return Number.isSafeInteger(amount) ? amount : undefined
 }

@@ -12,7 +12,11 @@ const FORMATS_WITH_SECRET = new Set(['WEBHOOK', 'PAGERDUTY', 'DINGTALK', 'FEISHU
 const ROUTE_LISTS = /** @type {const} */ (['node_groups', 'owners', 'tags', 'rules'])
 
 const targetPath = (/** @type {string} */ name) => `/v1/alarms/targets/${encodeSegment(name)}`
-const linesOf = (text = '') => text.split('\n').map((line) => line.trim()).filter(Boolean)
+const linesOf = (text = '') =>
+  text
+    .split('\n')
+    .map((line) => line.trim())
+    .filter(Boolean)
 
 /**
  * Returns the form's fields, which depend on the chosen format.
@@ -27,13 +31,47 @@ function fieldsOf(target, values) {
   /** @type {(import('./notifications.js').Field | false)[]} */
   const fields = [
     !target && { name: 'name', label: t('name'), required: true, lengthMax: 64 },
-    { name: 'format', label: t('target.format'), value: target?.format ?? FORMATS[0], options: FORMATS.map((item) => [item, enumLabel('format', item)]) },
+    {
+      name: 'format',
+      label: t('target.format'),
+      value: target?.format ?? FORMATS[0],
+      options: FORMATS.map((item) => [item, enumLabel('format', item)]),
+    },
     format === 'MAIL'
-      ? { name: 'recipients', label: t('target.recipients'), type: 'textarea', required: true, value: target?.recipients?.join('\n'), hint: t('one.per.line') }
-      : { name: 'url', label: 'URL', type: 'url', required: !keepsUrl && !isPagerDuty, lengthMax: 2048, hint: t(keepsUrl ? 'target.kept' : isPagerDuty ? 'target.url.optional' : 'target.write.only') },
-    FORMATS_WITH_SECRET.has(format) && { name: 'secret', label: t(isPagerDuty ? 'target.key' : 'target.secret'), type: 'password', required: isPagerDuty && !keepsSecret, lengthMax: 1024, hint: t(keepsSecret ? 'target.kept' : target?.has_secret ? 'target.secret.again' : 'target.write.only') },
-    keepsSecret && !isPagerDuty && !values.secret && { name: 'remove_secret', label: t('target.secret.remove'), type: 'checkbox' },
-    ...ROUTE_LISTS.map((name) => ({ name, label: t(`route.${name}`), type: 'textarea', value: target?.route?.[name]?.join('\n'), hint: t(name === 'rules' ? 'route.rules.hint' : 'scope.hint') })),
+      ? {
+          name: 'recipients',
+          label: t('target.recipients'),
+          type: 'textarea',
+          required: true,
+          value: target?.recipients?.join('\n'),
+          hint: t('one.per.line'),
+        }
+      : {
+          name: 'url',
+          label: 'URL',
+          type: 'url',
+          required: !keepsUrl && !isPagerDuty,
+          lengthMax: 2048,
+          hint: t(keepsUrl ? 'target.kept' : isPagerDuty ? 'target.url.optional' : 'target.write.only'),
+        },
+    FORMATS_WITH_SECRET.has(format) && {
+      name: 'secret',
+      label: t(isPagerDuty ? 'target.key' : 'target.secret'),
+      type: 'password',
+      required: isPagerDuty && !keepsSecret,
+      lengthMax: 1024,
+      hint: t(keepsSecret ? 'target.kept' : target?.has_secret ? 'target.secret.again' : 'target.write.only'),
+    },
+    keepsSecret &&
+      !isPagerDuty &&
+      !values.secret && { name: 'remove_secret', label: t('target.secret.remove'), type: 'checkbox' },
+    ...ROUTE_LISTS.map((name) => ({
+      name,
+      label: t(`route.${name}`),
+      type: 'textarea',
+      value: target?.route?.[name]?.join('\n'),
+      hint: t(name === 'rules' ? 'route.rules.hint' : 'scope.hint'),
+    })),
   ]
   return fields.filter((field) => field !== false)
 }
@@ -46,41 +84,114 @@ function edit(targets, target) {
     // The same call creates and replaces, so a taken name would silently overwrite its target.
     if (!target && targets.some((other) => other.name === name)) throw new Error(t('target.exists', { name }))
     const route = Object.fromEntries(ROUTE_LISTS.map((list) => [list, linesOf(values[list])]))
-    await write(targetPath(name), { format: values.format, url: values.url, secret: values.remove_secret ? '' : values.secret || undefined, recipients: linesOf(values.recipients), route })
+    await write(targetPath(name), {
+      format: values.format,
+      url: values.url,
+      secret: values.remove_secret ? '' : values.secret || undefined,
+      recipients: linesOf(values.recipients),
+      route,
+    })
     notify('good', t('target.saved', { name }))
   }
-  return confirm({ title: target ? t('edit.title', { name: target.name }) : t('target.new'), text: t('target.text'), fields: (values) => fieldsOf(target, values), action: t('save'), save })
+  return confirm({
+    title: target ? t('edit.title', { name: target.name }) : t('target.new'),
+    text: t('target.text'),
+    fields: (values) => fieldsOf(target, values),
+    action: t('save'),
+    save,
+  })
 }
 
 /** @param {string} name */
 async function remove(name) {
   const action = t('target.delete')
-  if (!(await confirm({ title: t('confirm.one', { action, name }), text: t('target.delete.text'), action, destructive: true }))) return
-  perform(`${action} ${name}`, () => write(targetPath(name), undefined, 'DELETE'), () => ({ tone: 'good', text: t('target.deleted', { name }) }))
+  if (
+    !(await confirm({
+      title: t('confirm.one', { action, name }),
+      text: t('target.delete.text'),
+      action,
+      destructive: true,
+    }))
+  )
+    return
+  perform(
+    `${action} ${name}`,
+    () => write(targetPath(name), undefined, 'DELETE'),
+    () => ({ tone: 'good', text: t('target.deleted', { name }) }),
+  )
 }
 
 /** @param {string} name */
 const test = (name) =>
-  perform(`${t('test')} ${name}`, () => write(`${targetPath(name)}/test`), (result) => ({ tone: result.delivered ? 'good' : 'bad', text: result.delivered ? t('test.sent', { name, node: result.node }) : `${name}: ${result.error}` }))
+  perform(
+    `${t('test')} ${name}`,
+    () => write(`${targetPath(name)}/test`),
+    (result) => ({
+      tone: result.delivered ? 'good' : 'bad',
+      text: result.delivered ? t('test.sent', { name, node: result.node }) : `${name}: ${result.error}`,
+    }),
+  )
 
 /** @param {any} target */
 function routeOf({ route = {}, configured }) {
   const lists = ROUTE_LISTS.filter((name) => route[name]?.length)
-  return lists.length ? lists.map((name) => html`<div><span class="muted">${t(`route.${name}`)}</span> ${route[name].join(', ')}</div>`) : t(configured ? 'route.all' : 'route.default')
+  return lists.length
+    ? lists.map((name) => html`<div><span class="muted">${t(`route.${name}`)}</span> ${route[name].join(', ')}</div>`)
+    : t(configured ? 'route.all' : 'route.default')
 }
 
 /** @param {{targets: any[]}} props */
 export function AlarmTargets({ targets }) {
   const columns = [
-    { label: t('name'), class: 'main-cell', cell: (/** @type {any} */ target) => html`<b>${target.name}</b> <span class="muted">${enumLabel('format', target.format) || target.kind}${target.configured && ` · ${t('target.configured')}`}</span>` },
-    { label: t('target.destination'), cell: (/** @type {any} */ target) => html`${target.host || target.recipients?.join(', ')} ${target.has_secret && html`<span class="muted">${t('target.has.secret')}</span>`}` },
+    {
+      label: t('name'),
+      class: 'main-cell',
+      cell: (/** @type {any} */ target) =>
+        html`<b>
+          ${target.name}
+        </b> <span class="muted">
+            ${enumLabel('format', target.format) || target.kind}
+            ${target.configured && ` · ${t('target.configured')}`}
+          </span>`,
+    },
+    {
+      label: t('target.destination'),
+      cell: (/** @type {any} */ target) =>
+        html`${target.host || target.recipients?.join(', ')} ${
+          target.has_secret && html`<span class="muted">${t('target.has.secret')}</span>`
+        }`,
+    },
     { label: t('route'), cell: routeOf },
     { label: t('sent'), class: 'number', cell: (/** @type {any} */ target) => number(target.sent ?? 0) },
     { label: t('failed'), class: 'number', cell: (/** @type {any} */ target) => number(target.failed ?? 0) },
     { label: t('error'), class: 'error', cell: (/** @type {any} */ target) => target.error },
-    { label: '', class: 'end', cell: (/** @type {any} */ target) => html`<${Button} needs="OPERATE" onClick=${() => test(target.name)}>${t('test')}<//>${' '}
-      ${!target.configured && html`<${Button} needs="ADMINISTER" onClick=${() => edit(targets, target)}>${t('edit')}<//> <${Button} needs="ADMINISTER" class="danger-text" onClick=${() => remove(target.name)}>${t('target.delete')}<//>`}` },
+    {
+      label: '',
+      class: 'end',
+      cell: (
+        /** @type {any} */ target,
+      ) => html`<${Button} needs="OPERATE" onClick=${() => test(target.name)}>${t('test')}<//>${' '}
+        ${
+          !target.configured &&
+          html`<${Button} needs="ADMINISTER" onClick=${() => edit(targets, target)}>
+            ${t('edit')}
+          <//> <${Button} needs="ADMINISTER" class="danger-text" onClick=${() => remove(target.name)}>
+              ${t('target.delete')}
+            <//>`
+        }`,
+    },
   ]
-  return html`<${Card} title=${t('targets')} note=${html`<${Button} needs="ADMINISTER" onClick=${() => edit(targets)}>${t('target.new')}<//>`}>
-    ${targets.length ? html`<${Table} label=${t('targets')} columns=${columns} rows=${targets} keyOf=${(/** @type {any} */ target) => target.name} />` : html`<${EmptyState} title=${t('targets.none')}>${t('targets.hint')}<//>`}<//>`
+  return html`<${Card}
+    title=${t('targets')}
+    note=${html`<${Button} needs="ADMINISTER" onClick=${() => edit(targets)}>${t('target.new')}<//>`}>
+    ${
+      targets.length
+        ? html`<${Table}
+          label=${t('targets')}
+          columns=${columns}
+          rows=${targets}
+          keyOf=${(/** @type {any} */ target) => target.name} />`
+        : html`<${EmptyState} title=${t('targets.none')}>${t('targets.hint')}<//>`
+    }
+  <//>`
 }

@@ -12,7 +12,12 @@ import { localTimes } from './schedule.js'
 const DEFAULT_RANGE_MS = 7 * 86_400_000
 
 /** @param {Record<string, string>} values */
-const requestOf = ({ from, to, parallel, missing }) => ({ from_time: toTimestamp(from), to_time: toTimestamp(to), parallel: Number(parallel || 1), missing: Boolean(missing) })
+const requestOf = ({ from, to, parallel, missing }) => ({
+  from_time: toTimestamp(from),
+  to_time: toTimestamp(to),
+  parallel: Number(parallel || 1),
+  missing: Boolean(missing),
+})
 
 /** Describes a rejected request with the dialog's labels instead of the API's field names, and in local time. @param {any} error */
 function describeError(error) {
@@ -24,20 +29,32 @@ function describeError(error) {
 /** @param {{path: string, request: ReturnType<typeof requestOf>}} props */
 function Preview({ path, request }) {
   const key = JSON.stringify(request)
-  const { data } = usePolling(async (signal) => {
-    if (!request.from_time || !request.to_time) return { key, text: t('backfill.incomplete') }
-    // Debounce: further typing aborts this request before it is sent.
-    await new Promise((resolve) => setTimeout(resolve, 200))
-    signal.throwIfAborted()
-    return { key, ...(await write(path, { ...request, dry_run: true }).then((response) => ({ text: describe(response) }), (error) => ({ text: describeError(error), failed: true }))) }
-  }, [key], 0)
+  const { data } = usePolling(
+    async (signal) => {
+      if (!request.from_time || !request.to_time) return { key, text: t('backfill.incomplete') }
+      // Debounce: further typing aborts this request before it is sent.
+      await new Promise((resolve) => setTimeout(resolve, 200))
+      signal.throwIfAborted()
+      return {
+        key,
+        ...(await write(path, { ...request, dry_run: true }).then(
+          (response) => ({ text: describe(response) }),
+          (error) => ({ text: describeError(error), failed: true }),
+        )),
+      }
+    },
+    [key],
+    0,
+  )
   const current = data?.key === key ? data : { text: t('backfill.counting') }
   return html`<p class="banner ${'failed' in current ? 'bad' : ''}" role="status">${current.text}</p>`
 }
 
 /** @param {any} response */
 function describe({ planned_times: { count = 0, first_time = '', last_time = '' } = {}, already_succeeded = 0 }) {
-  const times = count ? t('backfill.preview', { count: number(count), first: dateTime(first_time), last: dateTime(last_time) }) : t('backfill.nothing')
+  const times = count
+    ? t('backfill.preview', { count: number(count), first: dateTime(first_time), last: dateTime(last_time) })
+    : t('backfill.nothing')
   return already_succeeded ? `${times} ${t('backfill.succeeded', { count: number(already_succeeded) })}` : times
 }
 
@@ -49,21 +66,40 @@ export function BackfillButton({ job }) {
     const initial = { from: minuteOf(now.peek() - DEFAULT_RANGE_MS), to: minuteOf(now.peek()), parallel: '1' }
     const fields = [
       { name: 'from', label: t('from'), type: 'datetime-local', required: true, value: initial.from },
-      { name: 'to', label: t('to'), type: 'datetime-local', required: true, value: initial.to, hint: t('backfill.to.hint') },
+      {
+        name: 'to',
+        label: t('to'),
+        type: 'datetime-local',
+        required: true,
+        value: initial.to,
+        hint: t('backfill.to.hint'),
+      },
       { name: 'parallel', label: t('backfill.parallel'), type: 'number', value: initial.parallel },
       { name: 'missing', label: t('backfill.missing'), type: 'checkbox' },
     ]
     let started = ''
     /** @param {Record<string, string>} values */
     const save = async (values) => {
-      const { job_id, task_id, exists } = await write(path, requestOf(values)).catch((error) => Promise.reject(new Error(describeError(error))))
+      const { job_id, task_id, exists } = await write(path, requestOf(values)).catch((error) =>
+        Promise.reject(new Error(describeError(error))),
+      )
       if (!job_id) throw new Error(t('backfill.nothing'))
       notify(exists ? 'warn' : 'good', html`<b>${task_id}</b> ${t(exists ? 'backfill.exists' : 'backfill.started')}`)
       started = job_id
     }
     /** @param {Record<string, string>} values */
     const preview = (values) => html`<${Preview} path=${path} request=${requestOf({ ...initial, ...values })} />`
-    if (await confirm({ title: t('backfill.title', { name: job.spec.task_id }), text: t('backfill.text'), fields, preview, action: t('backfill.start'), save })) navigate(`/jobs/${started}`)
+    if (
+      await confirm({
+        title: t('backfill.title', { name: job.spec.task_id }),
+        text: t('backfill.text'),
+        fields,
+        preview,
+        action: t('backfill.start'),
+        save,
+      })
+    )
+      navigate(`/jobs/${started}`)
   }
   return html`<${Button} needs="SUBMIT" onClick=${open}>${t('backfill')}<//>`
 }

@@ -14,7 +14,8 @@ import { JobTargets } from './bulk-targets.js'
 
 /** @typedef {import('./job-actions.js').ActionName} ActionName */
 /**
- * @typedef {{name: ActionName, reason: string, key: string, began: number, of: number, asked: number, refused: Record<string, string[]>, halted?: string}} BulkState
+ * @typedef {{name: ActionName, reason: string, key: string, began: number, of: number, asked: number, refused:
+ *   Record<string, string[]>, halted?: string}} BulkState
  * The progress of a bulk action, as stored in sessionStorage. `of` is the number of targets, and `asked` the number already processed.
  * `key` and `asked` form each batch's idempotency key, so no batch is applied twice. `refused` lists the rejected IDs by reason.
  * `halted` is the reason that the action has stopped.
@@ -83,11 +84,27 @@ async function start(name, selected, onStart) {
   const affectsWholeJobs = !RUN_ACTIONS.has(name) && selected.some((id) => id.includes('/'))
   const text = html`${affectsWholeJobs && html`<strong>${t('bulk.whole.jobs')}</strong> `}${t(`bulk.effect.${name}`)}`
   const body = html`<${JobTargets} ids=${targets} /><small class="muted">${t('confirm.background')}</small>`
-  const confirmed = await confirm({ title: t(RUN_ACTIONS.has(name) ? 'confirm.runs' : 'confirm.jobs', { action, count }), text, body, fields: [reasonField()], action, cancelLabel: cancelLabel(name), destructive: DESTRUCTIVE_ACTIONS.has(name) })
+  const confirmed = await confirm({
+    title: t(RUN_ACTIONS.has(name) ? 'confirm.runs' : 'confirm.jobs', { action, count }),
+    text,
+    body,
+    fields: [reasonField()],
+    action,
+    cancelLabel: cancelLabel(name),
+    destructive: DESTRUCTIVE_ACTIONS.has(name),
+  })
   if (!confirmed || running) return
   onStart()
   ids = targets
-  state.value = { name, reason: confirmed.reason, key: newIdempotencyKey(), began: Date.now(), of: ids.length, asked: 0, refused: {} }
+  state.value = {
+    name,
+    reason: confirmed.reason,
+    key: newIdempotencyKey(),
+    began: Date.now(),
+    of: ids.length,
+    asked: 0,
+    refused: {},
+  }
   save()
   sendBatches()
 }
@@ -100,7 +117,12 @@ async function sendBatches() {
     const { name, reason, key, asked: processed } = current
     const batch = ids.slice(processed, processed + BATCH_SIZE)
     try {
-      const response = await write('/v1/jobs/act', { act: name.toUpperCase(), ids: batch, reason }, 'POST', `${key}-${processed}`)
+      const response = await write(
+        '/v1/jobs/act',
+        { act: name.toUpperCase(), ids: batch, reason },
+        'POST',
+        `${key}-${processed}`,
+      )
       const rejected = { ...current.refused }
       for (const rejection of response.refused ?? []) {
         const reason = rejectionText(name, rejection)
@@ -119,17 +141,31 @@ async function sendBatches() {
 }
 
 /** @param {BulkState} progress */
-const rejectedCount = (progress) => Object.values(progress.refused).reduce((sum, rejectedIds) => sum + rejectedIds.length, 0)
+const rejectedCount = (progress) =>
+  Object.values(progress.refused).reduce((sum, rejectedIds) => sum + rejectedIds.length, 0)
 /** @param {BulkState} progress */
-const summary = (progress) => t('bulk.done', { action: t(`job.action.${progress.name}`), done: number(progress.asked - rejectedCount(progress)), total: number(progress.of) })
+const summary = (progress) =>
+  t('bulk.done', {
+    action: t(`job.action.${progress.name}`),
+    done: number(progress.asked - rejectedCount(progress)),
+    total: number(progress.of),
+  })
 
 /**
  * The toolbar with the actions for the selected rows.
  * @param {{selected: Set<string>, names: ActionName[], onClear: () => void, children?: any}} props
  */
-export const SelectionBar = ({ selected, names, onClear, children }) => html`<div class="selection-bar" role="region" aria-label=${t('selection')}>
+export const SelectionBar = ({
+  selected,
+  names,
+  onClear,
+  children,
+}) => html`<div class="selection-bar" role="region" aria-label=${t('selection')}>
   <strong>${t('selection.count', { count: number(selected.size) })}</strong>${children}
-  ${names.map((name) => html`<${Button} needs="SUBMIT" onClick=${() => start(name, [...selected], onClear)}>${t(`job.action.${name}`)}<//>`)}
+  ${names.map(
+    (name) =>
+      html`<${Button} needs="SUBMIT" onClick=${() => start(name, [...selected], onClear)}>${t(`job.action.${name}`)}<//>`,
+  )}
   <button type="button" class="ghost" onClick=${onClear}>${t('clear')}</button>
 </div>`
 
@@ -145,11 +181,32 @@ export function BulkProgress() {
   }
   return html`<section class="card progress" aria-label=${t('progress')}>
     <div class="card-head"><h2>${summary(current)}</h2><div class="actions">
-      ${!finished && (current.halted ? html`<button type="button" class="primary" onClick=${() => setHalted()}>${t('bulk.continue')}</button>` : html`<button type="button" onClick=${() => setHalted(t('bulk.stopped'))}>${t('stop')}</button>`)}
-      ${(finished || current.halted) && html`<button type="button" class="ghost" onClick=${clear}>${t('close')}</button>`}</div></div>
+        ${
+          !finished &&
+          (current.halted
+            ? html`<button type="button" class="primary" onClick=${() => setHalted()}>${t('bulk.continue')}</button>`
+            : html`<button type="button" onClick=${() => setHalted(t('bulk.stopped'))}>${t('stop')}</button>`)
+        }
+        ${(finished || current.halted) && html`<button type="button" class="ghost" onClick=${clear}>${t('close')}</button>`}</div>
+    </div>
     <progress max=${current.of} value=${current.asked} aria-label=${t('progress')}></progress>
-    ${!finished && html`<p class=${current.halted ? 'error-text' : 'muted'}>${current.halted} ${t('bulk.remaining', { count: number(current.of - current.asked) })}</p>`}
-    ${Object.entries(current.refused).map(([reason, rejectedIds]) => html`<details><summary>${number(rejectedIds.length)} × ${reason}</summary><p class="ids">${rejectedIds.slice(0, SHOWN_IDS_MAX).map((id) => html`<a href=${`/jobs/${id.split('/')[0]}`}>${id}</a> `)}${rejectedIds.length > SHOWN_IDS_MAX ? '…' : ''}<${Copy} text=${rejectedIds.join('\n')} /></p></details>`)}
+    ${
+      !finished &&
+      html`<p class=${current.halted ? 'error-text' : 'muted'}>
+        ${current.halted} ${t('bulk.remaining', { count: number(current.of - current.asked) })}
+      </p>`
+    }
+    ${Object.entries(current.refused).map(
+      ([reason, rejectedIds]) =>
+        html`<details>
+          <summary>${number(rejectedIds.length)} × ${reason}</summary>
+          <p class="ids">
+            ${rejectedIds.slice(0, SHOWN_IDS_MAX).map((id) => html`<a href=${`/jobs/${id.split('/')[0]}`}>${id}</a> `)}
+            ${rejectedIds.length > SHOWN_IDS_MAX ? '…' : ''}
+            <${Copy} text=${rejectedIds.join('\n')} />
+          </p>
+        </details>`,
+    )}
   </section>`
 }
 

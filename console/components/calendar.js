@@ -17,7 +17,8 @@ const EXPIRY_WARNING_MS = 30 * DAY_MS
 export const calendarPath = (name) => `/v1/calendars/${encodeSegment(name)}`
 
 /** 1 January 2024 was a Monday. @param {number} day */
-export const weekdayName = (day) => new Intl.DateTimeFormat(language(), { weekday: 'short', timeZone: 'UTC' }).format(Date.UTC(2024, 0, day))
+export const weekdayName = (day) =>
+  new Intl.DateTimeFormat(language(), { weekday: 'short', timeZone: 'UTC' }).format(Date.UTC(2024, 0, day))
 
 /** @param {{weekend?: number[]}} calendar */
 export const weekendText = ({ weekend = [] }) => weekend.map(weekdayName).join(' · ') || t('none')
@@ -26,7 +27,13 @@ export const weekendText = ({ weekend = [] }) => weekend.map(weekdayName).join('
 export function Coverage({ calendar: { covered_until } }) {
   if (!covered_until) return t('calendar.no.end')
   const left = Date.parse(covered_until) + DAY_MS - now.value
-  return html`<time datetime=${covered_until}>${covered_until}</time>${left <= EXPIRY_WARNING_MS && html` <span class="state ${left > 0 ? 'warning' : 'critical'}">${t(left > 0 ? 'calendar.expiring' : 'calendar.expired')}</span>`}`
+  return html`<time datetime=${covered_until}>${covered_until}</time>
+    ${
+      left <= EXPIRY_WARNING_MS &&
+      html` <span class="state ${left > 0 ? 'warning' : 'critical'}">
+          ${t(left > 0 ? 'calendar.expiring' : 'calendar.expired')}
+        </span>`
+    }`
 }
 
 /** Replaces a calendar, unless someone has changed it since it was read. @param {any} calendar */
@@ -35,12 +42,26 @@ const save = ({ name, weekend = [], days = [], covered_until, revision = 0 }) =>
 
 /** @param {any} calendar @returns {import('./notifications.js').Field[]} */
 const ruleFields = ({ weekend = [], covered_until }) => [
-  { name: 'covered_until', label: t('calendar.covered'), type: 'date', value: covered_until, hint: t('calendar.covered.hint') },
-  ...WEEKDAYS.map((day) => ({ name: `weekend-${day}`, label: t('calendar.weekend.day', { day: weekdayName(day) }), type: 'checkbox', checked: weekend.includes(day) })),
+  {
+    name: 'covered_until',
+    label: t('calendar.covered'),
+    type: 'date',
+    value: covered_until,
+    hint: t('calendar.covered.hint'),
+  },
+  ...WEEKDAYS.map((day) => ({
+    name: `weekend-${day}`,
+    label: t('calendar.weekend.day', { day: weekdayName(day) }),
+    type: 'checkbox',
+    checked: weekend.includes(day),
+  })),
 ]
 
 /** @param {Record<string, string>} values */
-const parseRule = (values) => ({ weekend: WEEKDAYS.filter((day) => values[`weekend-${day}`]), covered_until: values.covered_until })
+const parseRule = (values) => ({
+  weekend: WEEKDAYS.filter((day) => values[`weekend-${day}`]),
+  covered_until: values.covered_until,
+})
 
 export async function createCalendar() {
   const created = await confirm({
@@ -56,14 +77,31 @@ export async function createCalendar() {
 /** @param {any} calendar */
 export async function editCalendar(calendar) {
   const { name } = calendar
-  const saved = await confirm({ title: t('calendar.edit.title', { name }), fields: ruleFields(calendar), action: t('save'), save: (values) => save({ ...calendar, ...parseRule(values) }) })
+  const saved = await confirm({
+    title: t('calendar.edit.title', { name }),
+    fields: ruleFields(calendar),
+    action: t('save'),
+    save: (values) => save({ ...calendar, ...parseRule(values) }),
+  })
   if (saved) notify('good', t('calendar.saved', { name }))
 }
 
 /** @param {any} calendar */
 export async function deleteCalendar({ name }) {
-  if (!(await confirm({ title: t('calendar.delete.title', { name }), text: t('calendar.delete.text'), action: t('calendar.delete'), destructive: true }))) return
-  const deleted = await perform(`${t('calendar.delete')} ${name}`, () => write(calendarPath(name), undefined, 'DELETE'), () => ({ tone: 'good', text: t('calendar.deleted', { name }) }))
+  if (
+    !(await confirm({
+      title: t('calendar.delete.title', { name }),
+      text: t('calendar.delete.text'),
+      action: t('calendar.delete'),
+      destructive: true,
+    }))
+  )
+    return
+  const deleted = await perform(
+    `${t('calendar.delete')} ${name}`,
+    () => write(calendarPath(name), undefined, 'DELETE'),
+    () => ({ tone: 'good', text: t('calendar.deleted', { name }) }),
+  )
   if (deleted) navigate('/calendars')
 }
 
@@ -72,7 +110,11 @@ export async function markDay({ name, covered_until }, { day, listed }) {
   const { date } = day
   const initial = Boolean(day.working) === Boolean(listed) ? 'working' : 'holiday'
   /** @type {[string, string][]} */
-  const options = [['holiday', t('calendar.holiday')], ['working', t('calendar.working')], ['regular', t('calendar.regular')]]
+  const options = [
+    ['holiday', t('calendar.holiday')],
+    ['working', t('calendar.working')],
+    ['regular', t('calendar.regular')],
+  ]
   const saved = await confirm({
     title: t('calendar.mark', { date }),
     text: [t('calendar.mark.text'), covered_until ? '' : t('calendar.mark.coverage')].join(' '),

@@ -15,7 +15,10 @@ const TOP = 6
 function axisMax(value, isDuration) {
   if (value <= 0) return isDuration ? 100 : 4
   const steps = isDuration && value > 10_000 ? [1, 2, 3, 6] : [1, 2, 4, 5, 10]
-  const base = isDuration && value > 10_000 ? 10_000 * 6 ** Math.floor(Math.log(value / 10_000) / Math.log(6)) : 10 ** Math.floor(Math.log10(value))
+  const base =
+    isDuration && value > 10_000
+      ? 10_000 * 6 ** Math.floor(Math.log(value / 10_000) / Math.log(6))
+      : 10 ** Math.floor(Math.log10(value))
   return Math.max(isDuration ? 0 : 4, (steps.find((step) => step * base >= value) ?? 10) * base)
 }
 
@@ -62,38 +65,69 @@ export function Chart({ label, lines, from, to, step, bars = false, unit, height
   const spansDays = to - from > 86_400_000
 
   return html`<figure class="chart" aria-label=${label}>
-    <figcaption>${lines.map((line, index) => html`<span class="key ${line.colour}">${line.label} <b>${inUnit(legendValue(index), unit)}</b></span>`)}
-      <span class="when">${at === null ? '' : spansDays ? dateTime(at * step) : timeOfDay(at * step, step < 60_000)}</span></figcaption>
-    <div ref=${box}>${width > 0 && html`<svg width=${width} height=${height} role="img" aria-label=${t('chart.summary', { label, max: inUnit(maximum, unit) })} onPointerMove=${hover} onPointerLeave=${() => setHovered(null)}>
-      ${scale.map(({ value, text }) => html`<line class="grid" x1=${left} x2=${width} y1=${y(value)} y2=${y(value)} /><text class="scale" x=${left - 6} y=${y(value) + 4} text-anchor="end">${text}</text>`)}
-      ${Array.from({ length: ticks + 1 }, (_, i) => {
-        const time = from + ((to - from) * i) / ticks
-        const anchor = i === 0 ? 'start' : i === ticks ? 'end' : 'middle'
-        return html`<text x=${left + (plot.width * i) / ticks} y=${height - 4} text-anchor=${anchor}>${spansDays ? new Date(time).toLocaleDateString() : timeOfDay(time, to - from < 900_000)}</text>`
-      })}
-      ${at !== null && html`<rect class="cursor" x=${x(at)} y=${TOP} width=${Math.max(1, plot.width / slots)} height=${plot.height} />`}
-      ${
-        bars
-          ? Array.from({ length: slots + 1 }, (_, i) => first + i).map((slot) => {
-              let stacked = 0
-              return lines.map((line, index) => {
-                const value = values[index].get(slot) ?? 0
-                if (!value || x(slot) < left - 1) return null
-                stacked += value
-                return html`<rect class=${line.colour} x=${x(slot)} width=${barWidth} y=${y(stacked)} height=${Math.max(1, (plot.height * value) / top)} rx=${barWidth > 6 ? 1.5 : 0} />`
+    <figcaption>
+      ${lines.map(
+        (line, index) =>
+          html`<span class="key ${line.colour}">${line.label} <b>${inUnit(legendValue(index), unit)}</b></span>`,
+      )}
+      <span class="when">${at === null ? '' : spansDays ? dateTime(at * step) : timeOfDay(at * step, step < 60_000)}</span>
+    </figcaption>
+    <div ref=${box}>${
+      width > 0 &&
+      html`<svg
+        width=${width}
+        height=${height}
+        role="img"
+        aria-label=${t('chart.summary', { label, max: inUnit(maximum, unit) })}
+        onPointerMove=${hover}
+        onPointerLeave=${() => setHovered(null)}>
+        ${scale.map(
+          ({ value, text }) =>
+            html`<line class="grid" x1=${left} x2=${width} y1=${y(value)} y2=${y(value)} />
+              <text class="scale" x=${left - 6} y=${y(value) + 4} text-anchor="end">${text}</text>`,
+        )}
+        ${Array.from({ length: ticks + 1 }, (_, i) => {
+          const time = from + ((to - from) * i) / ticks
+          const anchor = i === 0 ? 'start' : i === ticks ? 'end' : 'middle'
+          return html`<text x=${left + (plot.width * i) / ticks} y=${height - 4} text-anchor=${anchor}>
+            ${spansDays ? new Date(time).toLocaleDateString() : timeOfDay(time, to - from < 900_000)}
+          </text>`
+        })}
+        ${
+          at !== null &&
+          html`<rect class="cursor" x=${x(at)} y=${TOP} width=${Math.max(1, plot.width / slots)} height=${plot.height} />`
+        }
+        ${
+          bars
+            ? Array.from({ length: slots + 1 }, (_, i) => first + i).map((slot) => {
+                let stacked = 0
+                return lines.map((line, index) => {
+                  const value = values[index].get(slot) ?? 0
+                  if (!value || x(slot) < left - 1) return null
+                  stacked += value
+                  return html`<rect
+                    class=${line.colour}
+                    x=${x(slot)}
+                    width=${barWidth}
+                    y=${y(stacked)}
+                    height=${Math.max(1, (plot.height * value) / top)}
+                    rx=${barWidth > 6 ? 1.5 : 0} />`
+                })
               })
-            })
-          : lines.map((line) => {
-              const inside = line.points.filter(([time]) => time >= from - step)
-              const path = inside.map(([time, value], i) => {
-                const connected = i && time - inside[i - 1][0] <= 3 * step
-                // The zero-length segment draws an isolated point as a dot.
-                return `${connected ? 'L' : 'M'}${Math.max(left, x(time / step)).toFixed(1)} ${y(value).toFixed(1)}${connected ? '' : 'h0'}`
-              }).join('')
-              return html`<path class="line ${line.colour}" d=${path} />`
-            })
-      }
-    </svg>`}</div>
+            : lines.map((line) => {
+                const inside = line.points.filter(([time]) => time >= from - step)
+                const path = inside
+                  .map(([time, value], i) => {
+                    const connected = i && time - inside[i - 1][0] <= 3 * step
+                    // The zero-length segment draws an isolated point as a dot.
+                    return `${connected ? 'L' : 'M'}${Math.max(left, x(time / step)).toFixed(1)} ${y(value).toFixed(1)}${connected ? '' : 'h0'}`
+                  })
+                  .join('')
+                return html`<path class="line ${line.colour}" d=${path} />`
+              })
+        }
+      </svg>`
+    }</div>
   </figure>`
 }
 
@@ -104,5 +138,9 @@ export function Chart({ label, lines, from, to, step, bars = false, unit, height
 export const linesOf = (response, styles) =>
   Object.entries(styles).map(([name, [label, colour]]) => {
     const series = response?.series?.find((/** @type {any} */ item) => item.name === name)
-    return { label, colour, points: (series?.points ?? []).map((/** @type {any} */ point) => [Date.parse(point.time), point.value]) }
+    return {
+      label,
+      colour,
+      points: (series?.points ?? []).map((/** @type {any} */ point) => [Date.parse(point.time), point.value]),
+    }
   })

@@ -19,7 +19,8 @@ const ICON_PATHS = {
   monitor: 'M4 18l5-6 4 3 7-9M4 21h16',
   feedback: 'M4 5h16v11H9l-5 4z',
   alarms: 'M12 4a5 5 0 0 0-5 5v4l-2 3h14l-2-3V9a5 5 0 0 0-5-5zM10 19h4',
-  cluster: 'M12 5m-2 0a2 2 0 1 0 4 0 2 2 0 1 0-4 0M5 18m-2 0a2 2 0 1 0 4 0 2 2 0 1 0-4 0M19 18m-2 0a2 2 0 1 0 4 0 2 2 0 1 0-4 0M11 7l-5 9M13 7l5 9M7 18h10',
+  cluster:
+    'M12 5m-2 0a2 2 0 1 0 4 0 2 2 0 1 0-4 0M5 18m-2 0a2 2 0 1 0 4 0 2 2 0 1 0-4 0M19 18m-2 0a2 2 0 1 0 4 0 2 2 0 1 0-4 0M11 7l-5 9M13 7l5 9M7 18h10',
   audit: 'M8 4h8l3 3v13H5V7zM9 12l2 2 4-4',
   access: 'M8 12m-4 0a4 4 0 1 0 8 0 4 4 0 1 0-8 0M12 12h8v4M16 12v3',
   plus: 'M12 5v14M5 12h14',
@@ -34,10 +35,12 @@ const ICON_PATHS = {
 }
 
 /** @param {{name: keyof typeof ICON_PATHS}} props */
-export const Icon = ({ name }) => html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${ICON_PATHS[name]} /></svg>`
+export const Icon = ({ name }) =>
+  html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${ICON_PATHS[name]} /></svg>`
 
 /** A state badge with a colour, a symbol and a label. @param {{state?: string, note?: string}} props */
-export const StateBadge = ({ state, note }) => html`<span class="state ${(state ?? '').toLowerCase()}" title=${note}>${enumLabel('state', state)}</span>`
+export const StateBadge = ({ state, note }) =>
+  html`<span class="state ${(state ?? '').toLowerCase()}" title=${note}>${enumLabel('state', state)}</span>`
 
 /** A relative time, with the exact time in its tooltip. @param {{at?: string, live?: boolean}} props */
 export function Time({ at, live = true }) {
@@ -58,31 +61,52 @@ export function Heading({ title, about, children }) {
 }
 
 /** @param {{title?: string, note?: any, class?: string, children?: any}} props */
-export const Card = ({ title, note, class: name = '', children }) => html`<section class="card ${name}" aria-label=${title}>
+export const Card = ({
+  title,
+  note,
+  class: name = '',
+  children,
+}) => html`<section class="card ${name}" aria-label=${title}>
   ${title && html`<div class="card-head"><h2>${title}</h2>${note && html`<div class="note">${note}</div>`}</div>`}
   ${children}
 </section>`
 
 /** An empty state, with an optional hint or next step. @param {{title: string, children?: any}} props */
-export const EmptyState = ({ title, children }) => html`<div class="empty"><p><strong>${title}</strong></p>${children && html`<div>${children}</div>`}</div>`
+export const EmptyState = ({ title, children }) =>
+  html`<div class="empty"><p><strong>${title}</strong></p>${children && html`<div>${children}</div>`}</div>`
 
 /** The error of a failed read. With `stale`, it adds that the data below is out of date. @param {{error: any, stale?: boolean}} props */
 export const LoadError = ({ error, stale }) =>
   error
-    ? html`<p class="error-text" role="alert">${error.reason === 'UNREACHABLE' ? t('unreachable') : errorText(error)}${stale ? ` ${t('stale')}` : ''}</p>`
+    ? html`<p class="error-text" role="alert">
+      ${error.reason === 'UNREACHABLE' ? t('unreachable') : errorText(error)}
+      ${stale ? ` ${t('stale')}` : ''}
+    </p>`
     : null
 
 /** Formats a value in the unit of an alarm. @param {any} alarm @param {number} [value] */
-export const alarmValue = ({ unit }, value = 0) => (unit === 'percent' ? `${value}%` : unit === 'runs' ? number(value) : inUnit(value, unit))
+export const alarmValue = ({ unit }, value = 0) =>
+  unit === 'percent' ? `${value}%` : unit === 'runs' ? number(value) : inUnit(value, unit)
 
 /** Returns an alarm's message in the user's language. @param {any} alarm */
 export function alarmText(alarm) {
   const { rule, subject, text } = alarm
   // Three rules each cover a second condition that needs its own message.
-  const variant = rule === 'clock_skew' && subject === 'cluster time' ? '.cluster' : ['token_expiry', 'calendar_expiry'].includes(rule) && !alarm.value ? '.expired' : ''
+  const variant =
+    rule === 'clock_skew' && subject === 'cluster time'
+      ? '.cluster'
+      : ['token_expiry', 'calendar_expiry'].includes(rule) && !alarm.value
+        ? '.expired'
+        : ''
   // One alarm stands for all jobs for which a rule has no room.
   const key = subject === 'other jobs' && /^(job_|run_failures)/.test(rule) ? 'other_jobs' : rule + variant
-  return serverText(`alarm.${key}`, text, { subject, group: alarm.job?.node_group, kind: alarm.job?.kind, value: alarmValue(alarm, alarm.value), threshold: alarmValue(alarm, alarm.threshold) })
+  return serverText(`alarm.${key}`, text, {
+    subject,
+    group: alarm.job?.node_group,
+    kind: alarm.job?.kind,
+    value: alarmValue(alarm, alarm.value),
+    threshold: alarmValue(alarm, alarm.threshold),
+  })
 }
 
 /** @param {{text: string}} props */
@@ -104,10 +128,15 @@ export function Copy({ text }) {
     button.current?.classList.add('done')
     setTimeout(() => button.current?.classList.remove('done'), 1200)
   }
-  return html`<button type="button" ref=${button} class="ghost copy" onClick=${copy} aria-label=${t('copy')} title=${t('copy')}><${Icon} name="copy" /></button>`
+  return html`<button type="button" ref=${button} class="ghost copy" onClick=${copy} aria-label=${t('copy')} title=${t('copy')}>
+    <${Icon} name="copy" />
+  </button>`
 }
 
-/** @typedef {{label: string, cell: (row: any) => any, class?: string, by?: (row: any) => string | number}} Column `by` is the sort key, for tables without pagination */
+/**
+ * @typedef {{label: string, cell: (row: any) => any, class?: string, by?: (row: any) => string | number}} Column `by`
+ *   is the sort key, for tables without pagination
+ */
 
 /**
  * @param {{label: string, columns: (Column | false)[], rows: any[], keyOf: (row: any) => string,
@@ -129,27 +158,59 @@ export function Table({ label, columns, rows, keyOf, selected, onSelect, renderD
     onSelect?.(next)
   }
   return html`<div class="scroll" tabindex=${plain ? 0 : undefined}><table aria-label=${label}>
-    <thead><tr>
-      ${selected && html`<th class="control-cell"><input type="checkbox" aria-label=${t('select.page')} checked=${all} onChange=${(/** @type {any} */ e) => setSelected(rows.map(keyOf), e.target.checked)} /></th>`}
-      ${renderDetails && html`<th class="control-cell"><span class="visually-hidden">${t('details')}</span></th>`}
-      ${visible.map((column, index) => {
-        const position = index + 1
-        const order = Math.abs(sort) === position && by ? (sort > 0 ? 'ascending' : 'descending') : undefined
-        const label = column.label || html`<span class="visually-hidden">${t('actions')}</span>`
-        return html`<th scope="col" class=${column.class} aria-sort=${order}>${column.by ? html`<a href=${urlWith({ sort: sort === position ? -position : position })}>${label}</a>` : label}</th>`
-      })}
-    </tr></thead>
-    <tbody>${rows.map((row) => {
-      const key = keyOf(row)
-      const expanded = renderDetails && open === key
-      return html`<tr key=${key} class=${selected?.has(key) ? 'selected' : ''}>
-          ${selected && html`<td class="control-cell"><input type="checkbox" aria-label=${t('select.one', { name: key })} checked=${selected.has(key)} onChange=${(/** @type {any} */ e) => setSelected([key], e.target.checked)} /></td>`}
-          ${renderDetails && html`<td class="control-cell"><button type="button" class="ghost expander" aria-expanded=${expanded ? 'true' : 'false'} aria-label=${`${t('details')} ${key}`} onClick=${() => setQuery({ open: expanded ? undefined : key }, true)}><${Icon} name="chevron" /></button></td>`}
+      <thead><tr>
+          ${
+            selected &&
+            html`<th class="control-cell">
+              <input
+                type="checkbox"
+                aria-label=${t('select.page')}
+                checked=${all}
+                onChange=${(/** @type {any} */ e) => setSelected(rows.map(keyOf), e.target.checked)} />
+            </th>`
+          }
+          ${renderDetails && html`<th class="control-cell"><span class="visually-hidden">${t('details')}</span></th>`}
+          ${visible.map((column, index) => {
+            const position = index + 1
+            const order = Math.abs(sort) === position && by ? (sort > 0 ? 'ascending' : 'descending') : undefined
+            const label = column.label || html`<span class="visually-hidden">${t('actions')}</span>`
+            return html`<th scope="col" class=${column.class} aria-sort=${order}>
+              ${column.by ? html`<a href=${urlWith({ sort: sort === position ? -position : position })}>${label}</a>` : label}
+            </th>`
+          })}
+        </tr></thead>
+      <tbody>${rows.map((row) => {
+        const key = keyOf(row)
+        const expanded = renderDetails && open === key
+        return html`<tr key=${key} class=${selected?.has(key) ? 'selected' : ''}>
+          ${
+            selected &&
+            html`<td class="control-cell">
+              <input
+                type="checkbox"
+                aria-label=${t('select.one', { name: key })}
+                checked=${selected.has(key)}
+                onChange=${(/** @type {any} */ e) => setSelected([key], e.target.checked)} />
+            </td>`
+          }
+          ${
+            renderDetails &&
+            html`<td class="control-cell">
+              <button
+                type="button"
+                class="ghost expander"
+                aria-expanded=${expanded ? 'true' : 'false'}
+                aria-label=${`${t('details')} ${key}`}
+                onClick=${() => setQuery({ open: expanded ? undefined : key }, true)}>
+                <${Icon} name="chevron" />
+              </button>
+            </td>`
+          }
           ${visible.map((column) => html`<td class=${column.class} data-label=${column.label}>${column.cell(row)}</td>`)}
         </tr>
-        ${expanded && html`<tr key=${`${key} details`} class="expanded"><td colspan=${width}>${renderDetails(row)}</td></tr>`}`
-    })}</tbody>
-  </table></div>`
+          ${expanded && html`<tr key=${`${key} details`} class="expanded"><td colspan=${width}>${renderDetails(row)}</td></tr>`}`
+      })}</tbody>
+    </table></div>`
 }
 
 /** The row count, and links to the first and the next page. @param {{next?: string, total?: number, rows: number}} props */
@@ -164,14 +225,21 @@ export const Pager = ({ next, total, rows }) => html`<nav class="pager" aria-lab
  * @param {{label: string, name?: string, items: {value: string, text: string, count?: string, disabledReason?: string}[]}} props
  * A tab with a `disabledReason` is disabled.
  */
-export const Tabs = ({ label, name = 'tab', items }) => html`<nav class="tabs" aria-label=${label}>${items.map(
-  ({ value, text, count, disabledReason }) => html`<a href=${urlWith({ name: undefined, [name]: value, page: undefined, open: undefined })} aria-current=${queryParam(name) === value ? 'page' : undefined} aria-disabled=${disabledReason ? 'true' : undefined} title=${disabledReason || undefined} aria-description=${disabledReason || undefined}>
-    ${text}${count && html`<span class="count">${count}</span>`}</a>`,
-)}</nav>`
+export const Tabs = ({ label, name = 'tab', items }) =>
+  html`<nav class="tabs" aria-label=${label}>${items.map(
+    ({ value, text, count, disabledReason }) => html`<a
+      href=${urlWith({ name: undefined, [name]: value, page: undefined, open: undefined })}
+      aria-current=${queryParam(name) === value ? 'page' : undefined}
+      aria-disabled=${disabledReason ? 'true' : undefined}
+      title=${disabledReason || undefined}
+      aria-description=${disabledReason || undefined}>
+      ${text}${count && html`<span class="count">${count}</span>`}</a>`,
+  )}</nav>`
 
 /**
  * A filter whose value is stored in a query parameter.
- * @param {{name: string, label: string, type?: string, options?: (string | [string, string])[], suggest?: string[], placeholder?: string, required?: boolean}} props
+ * @param {{name: string, label: string, type?: string, options?: (string | [string, string])[], suggest?: string[],
+ *   placeholder?: string, required?: boolean}} props
  * A `required` filter cannot be empty.
  */
 export function Filter({ name, label, type = 'search', options, suggest, placeholder, required }) {
@@ -184,33 +252,62 @@ export function Filter({ name, label, type = 'search', options, suggest, placeho
   }
   if (!options) {
     return html`<label class="filter ${type === 'datetime-local' || placeholder ? 'wide' : ''}"><span>${label}</span>
-      <input type=${type} value=${value} placeholder=${placeholder} ...${{ [required ? 'onChange' : 'onInput']: change }} list=${suggest && `suggestions-${name}`} spellcheck=${false} autocomplete="off" step=${type === 'datetime-local' ? 1 : undefined} />
-      ${suggest && html`<datalist id=${`suggestions-${name}`}>${suggest.map((item) => html`<option value=${item} />`)}</datalist>`}</label>`
+      <input
+        type=${type}
+        value=${value}
+        placeholder=${placeholder}
+        ...${{ [required ? 'onChange' : 'onInput']: change }}
+        list=${suggest && `suggestions-${name}`}
+        spellcheck=${false}
+        autocomplete="off"
+        step=${type === 'datetime-local' ? 1 : undefined} />
+      ${
+        suggest &&
+        html`<datalist id=${`suggestions-${name}`}>${suggest.map((item) => html`<option value=${item} />`)}</datalist>`
+      }
+    </label>`
   }
   return html`<label class="filter"><span>${label}</span><select value=${value} onChange=${change}>
-    ${!(required && value) && html`<option value="">${t('any')}</option>`}
-    ${options.map((option) => (typeof option === 'string' ? [option, option] : option)).map(([item, text]) => html`<option value=${item}>${text}</option>`)}
-    ${value && !options.some((option) => (typeof option === 'string' ? option : option[0]) === value) && html`<option value=${value}>${value}</option>`}
-  </select></label>`
+      ${!(required && value) && html`<option value="">${t('any')}</option>`}
+      ${options
+        .map((option) => (typeof option === 'string' ? [option, option] : option))
+        .map(([item, text]) => html`<option value=${item}>${text}</option>`)}
+      ${
+        value &&
+        !options.some((option) => (typeof option === 'string' ? option : option[0]) === value) &&
+        html`<option value=${value}>${value}</option>`
+      }
+    </select></label>`
 }
 
-/** Less common filters. They are expanded while any is set, and the summary counts those that are. @param {{filters: string[], options?: string[], children?: any}} props */
+/**
+ * Less common filters. They are expanded while any is set, and the summary counts those that are.
+ * @param {{filters: string[], options?: string[], children?: any}} props
+ */
 export function MoreFilters({ filters, options = [], children }) {
   const active = filters.filter(queryParam).length
-  return html`<details open=${active > 0 || options.some(queryParam)}><summary>${active ? t('more.filters.active', { count: active }) : t('more.filters')}</summary><div class="filters">${children}</div></details>`
+  return html`<details open=${active > 0 || options.some(queryParam)}>
+    <summary>${active ? t('more.filters.active', { count: active }) : t('more.filters')}</summary>
+    <div class="filters">${children}</div>
+  </details>`
 }
 
 /**
  * A display option that is stored in a query parameter. The first option is the default and needs no parameter.
  * @param {{name: string, label: string, options: [string, string][]}} props
  */
-export const DisplayOption = ({ name, label, options }) => html`<label class="filter"><span>${label}</span><select onChange=${(/** @type {any} */ event) => setQuery({ [name]: event.target.value, page: undefined })}>
-  ${options.map(([value, text]) => html`<option value=${value} selected=${queryParam(name) === value}>${text}</option>`)}</select></label>`
+export const DisplayOption = ({ name, label, options }) => html`<label class="filter">
+  <span>${label}</span>
+  <select onChange=${(/** @type {any} */ event) => setQuery({ [name]: event.target.value, page: undefined })}>
+    ${options.map(([value, text]) => html`<option value=${value} selected=${queryParam(name) === value}>${text}</option>`)}
+  </select>
+</label>`
 
 /** Polls the node groups and their counts. A restricted user gets only the selected group. @param {number} interval */
 export function useGroups(interval) {
   const node_group = isRestricted() ? queryParam('group') : ''
-  const load = async (/** @type {AbortSignal} */ signal) => (isRestricted() && !node_group ? [] : (await read('/v1/groups', { node_group }, signal)).node_groups)
+  const load = async (/** @type {AbortSignal} */ signal) =>
+    isRestricted() && !node_group ? [] : (await read('/v1/groups', { node_group }, signal)).node_groups
   return /** @type {any[]} */ (usePolling(load, [node_group], interval).data ?? [])
 }
 
@@ -221,23 +318,40 @@ export function useGroups(interval) {
 export function GroupFilter({ name = 'group', groups = [] }) {
   const allowed = allowedGroups()
   // A token that is restricted only by kind may name any group but cannot list them, so it gets a text input.
-  return html`<${Filter} name=${name} label=${t('group')} options=${allowed.length ? allowed : isRestricted() ? undefined : groups} required=${isRestricted()} />`
+  return html`<${Filter}
+    name=${name}
+    label=${t('group')}
+    options=${allowed.length ? allowed : isRestricted() ? undefined : groups}
+    required=${isRestricted()} />`
 }
 
 /** The node group filter for pages that normally show all groups. It appears for a restricted user or if the URL names a group. */
-export const OptionalGroupFilter = () => (isRestricted() || queryParam('group')) && html`<form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}><${GroupFilter} /></form>`
+export const OptionalGroupFilter = () =>
+  (isRestricted() || queryParam('group')) &&
+  html`<form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}><${GroupFilter} /></form>`
 
 /** A usage meter, such as busy slots out of all slots. @param {{used: number, total: number}} props */
-export const UsageMeter = ({ used, total }) => html`<span class="usage"><meter min="0" max=${Math.max(total, 1)} value=${used} aria-hidden="true"></meter>${used}<span class="muted">/${total}</span></span>`
+export const UsageMeter = ({ used, total }) =>
+  html`<span class="usage">
+    <meter min="0" max=${Math.max(total, 1)} value=${used} aria-hidden="true"></meter>
+    ${used}
+    <span class="muted">/${total}</span>
+  </span>`
 
 /** The routing labels of a TaskTracker, a job or a step, or null if there are none. @param {{labels?: Record<string, string>}} props */
 export const Labels = ({ labels = {} }) =>
-  Object.keys(labels).length ? html`<span class="ownership">${Object.entries(labels).map(([name, value]) => html`<span class="tag">${name}=${value}</span>`)}</span>` : null
+  Object.keys(labels).length
+    ? html`<span class="ownership">
+      ${Object.entries(labels).map(([name, value]) => html`<span class="tag">${name}=${value}</span>`)}
+    </span>`
+    : null
 
 /** Names the step of a child, whose task ID is that of its workflow. Other jobs have no tag. @param {{job: any}} props */
-export const ChildTag = ({ job: { parent } }) => parent && html`<span class="tag">${parent.step}[${parent.index ?? 0}]</span> `
+export const ChildTag = ({ job: { parent } }) =>
+  parent && html`<span class="tag">${parent.step}[${parent.index ?? 0}]</span> `
 
 /** A list of labels and values. Empty values are omitted. @param {{items: [string, any][]}} props */
-export const Properties = ({ items }) => html`<dl class="properties">${items
-  .filter(([, value]) => value !== undefined && value !== '' && value !== null && value !== false)
-  .map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`
+export const Properties = ({ items }) =>
+  html`<dl class="properties">${items
+    .filter(([, value]) => value !== undefined && value !== '' && value !== null && value !== false)
+    .map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`

@@ -6,9 +6,19 @@ const DAYS = ['MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT', 'SUN']
 const STEPS = [1, 2, 3, 5, 10, 15, 20, 30]
 const FREQUENCIES = /** @type {const} */ (['minute', 'hour', 'day', 'week', 'month'])
 
-/** @typedef {{frequency: typeof FREQUENCIES[number], step: number, minute: number, time: string, days: string[], day: string}} CronForm `day` is the day of the month, or `L` */
+/**
+ * @typedef {{frequency: typeof FREQUENCIES[number], step: number, minute: number, time: string, days: string[], day:
+ *   string}} CronForm `day` is the day of the month, or `L`
+ */
 
-const DEFAULT_FORM = /** @type {CronForm} */ ({ frequency: 'day', step: 5, minute: 0, time: '02:00', days: DAYS.slice(0, 5), day: '1' })
+const DEFAULT_FORM = /** @type {CronForm} */ ({
+  frequency: 'day',
+  step: 5,
+  minute: 0,
+  time: '02:00',
+  days: DAYS.slice(0, 5),
+  day: '1',
+})
 
 /** Expands a weekday field such as `MON-FRI,SUN` into a list of days. @param {string} field */
 function daysOf(field) {
@@ -29,7 +39,8 @@ export function parseExpression(expression) {
   if (fields.length === 5) fields.unshift('0')
   const [second, minute, hour, day, month, weekday] = fields.map((field) => (field === '?' ? '*' : field))
   if (fields.length !== 6 || second !== '0' || month !== '*') return undefined
-  const isNumberUpTo = (/** @type {string} */ field, /** @type {number} */ max) => /^\d{1,2}$/.test(field) && Number(field) <= max
+  const isNumberUpTo = (/** @type {string} */ field, /** @type {number} */ max) =>
+    /^\d{1,2}$/.test(field) && Number(field) <= max
   const daily = day === '*' && weekday === '*'
   const step = minute === '*' ? 1 : Number(/^(?:0|\*)\/(\d+)$/.exec(minute)?.[1])
   if (daily && hour === '*' && STEPS.includes(step)) return { ...DEFAULT_FORM, frequency: 'minute', step }
@@ -39,7 +50,8 @@ export function parseExpression(expression) {
   const time = `${hour.padStart(2, '0')}:${minute.padStart(2, '0')}`
   if (daily) return { ...DEFAULT_FORM, frequency: 'day', time }
   if (day === '*' && daysOf(weekday).length) return { ...DEFAULT_FORM, frequency: 'week', time, days: daysOf(weekday) }
-  if (weekday === '*' && (day === 'L' || (isNumberUpTo(day, 31) && Number(day) > 0))) return { ...DEFAULT_FORM, frequency: 'month', time, day: day === 'L' ? day : String(Number(day)) }
+  if (weekday === '*' && (day === 'L' || (isNumberUpTo(day, 31) && Number(day) > 0)))
+    return { ...DEFAULT_FORM, frequency: 'month', time, day: day === 'L' ? day : String(Number(day)) }
   return undefined
 }
 
@@ -69,23 +81,85 @@ export function CronBuilder({ expression, onChange }) {
   const choose = (change) => onChange(buildExpression({ ...(form ?? DEFAULT_FORM), ...change }))
   /** @param {string} label @param {any} input */
   const field = (label, input) => html`<label class="filter"><span>${label}</span>${input}</label>`
-  /** @param {string | number} value @param {(string | number)[]} values @param {(value: string) => void} onSelect @param {(value: string | number) => string} [text] */
-  const select = (value, values, onSelect, text = String) => html`<select onChange=${(/** @type {any} */ e) => onSelect(e.target.value)}>${values.map((item) => html`<option value=${item} selected=${item === value}>${text(item)}</option>`)}</select>`
+  /**
+   * @param {string | number} value
+   * @param {(string | number)[]} values
+   * @param {(value: string) => void} onSelect
+   * @param {(value: string | number) => string} [text]
+   */
+  const select = (value, values, onSelect, text = String) =>
+    html`<select onChange=${(/** @type {any} */ e) => onSelect(e.target.value)}>
+      ${values.map((item) => html`<option value=${item} selected=${item === value}>${text(item)}</option>`)}
+    </select>`
   // 1 January 2024 was a Monday.
   const weekday = new Intl.DateTimeFormat(language(), { weekday: 'short', timeZone: 'UTC' })
   const monthdays = [...Array.from({ length: 31 }, (_, day) => String(day + 1)), 'L']
   return html`<div class="filters builder" role="group" aria-label=${t('builder')}>
-    ${field(t('frequency'), html`<select onChange=${(/** @type {any} */ e) => e.target.value && choose({ frequency: e.target.value })}>
-      ${!form && html`<option value="" selected>${t('frequency.custom')}</option>`}
-      ${FREQUENCIES.map((frequency) => html`<option value=${frequency} selected=${form?.frequency === frequency}>${t(`frequency.${frequency}`)}</option>`)}</select>`)}
-    ${form?.frequency === 'minute' && field(t('frequency.step'), select(form.step, STEPS, (step) => choose({ step: Number(step) })))}
-    ${form?.frequency === 'hour' && field(t('minute'), select(form.minute, Array.from({ length: 60 }, (_, minute) => minute), (minute) => choose({ minute: Number(minute) })))}
-    ${form?.frequency === 'month' && field(t('day.of.month'), select(form.day, monthdays, (day) => choose({ day }), (day) => (day === 'L' ? t('last.day') : String(day))))}
-    ${form && ['day', 'week', 'month'].includes(form.frequency) && field(t('time.of.day'), html`<input type="time" required value=${form.time} onChange=${(/** @type {any} */ e) => e.target.value && choose({ time: e.target.value })} />`)}
-    ${form?.frequency === 'week' && html`<span class="segments">${DAYS.map((day, index) => {
-      const selected = form.days.includes(day)
-      const days = selected ? form.days.filter((item) => item !== day) : [...form.days, day]
-      return html`<button type="button" aria-pressed=${selected ? 'true' : 'false'} disabled=${!days.length} onClick=${() => choose({ days })}>${weekday.format(Date.UTC(2024, 0, index + 1))}</button>`
-    })}</span>`}
+    ${field(
+      t('frequency'),
+      html`<select onChange=${(/** @type {any} */ e) => e.target.value && choose({ frequency: e.target.value })}>
+        ${!form && html`<option value="" selected>${t('frequency.custom')}</option>`}
+        ${FREQUENCIES.map(
+          (frequency) =>
+            html`<option value=${frequency} selected=${form?.frequency === frequency}>${t(`frequency.${frequency}`)}</option>`,
+        )}
+      </select>`,
+    )}
+    ${
+      form?.frequency === 'minute' &&
+      field(
+        t('frequency.step'),
+        select(form.step, STEPS, (step) => choose({ step: Number(step) })),
+      )
+    }
+    ${
+      form?.frequency === 'hour' &&
+      field(
+        t('minute'),
+        select(
+          form.minute,
+          Array.from({ length: 60 }, (_, minute) => minute),
+          (minute) => choose({ minute: Number(minute) }),
+        ),
+      )
+    }
+    ${
+      form?.frequency === 'month' &&
+      field(
+        t('day.of.month'),
+        select(
+          form.day,
+          monthdays,
+          (day) => choose({ day }),
+          (day) => (day === 'L' ? t('last.day') : String(day)),
+        ),
+      )
+    }
+    ${
+      form &&
+      ['day', 'week', 'month'].includes(form.frequency) &&
+      field(
+        t('time.of.day'),
+        html`<input
+          type="time"
+          required
+          value=${form.time}
+          onChange=${(/** @type {any} */ e) => e.target.value && choose({ time: e.target.value })} />`,
+      )
+    }
+    ${
+      form?.frequency === 'week' &&
+      html`<span class="segments">${DAYS.map((day, index) => {
+        const selected = form.days.includes(day)
+        const days = selected ? form.days.filter((item) => item !== day) : [...form.days, day]
+        return html`<button
+          type="button"
+          aria-pressed=${selected ? 'true' : 'false'}
+          disabled=${!days.length}
+          onClick=${() => choose({ days })}>
+          ${weekday.format(Date.UTC(2024, 0, index + 1))}
+        </button>`
+      })}</span>`
+    }
   </div>`
 }

@@ -18,31 +18,48 @@ const REFRESH_MS = 3000
  */
 export function useExplanation(id, { state, isActive, step }) {
   const subject = JSON.stringify([id, step, state])
-  const { data } = usePolling(async (signal) => ({ subject, ...(await get(`${jobPath(id)}/explain`, { step }, signal)) }), [subject, isActive], isActive ? REFRESH_MS : 0)
+  const { data } = usePolling(
+    async (signal) => ({ subject, ...(await get(`${jobPath(id)}/explain`, { step }, signal)) }),
+    [subject, isActive],
+    isActive ? REFRESH_MS : 0,
+  )
   return data?.subject === subject && data.causes?.length ? data : undefined
 }
 
 /** Shows the commands between backticks as code. @param {string} text */
-export const withCommands = (text) => text.split('`').map((part, at) => (at % 2 ? html`<code>${part}</code>` : localTimes(part)))
+export const withCommands = (text) =>
+  text.split('`').map((part, at) => (at % 2 ? html`<code>${part}</code>` : localTimes(part)))
 
 /** The server's sentences are English. Other languages add a translation of the cause's code. @param {{causes: any[]}} props */
-export const Causes = ({ causes }) => html`<ul class="causes">${causes.map(({ code, step, description, remedy, related_run_id }) => {
-  const title = [step && t('step.named', { name: step }), serverText(`cause.${code}`, '')].filter(Boolean).join(' · ')
-  return html`<li>
-    <p>${title && html`<b>${title}:</b> `}<span lang="en">${localTimes(plainText(description))}</span></p>
-    ${remedy && html`<p class="muted">${t('explain.remedy')} <span lang="en">${withCommands(remedy)}</span></p>`}
-    ${related_run_id && html`<a href=${runUrl(related_run_id)}>${t('explain.related', { id: related_run_id })}</a>`}
-  </li>`
-})}</ul>`
+export const Causes = ({ causes }) =>
+  html`<ul class="causes">${causes.map(({ code, step, description, remedy, related_run_id }) => {
+    const title = [step && t('step.named', { name: step }), serverText(`cause.${code}`, '')].filter(Boolean).join(' · ')
+    return html`<li>
+      <p>${title && html`<b>${title}:</b> `}<span lang="en">${localTimes(plainText(description))}</span></p>
+      ${remedy && html`<p class="muted">${t('explain.remedy')} <span lang="en">${withCommands(remedy)}</span></p>`}
+      ${related_run_id && html`<a href=${runUrl(related_run_id)}>${t('explain.related', { id: related_run_id })}</a>`}
+    </li>`
+  })}</ul>`
 
 /** @param {{id: string, state: string, isActive: boolean}} props */
 export function Explanation({ id, state, isActive }) {
   const explanation = useExplanation(id, { state, isActive })
-  return explanation && html`<${Card} title=${t('explain')}><p lang="en" class="explain-summary">${localTimes(explanation.summary)}</p><${Causes} causes=${explanation.causes} /><//>`
+  return (
+    explanation &&
+    html`<${Card} title=${t('explain')}>
+      <p lang="en" class="explain-summary">${localTimes(explanation.summary)}</p>
+      <${Causes} causes=${explanation.causes} />
+    <//>`
+  )
 }
 
 /** Warns an approver if the job's work has changed since its workflow started. @param {{id: string}} props a workflow or its child */
 export function OlderRevision({ id }) {
-  const cause = useExplanation(id, { state: '', isActive: true })?.causes.find((/** @type {any} */ { code }) => code === 'older_revision')
-  return cause && html`<p class="banner warn"><b>${t('step.older.revision')}</b> <span lang="en">${cause.description}</span></p>`
+  const cause = useExplanation(id, { state: '', isActive: true })?.causes.find(
+    (/** @type {any} */ { code }) => code === 'older_revision',
+  )
+  return (
+    cause &&
+    html`<p class="banner warn"><b>${t('step.older.revision')}</b> <span lang="en">${cause.description}</span></p>`
+  )
 }

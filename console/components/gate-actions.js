@@ -2,19 +2,39 @@
 import { read, write } from '../app/api.js'
 import { allowedGroups, defaultGroup, navigate, queryParam } from '../app/route.js'
 import { t } from '../app/i18n.js'
-import { gatePath, gateUrl, KEY_LIMITS, limitInput, limitsOfMode, modeOf, modeOptions, parseGateLimits, parseLimits } from './gate.js'
+import {
+  gatePath,
+  gateUrl,
+  KEY_LIMITS,
+  limitInput,
+  limitsOfMode,
+  modeOf,
+  modeOptions,
+  parseGateLimits,
+  parseLimits,
+} from './gate.js'
 import { confirm, notify, perform } from './notifications.js'
 
 /** @typedef {import('./notifications.js').Field} Field */
 
 /** @param {any} limits @param {readonly import('./gate.js').Limit[]} names @returns {Field[]} */
-const limitFields = (limits, names) => names.map((name) => ({ name, value: String(limits[name] ?? ''), ...limitInput(name) }))
+const limitFields = (limits, names) =>
+  names.map((name) => ({ name, value: String(limits[name] ?? ''), ...limitInput(name) }))
 
 /** @param {any} limits @param {string} [mode] the mode that the user has selected @returns {Field[]} */
-const gateFields = (limits, mode = modeOf(limits)) => [{ name: 'mode', label: t('gate.mode'), value: mode, options: modeOptions() }, ...limitFields(limits, limitsOfMode(mode))]
+const gateFields = (limits, mode = modeOf(limits)) => [
+  { name: 'mode', label: t('gate.mode'), value: mode, options: modeOptions() },
+  ...limitFields(limits, limitsOfMode(mode)),
+]
 
-/** The revision keeps the dialog from overwriting a change that its user has not seen. @param {string} path @param {Record<string, string>} values @param {number} revision */
-const saveLimits = (path, values, revision) => write(path, { limits: parseGateLimits(values.mode, (name) => values[name]), expected_revision: revision })
+/**
+ * The revision keeps the dialog from overwriting a change that its user has not seen.
+ * @param {string} path
+ * @param {Record<string, string>} values
+ * @param {number} revision
+ */
+const saveLimits = (path, values, revision) =>
+  write(path, { limits: parseGateLimits(values.mode, (name) => values[name]), expected_revision: revision })
 
 export async function createGate() {
   const groups = allowedGroups()
@@ -23,7 +43,14 @@ export async function createGate() {
     text: t('gate.limits.text'),
     fields: ({ mode }) => [
       { name: 'name', label: t('name'), required: true, lengthMax: 64 },
-      { name: 'group', label: t('group'), required: true, lengthMax: 64, value: queryParam('group') || defaultGroup(), options: groups.length ? groups.map((group) => [group, group]) : undefined },
+      {
+        name: 'group',
+        label: t('group'),
+        required: true,
+        lengthMax: 64,
+        value: queryParam('group') || defaultGroup(),
+        options: groups.length ? groups.map((group) => [group, group]) : undefined,
+      },
       ...gateFields({}, mode),
     ],
     action: t('save'),
@@ -36,7 +63,10 @@ export async function createGate() {
 export async function editGate({ node_group, name, limits = {}, revision = 0, declared, job_set }) {
   const saved = await confirm({
     title: t('gate.edit.title', { name }),
-    text: [t('gate.limits.text'), job_set ? t('gate.edit.set', { name: job_set }) : declared ? t('gate.edit.declared') : ''].join(' '),
+    text: [
+      t('gate.limits.text'),
+      job_set ? t('gate.edit.set', { name: job_set }) : declared ? t('gate.edit.declared') : '',
+    ].join(' '),
     fields: ({ mode }) => gateFields(limits, mode),
     action: t('save'),
     save: (values) => saveLimits(gatePath(node_group, name), values, revision),
@@ -46,8 +76,20 @@ export async function editGate({ node_group, name, limits = {}, revision = 0, de
 
 /** @param {any} gate */
 export async function deleteGate({ node_group, name }) {
-  if (!(await confirm({ title: t('gate.delete.title', { name }), text: t('gate.delete.text'), action: t('gate.delete'), destructive: true }))) return
-  const deleted = await perform(`${t('gate.delete')} ${name}`, () => write(gatePath(node_group, name), undefined, 'DELETE'), () => ({ tone: 'good', text: t('gate.deleted', { name }) }))
+  if (
+    !(await confirm({
+      title: t('gate.delete.title', { name }),
+      text: t('gate.delete.text'),
+      action: t('gate.delete'),
+      destructive: true,
+    }))
+  )
+    return
+  const deleted = await perform(
+    `${t('gate.delete')} ${name}`,
+    () => write(gatePath(node_group, name), undefined, 'DELETE'),
+    () => ({ tone: 'good', text: t('gate.deleted', { name }) }),
+  )
   if (deleted) navigate('/gates')
 }
 
@@ -58,7 +100,11 @@ export const keyName = (key) => key || t('gate.key.empty')
 export async function overrideKey({ node_group, name }, key) {
   const path = gatePath(node_group, name)
   // Saving replaces the whole override, so the dialog starts from the current one, even if the page's refresh is paused.
-  const current = await perform(t('gate.override'), () => read(path, { key: [key], keys_max: 1 }), () => null)
+  const current = await perform(
+    t('gate.override'),
+    () => read(path, { key: [key], keys_max: 1 }),
+    () => null,
+  )
   if (!current) return
   const saved = await confirm({
     title: t('gate.override.title', { key: keyName(key) }),
@@ -73,6 +119,20 @@ export async function overrideKey({ node_group, name }, key) {
 /** @param {any} gate @param {string} key */
 export async function releaseKey({ node_group, name }, key) {
   const values = { key: keyName(key) }
-  if (!(await confirm({ title: t('gate.release.title', values), text: t('gate.release.text'), action: t('gate.release') }))) return
-  perform(t('gate.release'), () => write(`${gatePath(node_group, name)}/release`, { key }), ({ changed }) => ({ tone: changed ? 'good' : 'warn', text: t(changed ? 'gate.released' : 'gate.not.halted', values) }))
+  if (
+    !(await confirm({
+      title: t('gate.release.title', values),
+      text: t('gate.release.text'),
+      action: t('gate.release'),
+    }))
+  )
+    return
+  perform(
+    t('gate.release'),
+    () => write(`${gatePath(node_group, name)}/release`, { key }),
+    ({ changed }) => ({
+      tone: changed ? 'good' : 'warn',
+      text: t(changed ? 'gate.released' : 'gate.not.halted', values),
+    }),
+  )
 }

@@ -12,46 +12,82 @@ export const gatePath = (group, name) => `/v1/groups/${encodeSegment(group)}/gat
 export const keyQuery = (key) => ({ key, empty: key ? undefined : 1 })
 
 /** @param {{name?: string}} props */
-export const Key = ({ name }) => (name ? html`<span class="gate-key">${name}</span>` : html`<i>${t('gate.key.empty')}</i>`)
+export const Key = ({ name }) =>
+  name ? html`<span class="gate-key">${name}</span>` : html`<i>${t('gate.key.empty')}</i>`
 
 /** Links to a gate's page with the key looked up. @param {{group: string, gate: {name: string, key?: string}}} props */
 export const GateLink = ({ group, gate: { name, key } }) =>
-  html`<a class="run-link" href=${`${gateUrl(group, name)}?${key ? new URLSearchParams({ key }) : 'empty=1'}`}>${name}${key && html` · <${Key} name=${key} />`}</a>`
+  html`<a class="run-link" href=${`${gateUrl(group, name)}?${key ? new URLSearchParams({ key }) : 'empty=1'}`}>
+    ${name}
+    ${key && html` · <${Key} name=${key} />`}
+  </a>`
 
 /** @param {{ids?: string[]}} props */
-export const RunLinks = ({ ids = [] }) => html`<span class="ownership">${ids.map((id) => html`<a key=${id} class="id run-link" href=${runUrl(id)}>${id}</a>`)}</span>`
+export const RunLinks = ({ ids = [] }) =>
+  html`<span class="ownership">${ids.map((id) => html`<a key=${id} class="id run-link" href=${runUrl(id)}>${id}</a>`)}</span>`
 
 /** The valid combinations of `hold`, `ordered` and `halt_on_failure`. */
-const MODES = { execution: {}, run: { hold: 'RUN' }, ordered: { ordered: true }, halting: { ordered: true, halt_on_failure: true } }
+const MODES = {
+  execution: {},
+  run: { hold: 'RUN' },
+  ordered: { ordered: true },
+  halting: { ordered: true, halt_on_failure: true },
+}
 /** @typedef {keyof typeof MODES} Mode */
 
 /** @param {any} limits @returns {Mode} */
-export const modeOf = (limits) => (limits.halt_on_failure ? 'halting' : limits.ordered ? 'ordered' : limits.hold === 'RUN' ? 'run' : 'execution')
+export const modeOf = (limits) =>
+  limits.halt_on_failure ? 'halting' : limits.ordered ? 'ordered' : limits.hold === 'RUN' ? 'run' : 'execution'
 /** @returns {[string, string][]} */
-export const modeOptions = () => /** @type {Mode[]} */ (Object.keys(MODES)).map((mode) => [mode, t(`gate.mode.${mode}`)])
+export const modeOptions = () =>
+  /** @type {Mode[]} */ (Object.keys(MODES)).map((mode) => [mode, t(`gate.mode.${mode}`)])
 
 const LIMITS = /** @type {const} */ (['concurrency', 'total_concurrency', 'rate', 'burst', 'total_rate', 'total_burst'])
 export const KEY_LIMITS = /** @type {const} */ (['concurrency', 'rate', 'burst', 'weight'])
 /** @typedef {typeof LIMITS[number] | typeof KEY_LIMITS[number]} Limit */
 
 /** The limits that can be set in a mode. An ordered gate always has one permit per key. @param {string} mode */
-export const limitsOfMode = (mode) => LIMITS.filter((name) => name !== 'concurrency' || !['ordered', 'halting'].includes(mode))
+export const limitsOfMode = (mode) =>
+  LIMITS.filter((name) => name !== 'concurrency' || !['ordered', 'halting'].includes(mode))
 
 /** The attributes of a limit's input. @param {Limit} name */
-export const limitInput = (name) => ({ label: t(`gate.${name}`), pattern: name.endsWith('rate') ? undefined : '[0-9]{1,9}', hint: name.endsWith('rate') ? t('gate.rate.hint') : undefined })
+export const limitInput = (name) => ({
+  label: t(`gate.${name}`),
+  pattern: name.endsWith('rate') ? undefined : '[0-9]{1,9}',
+  hint: name.endsWith('rate') ? t('gate.rate.hint') : undefined,
+})
 
-/** Converts the texts of a form to limits. Empty fields are omitted, and 0 is kept. @param {readonly Limit[]} names @param {(name: Limit) => string} text */
+/**
+ * Converts the texts of a form to limits. Empty fields are omitted, and 0 is kept.
+ * @param {readonly Limit[]} names
+ * @param {(name: Limit) => string} text
+ */
 export const parseLimits = (names, text) =>
-  Object.fromEntries(names.filter((name) => text(name).trim()).map((name) => [name, name.endsWith('rate') ? text(name).trim() : Number(text(name))]))
+  Object.fromEntries(
+    names
+      .filter((name) => text(name).trim())
+      .map((name) => [name, name.endsWith('rate') ? text(name).trim() : Number(text(name))]),
+  )
 
 /** Converts the texts of a form to the limits of a gate. @param {string} mode @param {(name: Limit) => string} text */
-export const parseGateLimits = (mode, text) => ({ ...parseLimits(limitsOfMode(mode), text), ...MODES[/** @type {Mode} */ (mode)] })
+export const parseGateLimits = (mode, text) => ({
+  ...parseLimits(limitsOfMode(mode), text),
+  ...MODES[/** @type {Mode} */ (mode)],
+})
 
 /** The labels and values of the limits that are set. @param {any} limits @returns {[string, any][]} */
-export const limitItems = (limits = {}) => /** @type {Limit[]} */ ([...LIMITS, 'weight']).filter((name) => (limits[name] ?? '') !== '').map((name) => [t(`gate.${name}`), limits[name]])
+export const limitItems = (limits = {}) =>
+  /** @type {Limit[]} */ ([...LIMITS, 'weight'])
+    .filter((name) => (limits[name] ?? '') !== '')
+    .map((name) => [t(`gate.${name}`), limits[name]])
 
 /** Describes the limits of a gate or a key in one line. @param {any} limits */
 export function describeLimits(limits) {
   const mode = modeOf(limits)
-  return [...limitItems(limits).map((item) => item.join(' ')), ...(mode === 'execution' ? [] : [t(`gate.mode.${mode}`)])].join(' · ') || t('unlimited')
+  return (
+    [
+      ...limitItems(limits).map((item) => item.join(' ')),
+      ...(mode === 'execution' ? [] : [t(`gate.mode.${mode}`)]),
+    ].join(' · ') || t('unlimited')
+  )
 }

@@ -10,7 +10,17 @@ import { confirm, perform, reasonField } from './notifications.js'
 /** @typedef {'suspend' | 'resume' | 'trigger' | 'retry' | 'dismiss' | 'terminate' | 'cancel' | 'delete'} ActionName */
 
 /** The outcomes that mean that this request changed something. */
-const APPLIED_OUTCOMES = new Set(['SUSPENDED', 'RESUMED', 'TRIGGERED', 'ACCEPTED', 'DISMISSED', 'REQUESTED', 'CANCELLED', 'CANCEL_REQUESTED', 'DELETED'])
+const APPLIED_OUTCOMES = new Set([
+  'SUSPENDED',
+  'RESUMED',
+  'TRIGGERED',
+  'ACCEPTED',
+  'DISMISSED',
+  'REQUESTED',
+  'CANCELLED',
+  'CANCEL_REQUESTED',
+  'DELETED',
+])
 /** The actions that can target a single run. All others apply to the whole job. */
 export const RUN_ACTIONS = new Set(['retry', 'dismiss', 'terminate'])
 export const DESTRUCTIVE_ACTIONS = new Set(['dismiss', 'terminate', 'cancel', 'delete'])
@@ -22,13 +32,19 @@ export const cancelLabel = (name) => t(name === 'cancel' ? 'back' : 'cancel')
 export function sendAction(name, id, reason) {
   const path = jobPath(RUN_ACTIONS.has(name) ? id : id.split('/')[0])
   const body = reason ? { reason } : {}
-  return name === 'delete' ? write(path + (reason ? `?reason=${encodeURIComponent(reason)}` : ''), undefined, 'DELETE') : write(`${path}/${name}`, body)
+  return name === 'delete'
+    ? write(path + (reason ? `?reason=${encodeURIComponent(reason)}` : ''), undefined, 'DELETE')
+    : write(`${path}/${name}`, body)
 }
 
 /** @param {ActionName} name @param {any} response */
 export const describeOutcome = (name, response) => {
-  const applied = APPLIED_OUTCOMES.has(response.outcome) && !(name === 'suspend' && response.outcome === 'CANCEL_REQUESTED')
-  return { tone: /** @type {'good' | 'warn'} */ (applied ? 'good' : 'warn'), text: enumLabel(`outcome.${name}`, response.outcome) }
+  const applied =
+    APPLIED_OUTCOMES.has(response.outcome) && !(name === 'suspend' && response.outcome === 'CANCEL_REQUESTED')
+  return {
+    tone: /** @type {'good' | 'warn'} */ (applied ? 'good' : 'warn'),
+    text: enumLabel(`outcome.${name}`, response.outcome),
+  }
 }
 
 /** Returns why one target of a bulk action was rejected. @param {ActionName} name @param {{outcome: string, message: string}} rejection */
@@ -42,11 +58,15 @@ export const rejectionText = (name, { outcome, message }) => {
  * on-demand job are meant to overlap.
  * @param {any} job
  */
-export const wouldOverlap = (job) => !job.spec.on_demand && Boolean(job.spec.cron || job.spec.repeat) && (job.state === 'EXECUTING' || job.run?.state === 'EXECUTING')
+export const wouldOverlap = (job) =>
+  !job.spec.on_demand &&
+  Boolean(job.spec.cron || job.spec.repeat) &&
+  (job.state === 'EXECUTING' || job.run?.state === 'EXECUTING')
 
 /**
  * A button that applies an action to one job or run. It confirms destructive actions and reports the outcome.
- * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, overlaps?: boolean, onDone?: (response: any) => void}} props
+ * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, overlaps?: boolean,
+ *   onDone?: (response: any) => void}} props
  * With `inRow`, the button's accessible name includes the label, because every row has the same buttons. With `overlaps`, a trigger is
  * confirmed first.
  */
@@ -58,24 +78,55 @@ export function ActionButton({ name, id, label = id, primary, inRow, overlaps, o
     const action = t(`job.action.${name}`)
     let reason = ''
     if (DESTRUCTIVE_ACTIONS.has(name)) {
-      const confirmed = await confirm({ title: t('confirm.one', { action, name: label }), text: t(`confirm.${/** @type {'cancel'} */ (name)}`), fields: [reasonField()], action, cancelLabel: cancelLabel(name), destructive: true })
+      const confirmed = await confirm({
+        title: t('confirm.one', { action, name: label }),
+        text: t(`confirm.${/** @type {'cancel'} */ (name)}`),
+        fields: [reasonField()],
+        action,
+        cancelLabel: cancelLabel(name),
+        destructive: true,
+      })
       if (!confirmed) return
       reason = confirmed.reason
     }
-    if (name === 'trigger' && overlaps && !(await confirm({ title: t('overlap.title', { name: label }), text: t('overlap.text'), action: t('overlap.action') }))) return
+    if (
+      name === 'trigger' &&
+      overlaps &&
+      !(await confirm({
+        title: t('overlap.title', { name: label }),
+        text: t('overlap.text'),
+        action: t('overlap.action'),
+      }))
+    )
+      return
     inFlight.current = true
-    const response = await perform(`${action} ${label}`, () => sendAction(name, id, reason), (response) => {
-      const { tone, text } = describeOutcome(name, response)
-      return { tone, text: html`<b>${label}</b> ${text}` }
-    })
+    const response = await perform(
+      `${action} ${label}`,
+      () => sendAction(name, id, reason),
+      (response) => {
+        const { tone, text } = describeOutcome(name, response)
+        return { tone, text: html`<b>${label}</b> ${text}` }
+      },
+    )
     inFlight.current = false
     if (response) onDone?.(response)
   }
-  return html`<${Button} needs="SUBMIT" class=${primary ? 'primary' : DESTRUCTIVE_ACTIONS.has(name) ? 'danger-text' : ''} aria-label=${inRow ? `${t(`job.action.${name}`)} ${label}` : undefined} onClick=${click}>${name === 'trigger' && !inRow && html`<${Icon} name="play" />`}${t(`job.action.${name}`)}<//>`
+  return html`<${Button}
+    needs="SUBMIT"
+    class=${primary ? 'primary' : DESTRUCTIVE_ACTIONS.has(name) ? 'danger-text' : ''}
+    aria-label=${inRow ? `${t(`job.action.${name}`)} ${label}` : undefined}
+    onClick=${click}>
+    ${name === 'trigger' && !inRow && html`<${Icon} name="play" />`}
+    ${t(`job.action.${name}`)}
+  <//>`
 }
 
 /** @param {any} job @returns {ActionName} */
 export const suspendOrResume = (job) => (job.state === 'SUSPENDED' || job.suspend_time ? 'resume' : 'suspend')
 
 /** The actions of one table row. @param {{names: ActionName[], id: string, label: string, overlaps?: boolean}} props */
-export const RowActions = ({ names, id, label, overlaps }) => names.map((name) => html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} overlaps=${overlaps} />`)
+export const RowActions = ({ names, id, label, overlaps }) =>
+  names.map(
+    (name) =>
+      html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} overlaps=${overlaps} />`,
+  )

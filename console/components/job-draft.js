@@ -29,15 +29,53 @@ export const SHARDINGS = /** @type {const} */ (['shards', 'auto_shards', 'broadc
 
 /** @returns {Draft} */
 export const emptyDraft = () => ({
-  task_id: '', node_group: 'default', kind: '', payload: '', params: '', content_type: '',
-  when: 'now', at: '', delay: '10m',
-  expression: '0 0 2 * * ?', time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC', dst: '', interval: '10m', count: '', first: '',
-  priority: '', retries: '', backoff: 'fixed', pause: '30s', run_timeout: '', start_deadline: '',
-  relies: true, misfire: 'once', catch_up: '10', on_conflict: 'REJECT', feedback: '',
-  description: '', owner: '', tags: '',
-  sharding: '', shards: '4', parallel: '', tolerate: '', labels: '', sticky_key: '',
-  on_failure: true, on_recovery: true, failures_in_a_row: '', running_longer_than: '', no_success_for: '',
-  calendar: '', shift: '', start: '', end: '', spread: '', debounce: '', debounce_max: '',
+  task_id: '',
+  node_group: 'default',
+  kind: '',
+  payload: '',
+  params: '',
+  content_type: '',
+  when: 'now',
+  at: '',
+  delay: '10m',
+  expression: '0 0 2 * * ?',
+  time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC',
+  dst: '',
+  interval: '10m',
+  count: '',
+  first: '',
+  priority: '',
+  retries: '',
+  backoff: 'fixed',
+  pause: '30s',
+  run_timeout: '',
+  start_deadline: '',
+  relies: true,
+  misfire: 'once',
+  catch_up: '10',
+  on_conflict: 'REJECT',
+  feedback: '',
+  description: '',
+  owner: '',
+  tags: '',
+  sharding: '',
+  shards: '4',
+  parallel: '',
+  tolerate: '',
+  labels: '',
+  sticky_key: '',
+  on_failure: true,
+  on_recovery: true,
+  failures_in_a_row: '',
+  running_longer_than: '',
+  no_success_for: '',
+  calendar: '',
+  shift: '',
+  start: '',
+  end: '',
+  spread: '',
+  debounce: '',
+  debounce_max: '',
   ...gateDraft(),
 })
 
@@ -45,9 +83,16 @@ export const emptyDraft = () => ({
 function gateDraft({ name = '', key = '', limits } = {}) {
   const text = (/** @type {string} */ limit) => String(limits?.[limit] ?? '')
   return {
-    gate: name, gate_key: key, declares_gate: Boolean(limits), gate_mode: modeOf(limits ?? {}),
-    gate_concurrency: text('concurrency'), gate_total_concurrency: text('total_concurrency'),
-    gate_rate: text('rate'), gate_burst: text('burst'), gate_total_rate: text('total_rate'), gate_total_burst: text('total_burst'),
+    gate: name,
+    gate_key: key,
+    declares_gate: Boolean(limits),
+    gate_mode: modeOf(limits ?? {}),
+    gate_concurrency: text('concurrency'),
+    gate_total_concurrency: text('total_concurrency'),
+    gate_rate: text('rate'),
+    gate_burst: text('burst'),
+    gate_total_rate: text('total_rate'),
+    gate_total_burst: text('total_burst'),
   }
 }
 
@@ -57,7 +102,10 @@ const editableDuration = (text) => (text ? editableAmount(parseDuration(text), '
 const LINE_BREAK = /[\r\n]/
 
 /** Formats parameters as `name=value` lines. A multi-line value is written as a JSON string. @param {any} spec */
-const formatParams = (spec) => Object.entries(spec.params ?? {}).map(([name, value]) => `${name}=${LINE_BREAK.test(value) ? JSON.stringify(value) : value}`).join('\n')
+const formatParams = (spec) =>
+  Object.entries(spec.params ?? {})
+    .map(([name, value]) => `${name}=${LINE_BREAK.test(value) ? JSON.stringify(value) : value}`)
+    .join('\n')
 
 /** Removes the repeat schedule that the API reports for an on-demand job. @param {any} spec */
 const withoutPlaceholder = (spec) => (spec.on_demand ? { ...spec, repeat: undefined } : spec)
@@ -75,11 +123,29 @@ export function draftOf(stored) {
     payload: payload ?? '',
     params: formatParams(spec),
     content_type: spec.content_type ?? '',
-    when: spec.on_demand ? 'on_demand' : spec.cron ? 'cron' : spec.repeat ? 'repeat' : spec.trigger_time ? 'at' : spec.trigger_delay ? 'delay' : 'now',
+    when: spec.on_demand
+      ? 'on_demand'
+      : spec.cron
+        ? 'cron'
+        : spec.repeat
+          ? 'repeat'
+          : spec.trigger_time
+            ? 'at'
+            : spec.trigger_delay
+              ? 'delay'
+              : 'now',
     ...(spec.trigger_time && { at: toLocalInput(spec.trigger_time) }),
     ...(spec.trigger_delay && { delay: spec.trigger_delay }),
-    ...(spec.cron && { expression: spec.cron.expression, time_zone: spec.cron.time_zone || 'UTC', dst: spec.cron.dst ?? '' }),
-    ...(spec.repeat && { interval: spec.repeat.interval, count: spec.repeat.count > 0 ? String(spec.repeat.count) : '', first: spec.repeat.first_time ? toLocalInput(spec.repeat.first_time) : '' }),
+    ...(spec.cron && {
+      expression: spec.cron.expression,
+      time_zone: spec.cron.time_zone || 'UTC',
+      dst: spec.cron.dst ?? '',
+    }),
+    ...(spec.repeat && {
+      interval: spec.repeat.interval,
+      count: spec.repeat.count > 0 ? String(spec.repeat.count) : '',
+      first: spec.repeat.first_time ? toLocalInput(spec.repeat.first_time) : '',
+    }),
     priority: spec.priority === undefined ? '' : String(spec.priority),
     retries: retry.retries_max ? String(retry.retries_max) : '',
     backoff: retry.exponential ? 'exponential' : 'fixed',
@@ -117,7 +183,8 @@ export function draftOf(stored) {
 }
 
 /** Whether the stored payload is binary, so that the form cannot show it. @param {Draft} draft */
-export const hasBinaryPayload = ({ payload, stored }) => !payload && Boolean(stored) && stored?.payload === undefined && Boolean(stored?.spec.payload_base64)
+export const hasBinaryPayload = ({ payload, stored }) =>
+  !payload && Boolean(stored) && stored?.payload === undefined && Boolean(stored?.spec.payload_base64)
 
 /** Decodes a parameter value that is a JSON string with line breaks. Other values are returned unchanged. @param {string} text */
 function decodeMultiline(text) {
@@ -131,7 +198,9 @@ function decodeMultiline(text) {
 
 /** Parses the form's `name=value` lines. @param {Draft} draft */
 function parseParams({ params, stored }) {
-  const value = Object.values(stored?.spec.params ?? {}).some((item) => LINE_BREAK.test(item)) ? decodeMultiline : String
+  const value = Object.values(stored?.spec.params ?? {}).some((item) => LINE_BREAK.test(item))
+    ? decodeMultiline
+    : String
   return parseParamLines(params, value)
 }
 
@@ -148,7 +217,9 @@ const notifyPolicy = (draft, periodic) => ({
 const gateOf = (draft) => ({
   name: draft.gate.trim(),
   ...(draft.gate_key && { key: draft.gate_key }),
-  ...(draft.declares_gate && { limits: parseGateLimits(draft.gate_mode, (name) => String(draft[/** @type {keyof Draft} */ (`gate_${name}`)])) }),
+  ...(draft.declares_gate && {
+    limits: parseGateLimits(draft.gate_mode, (name) => String(draft[/** @type {keyof Draft} */ (`gate_${name}`)])),
+  }),
 })
 
 /** Converts the form's fields to an API job. Empty fields are omitted. @param {Draft} draft */
@@ -162,24 +233,49 @@ function formFields(draft) {
   if (draft.when === 'at' && draft.at) job.trigger_time = new Date(draft.at).toISOString()
   if (draft.when === 'on_demand') job.on_demand = true
   if (draft.when === 'delay') job.trigger_delay = draft.delay.trim()
-  if (draft.when === 'cron') job.cron = { expression: draft.expression.trim(), time_zone: draft.time_zone.trim(), ...(draft.dst && { dst: draft.dst }) }
-  if (draft.when === 'repeat') job.repeat = { interval: draft.interval.trim(), ...(draft.count && { count: Number(draft.count) }), ...(draft.first && { first_time: new Date(draft.first).toISOString() }) }
-  if (job.cron && draft.calendar.trim()) Object.assign(job.cron, { calendar: draft.calendar.trim() }, Number(draft.shift) ? { shift: Number(draft.shift) } : {})
+  if (draft.when === 'cron')
+    job.cron = {
+      expression: draft.expression.trim(),
+      time_zone: draft.time_zone.trim(),
+      ...(draft.dst && { dst: draft.dst }),
+    }
+  if (draft.when === 'repeat')
+    job.repeat = {
+      interval: draft.interval.trim(),
+      ...(draft.count && { count: Number(draft.count) }),
+      ...(draft.first && { first_time: new Date(draft.first).toISOString() }),
+    }
+  if (job.cron && draft.calendar.trim())
+    Object.assign(
+      job.cron,
+      { calendar: draft.calendar.trim() },
+      Number(draft.shift) ? { shift: Number(draft.shift) } : {},
+    )
   if (periodic && draft.start) job.start_time = toTimestamp(draft.start)
   if (periodic && draft.end) job.end_time = toTimestamp(draft.end)
   if (periodic && draft.spread) job.spread = draft.spread.trim()
-  if (draft.when === 'now' && draft.debounce) job.debounce = { delay: draft.debounce.trim(), ...(draft.debounce_max && { max_wait: draft.debounce_max.trim() }) }
+  if (draft.when === 'now' && draft.debounce)
+    job.debounce = { delay: draft.debounce.trim(), ...(draft.debounce_max && { max_wait: draft.debounce_max.trim() }) }
   if (draft.gate.trim()) job.gate = gateOf(draft)
   if (draft.priority !== '') job.priority = Number(draft.priority)
-  if (Number(draft.retries) || draft.stored) job.retry = { retries_max: Number(draft.retries), ...(draft.backoff === 'exponential' ? { exponential: { initial: draft.pause } } : { fixed: draft.pause }) }
+  if (Number(draft.retries) || draft.stored)
+    job.retry = {
+      retries_max: Number(draft.retries),
+      ...(draft.backoff === 'exponential' ? { exponential: { initial: draft.pause } } : { fixed: draft.pause }),
+    }
   if (draft.run_timeout) job.run_timeout = draft.run_timeout.trim()
   if (draft.start_deadline) job.start_deadline = draft.start_deadline.trim()
   if (periodic && !draft.relies) job.rely_on_previous_cycle = false
-  if (periodic && draft.misfire !== 'once') job.misfire = draft.misfire === 'skip' ? { skip: {} } : { catch_up: Number(draft.catch_up) }
+  if (periodic && draft.misfire !== 'once')
+    job.misfire = draft.misfire === 'skip' ? { skip: {} } : { catch_up: Number(draft.catch_up) }
   if (draft.feedback) Object.assign(job, { need_feedback: true, submit_node_group: draft.feedback.trim() })
   if (draft.description) job.description = draft.description
   if (draft.owner.trim()) job.owner = draft.owner.trim()
-  if (draft.tags.trim()) job.tags = draft.tags.split('\n').map((tag) => tag.trim()).filter(Boolean)
+  if (draft.tags.trim())
+    job.tags = draft.tags
+      .split('\n')
+      .map((tag) => tag.trim())
+      .filter(Boolean)
   if (draft.sharding) job[draft.sharding] = draft.sharding === 'shards' ? Number(draft.shards) : true
   if (draft.sharding && draft.parallel) job.parallel = Number(draft.parallel)
   if (draft.sharding && Number(draft.tolerate)) job.tolerate = Number(draft.tolerate)
@@ -196,14 +292,23 @@ const BOM_BASE64 = '77u/'
 /** Returns the fields of a stored job that can be submitted again. @param {Stored} stored */
 function storedFields({ spec, payload }) {
   // `real_time` is the default and would conflict with another schedule. The trace belongs to the original submission.
-  const { real_time: _now, trace: _trace, on_conflict: _conflict, payload: _shown, payload_base64: bytes, ...job } = withoutPlaceholder(spec)
+  const {
+    real_time: _now,
+    trace: _trace,
+    on_conflict: _conflict,
+    payload: _shown,
+    payload_base64: bytes,
+    ...job
+  } = withoutPlaceholder(spec)
   const isText = payload !== undefined && !bytes?.startsWith(BOM_BASE64)
   return { ...job, ...(isText ? { payload } : bytes && { payload_base64: bytes }) }
 }
 
 /** Returns the names of the fields that differ. @param {any} a @param {any} b */
 const differingFields = (a, b) =>
-  [...new Set([...Object.keys(a), ...Object.keys(b)])].filter((name) => JSON.stringify(a[name]) !== JSON.stringify(b[name]))
+  [...new Set([...Object.keys(a), ...Object.keys(b)])].filter(
+    (name) => JSON.stringify(a[name]) !== JSON.stringify(b[name]),
+  )
 
 /**
  * A three-way merge: applies the differences between `initial` and `edited` to `stored`.
@@ -212,7 +317,8 @@ const differingFields = (a, b) =>
 function merge(stored, initial, edited) {
   const all = { ...stored }
   for (const name of differingFields(initial, edited)) {
-    if ([stored, initial, edited].every((side) => typeof side[name] === 'object' && !Array.isArray(side[name]))) all[name] = merge(stored[name], initial[name], edited[name])
+    if ([stored, initial, edited].every((side) => typeof side[name] === 'object' && !Array.isArray(side[name])))
+      all[name] = merge(stored[name], initial[name], edited[name])
     else if (name in edited) all[name] = edited[name]
     else delete all[name]
   }
@@ -250,7 +356,11 @@ export const newIdentity = () => ({ key: newIdempotencyKey(), name: Date.now().t
 
 /** @param {Draft} initial @param {Draft} edited @returns {Partial<Draft>} */
 export const editedFields = (initial, edited) =>
-  Object.fromEntries(Object.entries(edited).filter(([name, value]) => name !== 'stored' && value !== initial[/** @type {keyof Draft} */ (name)]))
+  Object.fromEntries(
+    Object.entries(edited).filter(
+      ([name, value]) => name !== 'stored' && value !== initial[/** @type {keyof Draft} */ (name)],
+    ),
+  )
 
 /**
  * Moves the user's input to a newer revision of the job. Fields and parameters that the user did not edit take their new values.
@@ -258,7 +368,8 @@ export const editedFields = (initial, edited) =>
  */
 export function rebase(initial, edited, newer) {
   const draft = { ...newer, ...editedFields(initial, edited) }
-  if (edited.params !== initial.params && newer.params !== initial.params) draft.params = formatParams({ params: merge(parseParams(newer), parseParams(initial), parseParams(edited)) })
+  if (edited.params !== initial.params && newer.params !== initial.params)
+    draft.params = formatParams({ params: merge(parseParams(newer), parseParams(initial), parseParams(edited)) })
   return draft
 }
 
@@ -267,7 +378,11 @@ const DRAFT_FRAGMENT = '#draft='
 /** A URL length that all browsers accept. */
 const URL_LENGTH_MAX = 64_000
 
-/** Saves a view's draft, or removes it if none is given. Returns false if the storage is full. @param {string} view @param {SavedDraft} [saved] */
+/**
+ * Saves a view's draft, or removes it if none is given. Returns false if the storage is full.
+ * @param {string} view
+ * @param {SavedDraft} [saved]
+ */
 export function saveDraft(view, saved) {
   sessionStorage.removeItem(DRAFT_KEY_PREFIX + view)
   try {
@@ -284,7 +399,8 @@ function parseDraft(text) {
     const { typed, once } = JSON.parse(text())
     const known = Object.entries(emptyDraft()).filter(([name, value]) => typeof typed[name] === typeof value)
     const isDraft = known.length > 0 || !Object.keys(typed).length
-    if (isDraft && /^[0-9a-f]{32}$/.test(once.key) && /^[0-9a-z]{1,12}$/.test(once.name)) return { typed: Object.fromEntries(known.map(([name]) => [name, typed[name]])), once }
+    if (isDraft && /^[0-9a-f]{32}$/.test(once.key) && /^[0-9a-z]{1,12}$/.test(once.name))
+      return { typed: Object.fromEntries(known.map(([name]) => [name, typed[name]])), once }
   } catch {
     // The text is truncated or is not a draft.
   }
@@ -308,8 +424,15 @@ export const isTooLargeForUrl = (view) => draftFragment(view).length > URL_LENGT
 /** Adds the draft to a link to another JobTracker, because sessionStorage is not shared between origins. @param {Event} event */
 function attachDraft(event) {
   const link = event.target instanceof Element && event.target.closest('a[href]')
-  if (!(link instanceof HTMLAnchorElement) || link.origin === location.origin || link.pathname + link.search !== currentUrl.peek()) return
-  const isJobTracker = jobtrackers.peek().some((node) => new URL(`${location.protocol}//${node.client_address}`).host === link.host)
+  if (
+    !(link instanceof HTMLAnchorElement) ||
+    link.origin === location.origin ||
+    link.pathname + link.search !== currentUrl.peek()
+  )
+    return
+  const isJobTracker = jobtrackers
+    .peek()
+    .some((node) => new URL(`${location.protocol}//${node.client_address}`).host === link.host)
   if (isJobTracker) link.hash = isTooLargeForUrl(currentUrl.peek()) ? '' : draftFragment(currentUrl.peek())
 }
 for (const type of ['click', 'auxclick', 'contextmenu']) document.addEventListener(type, attachDraft, true)

@@ -16,7 +16,9 @@ export const INLINE_PAYLOAD_BYTES_MAX = 16_384
 /** Decodes base64 as UTF-8 text. Returns undefined for binary data. @param {string} base64 */
 export function textOf(base64) {
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0)))
+    return new TextDecoder('utf-8', { fatal: true }).decode(
+      Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0)),
+    )
   } catch {
     return undefined
   }
@@ -41,37 +43,66 @@ export function displayedPayload(text, fields) {
 /** @param {{job: any}} props */
 function LargePayload({ job }) {
   const [requested, setRequested] = useState(false)
-  const load = async (/** @type {AbortSignal} */ signal) => (requested ? displayedPayload(await readText(jobPath(job.job_id), {}, signal), ['job', 'spec']) : undefined)
+  const load = async (/** @type {AbortSignal} */ signal) =>
+    requested ? displayedPayload(await readText(jobPath(job.job_id), {}, signal), ['job', 'spec']) : undefined
   const { data, error, reload } = usePolling(load, [requested, job.revision], 0)
   return html`<${LoadError} error=${error} />
-    ${data === undefined ? html`<button type="button" disabled=${requested && !error} onClick=${() => (requested ? reload() : setRequested(true))}>${t('payload.load', { size: bytes(job.payload_bytes) })}</button>` : html`<${Code} text=${data} />`}`
+    ${
+      data === undefined
+        ? html`<button type="button" disabled=${requested && !error} onClick=${() => (requested ? reload() : setRequested(true))}>
+          ${t('payload.load', { size: bytes(job.payload_bytes) })}
+        </button>`
+        : html`<${Code} text=${data} />`
+    }`
 }
 
 /** @param {{job: any, text: string}} props `text` is the JSON text of the response that holds the job */
 export function JobInput({ job, text }) {
   const payload = displayedPayload(text, ['job', 'spec'])
-  const params = [...Object.entries(job.spec.params ?? {}), ...(job.secret_param_names ?? []).map((/** @type {string} */ name) => [name, html`<span class="muted">${t('param.secret')}</span>`])]
-  return html`${payload !== undefined ? html`<${Code} text=${payload} />` : job.payload_bytes ? html`<${LargePayload} job=${job} />` : html`<p class="none">${t('payload.none')}</p>`}
+  const params = [
+    ...Object.entries(job.spec.params ?? {}),
+    ...(job.secret_param_names ?? []).map((/** @type {string} */ name) => [
+      name,
+      html`<span class="muted">${t('param.secret')}</span>`,
+    ]),
+  ]
+  return html`${
+    payload !== undefined
+      ? html`<${Code} text=${payload} />`
+      : job.payload_bytes
+        ? html`<${LargePayload} job=${job} />`
+        : html`<p class="none">${t('payload.none')}</p>`
+  }
     ${params.length > 0 && html`<h3>${t('params')}</h3><${Properties} items=${params} />`}`
 }
 
 /** @param {{job: any, text: string}} props */
-export const PayloadCard = ({ job, text }) => html`<${Card} title=${t('payload')}><${JobInput} job=${job} text=${text} /><//>`
+export const PayloadCard = ({ job, text }) =>
+  html`<${Card} title=${t('payload')}><${JobInput} job=${job} text=${text} /><//>`
 
 /** Parses `name=value` lines. @param {string} text @param {(value: string) => string} [decode] */
 export const parseParamLines = (text, decode = String) =>
-  Object.fromEntries(text.split('\n').filter((line) => line.trim()).map((line) => {
-    const at = line.indexOf('=')
-    return at < 0 ? [line.trim(), ''] : [line.slice(0, at).trim(), decode(line.slice(at + 1))]
-  }))
+  Object.fromEntries(
+    text
+      .split('\n')
+      .filter((line) => line.trim())
+      .map((line) => {
+        const at = line.indexOf('=')
+        return at < 0 ? [line.trim(), ''] : [line.slice(0, at).trim(), decode(line.slice(at + 1))]
+      }),
+  )
 
 /** Runs a job now with another payload or further parameters. @param {{job: any}} props */
 export function OverrideButton({ job }) {
   const name = job.spec.task_id
   /** @param {Record<string, string>} values */
   const save = async ({ payload, params, reason }) => {
-    const overrides = payload || params.trim() ? { payload: payload || undefined, params: parseParamLines(params) } : undefined
-    const { tone, text } = describeOutcome('trigger', await write(`${jobPath(job.job_id)}/trigger`, { overrides, reason }))
+    const overrides =
+      payload || params.trim() ? { payload: payload || undefined, params: parseParamLines(params) } : undefined
+    const { tone, text } = describeOutcome(
+      'trigger',
+      await write(`${jobPath(job.job_id)}/trigger`, { overrides, reason }),
+    )
     notify(tone, html`<b>${name}</b> ${text}`)
   }
   const fields = [
@@ -79,6 +110,14 @@ export function OverrideButton({ job }) {
     { name: 'params', label: t('params'), type: 'textarea', hint: t('overrides.params.hint') },
     reasonField(),
   ]
-  const open = () => confirm({ title: t('overrides.title', { name }), text: t('overrides.text'), body: wouldOverlap(job) && html`<p class="banner warn">${t('overlap.text')}</p>`, fields, action: t('job.action.trigger'), save })
+  const open = () =>
+    confirm({
+      title: t('overrides.title', { name }),
+      text: t('overrides.text'),
+      body: wouldOverlap(job) && html`<p class="banner warn">${t('overlap.text')}</p>`,
+      fields,
+      action: t('job.action.trigger'),
+      save,
+    })
   return html`<${Button} needs="SUBMIT" onClick=${open}>${t('overrides.run')}<//>`
 }

@@ -44,5 +44,7 @@ export function LogDownload({ filter, name }) {
     running.current = null
     setLoaded(null)
   }
-  return html`<button type="button" onClick=${(/** @type {MouseEvent} */ event) => event.detail > 1 || download()}>${loaded === null ? t('log.download') : t('log.download.stop', { count: number(loaded) })}</button>`
+  return html`<button type="button" onClick=${(/** @type {MouseEvent} */ event) => event.detail > 1 || download()}>
+    ${loaded === null ? t('log.download') : t('log.download.stop', { count: number(loaded) })}
+  </button>`
 }

@@ -12,7 +12,8 @@ const LINES_MAX = 1000
 const NO_LINES = { loaded: /** @type {any[] | null} */ (null), streamed: /** @type {any[]} */ ([]) }
 
 /** Returns a string that identifies a line by its content and origin. @param {any} line */
-const contentKey = (line) => `${line.time} ${line.type} ${line.run_id ?? line.job_id} ${line.execution ?? ''} ${line.line_number} ${line.text ?? ''}`
+const contentKey = (line) =>
+  `${line.time} ${line.type} ${line.run_id ?? line.job_id} ${line.execution ?? ''} ${line.line_number} ${line.text ?? ''}`
 
 /**
  * Maps unique keys to lines. A key includes an occurrence count, because a job can log the same text twice in one millisecond.
@@ -20,11 +21,13 @@ const contentKey = (line) => `${line.time} ${line.type} ${line.run_id ?? line.jo
  */
 function byKey(lines) {
   const counts = new Map()
-  return new Map(lines.map((line) => {
-    const content = contentKey(line)
-    counts.set(content, (counts.get(content) ?? 0) + 1)
-    return [`${counts.get(content)} ${content}`, line]
-  }))
+  return new Map(
+    lines.map((line) => {
+      const content = contentKey(line)
+      counts.set(content, (counts.get(content) ?? 0) + 1)
+      return [`${counts.get(content)} ${content}`, line]
+    }),
+  )
 }
 
 /**
@@ -77,17 +80,29 @@ export function LogTail({ filter, stream, showTask = false }) {
     load()
   }, [filterKey])
   useStream(stream, (message) => {
-    if (!message.gap && !message.missed && message.entries?.length) return setKnown((old) => ({ ...old, streamed: [...old.streamed, ...message.entries].slice(-LINES_MAX) }))
+    if (!message.gap && !message.missed && message.entries?.length)
+      return setKnown((old) => ({ ...old, streamed: [...old.streamed, ...message.entries].slice(-LINES_MAX) }))
     // After a pause or a gap in the stream, a search fetches the missed lines.
-    setKnown((old) => (old.streamed.length ? { loaded: mergeLines(old.loaded ?? [], old.streamed), streamed: [] } : old))
+    setKnown((old) =>
+      old.streamed.length ? { loaded: mergeLines(old.loaded ?? [], old.streamed), streamed: [] } : old,
+    )
     load()
   })
-  const lines = useMemo(() => (known.loaded || known.streamed.length ? mergeLines(known.loaded ?? [], known.streamed) : null), [known])
+  const lines = useMemo(
+    () => (known.loaded || known.streamed.length ? mergeLines(known.loaded ?? [], known.streamed) : null),
+    [known],
+  )
   useEffect(() => {
     const element = box.current
     if (element && atEnd.current) element.scrollTop = element.scrollHeight
   }, [lines])
-  return html`<div class="log" ref=${box} role="log" aria-label=${t('menu.logs')} tabindex="0" onScroll=${(/** @type {any} */ e) => (atEnd.current = isAtEnd(e.target))}>
+  return html`<div
+    class="log"
+    ref=${box}
+    role="log"
+    aria-label=${t('menu.logs')}
+    tabindex="0"
+    onScroll=${(/** @type {any} */ e) => (atEnd.current = isAtEnd(e.target))}>
     ${failure && html`<p class="error-text">${failure}</p>`}
     ${lines && !lines.length && html`<p class="none">${t('log.none')}</p>`}
     ${lines && [...byKey(lines)].map(([key, line]) => html`<${LogLine} key=${key} line=${line} showTask=${showTask} />`)}
@@ -104,7 +119,13 @@ export function LogPage({ lines, label, atEnd, showTask }) {
   useEffect(() => {
     if (box.current && following.current) box.current.scrollTop = box.current.scrollHeight
   }, [lines])
-  return html`<div class="log" ref=${box} role="region" aria-label=${label} tabindex="0" onScroll=${(/** @type {any} */ e) => (following.current = atEnd && isAtEnd(e.target))}>
+  return html`<div
+    class="log"
+    ref=${box}
+    role="region"
+    aria-label=${label}
+    tabindex="0"
+    onScroll=${(/** @type {any} */ e) => (following.current = atEnd && isAtEnd(e.target))}>
     ${lines.map((line) => html`<${LogLine} line=${line} showTask=${showTask} />`)}</div>`
 }
 
@@ -112,7 +133,8 @@ export function LogPage({ lines, label, atEnd, showTask }) {
 const isAtEnd = (box) => box.scrollHeight - box.scrollTop - box.clientHeight < 40
 
 /** Renders colours as elements with fixed classes, so a job's output is never parsed as markup. @param {string} output */
-const coloured = (output) => styledPieces(output).map(({ text, classes }) => (classes ? html`<span class=${classes}>${text}</span>` : text))
+const coloured = (output) =>
+  styledPieces(output).map(({ text, classes }) => (classes ? html`<span class=${classes}>${text}</span>` : text))
 
 /** Returns a line's text. Server messages are translated; job output is unchanged. @param {any} line */
 function textOf({ type, text = '', tasktracker }) {
@@ -123,9 +145,17 @@ function textOf({ type, text = '', tasktracker }) {
 }
 
 /** @param {{line: any, showTask?: boolean}} props */
-const LogLine = ({ line, showTask }) => html`<div class="entry ${(line.level ?? 'INFO').toLowerCase()} ${line.type === 'BIZ' ? 'biz' : ''}">
+const LogLine = ({
+  line,
+  showTask,
+}) => html`<div class="entry ${(line.level ?? 'INFO').toLowerCase()} ${line.type === 'BIZ' ? 'biz' : ''}">
   <time datetime=${line.time} title=${`${dateTime(line.time)}\n${line.time}`}>${toLocalInput(line.time).replace('T', ' ')}</time>
   <span class="type">${line.type === 'BIZ' ? line.level : enumLabel('log', line.type)}</span>
-  <a class="source ${showTask ? 'task' : ''}" title=${showTask ? line.task_id : undefined} href=${`/jobs/${line.job_id}${line.run_id ? `?open=${encodeURIComponent(line.run_id)}` : ''}`}>${showTask ? line.task_id || line.job_id : line.run_id?.split('/')[1] ?? '·'}</a>
+  <a
+    class="source ${showTask ? 'task' : ''}"
+    title=${showTask ? line.task_id : undefined}
+    href=${`/jobs/${line.job_id}${line.run_id ? `?open=${encodeURIComponent(line.run_id)}` : ''}`}>
+    ${showTask ? line.task_id || line.job_id : (line.run_id?.split('/')[1] ?? '·')}
+  </a>
   <span class="text">${coloured(textOf(line))}</span>
 </div>`

@@ -18,9 +18,16 @@ const isOwn = (/** @type {LoginSession} */ session) => session.session_id === ca
 /** @param {LoginSession} session */
 async function end(session) {
   const { session_id, name, method } = session
-  const text = html`${t(method === 'proxy' ? 'session.end.proxy' : 'session.end.text')} ${isOwn(session) && html`<strong>${t('session.end.own')}</strong>`}`
-  if (!(await confirm({ title: t('session.end.title', { name }), text, action: t('session.end'), destructive: true }))) return
-  perform(`${t('session.end')} ${name}`, () => write(`/v1/access/tokens/${encodeSegment(session_id)}`, undefined, 'DELETE'), () => ({ tone: 'good', text: t('session.ended', { name }) }))
+  const text = html`${t(
+    method === 'proxy' ? 'session.end.proxy' : 'session.end.text',
+  )} ${isOwn(session) && html`<strong>${t('session.end.own')}</strong>`}`
+  if (!(await confirm({ title: t('session.end.title', { name }), text, action: t('session.end'), destructive: true })))
+    return
+  perform(
+    `${t('session.end')} ${name}`,
+    () => write(`/v1/access/tokens/${encodeSegment(session_id)}`, undefined, 'DELETE'),
+    () => ({ tone: 'good', text: t('session.ended', { name }) }),
+  )
 }
 
 /** The table of sessions, which is hidden while there are none. */
@@ -31,13 +38,55 @@ export function LoginSessions() {
   const matching = /** @type {LoginSession[]} */ (data).filter((session) => session.name.toLowerCase().includes(search))
   /** @type {{label: string, class?: string, by?: (session: LoginSession) => string, cell: (session: LoginSession) => unknown}[]} */
   const columns = [
-    { label: t('name'), class: 'main-cell', by: (session) => session.name, cell: (session) => html`<b title=${session.subject}>${session.name}</b> <span class="muted id">${session.session_id}</span>${isOwn(session) && html` <span class="muted">${t('session.own')}</span>`}` },
+    {
+      label: t('name'),
+      class: 'main-cell',
+      by: (session) => session.name,
+      cell: (session) =>
+        html`<b title=${session.subject}>${session.name}</b> <span class="muted id">${session.session_id}</span>
+          ${isOwn(session) && html` <span class="muted">${t('session.own')}</span>`}`,
+    },
     { label: t('role'), by: (session) => session.role, cell: (session) => session.role.toLowerCase() },
-    { label: t('menu.groups'), cell: (session) => session.node_groups?.join(', ') || html`<span class="muted">${t('all')}</span>` },
-    { label: t('session.started'), class: 'time', by: (session) => session.create_time, cell: (session) => html`<${Time} at=${session.create_time} />` },
-    { label: t('expires'), class: 'time', by: (session) => session.expire_time, cell: (session) => html`<${Time} at=${session.expire_time} />` },
-    { label: '', class: 'end', cell: (session) => html`<${Button} needs="ADMINISTER" class="danger-text" aria-label=${`${t('session.end')} ${session.name}`} onClick=${() => end(session)}>${t('session.end')}<//>` },
+    {
+      label: t('menu.groups'),
+      cell: (session) => session.node_groups?.join(', ') || html`<span class="muted">${t('all')}</span>`,
+    },
+    {
+      label: t('session.started'),
+      class: 'time',
+      by: (session) => session.create_time,
+      cell: (session) => html`<${Time} at=${session.create_time} />`,
+    },
+    {
+      label: t('expires'),
+      class: 'time',
+      by: (session) => session.expire_time,
+      cell: (session) => html`<${Time} at=${session.expire_time} />`,
+    },
+    {
+      label: '',
+      class: 'end',
+      cell: (session) =>
+        html`<${Button}
+          needs="ADMINISTER"
+          class="danger-text"
+          aria-label=${`${t('session.end')} ${session.name}`}
+          onClick=${() => end(session)}>
+          ${t('session.end')}
+        <//>`,
+    },
   ]
-  return html`<${Card} title=${t('sessions')} note=${matching.length > ROWS_MAX ? t('sessions.newest', { shown: ROWS_MAX, total: matching.length }) : undefined}>
-    ${matching.length ? html`<${Table} label=${t('sessions')} columns=${columns} rows=${matching.slice(0, ROWS_MAX)} keyOf=${(/** @type {LoginSession} */ session) => session.session_id} />` : html`<${EmptyState} title=${t('no.results')} />`}<//>`
+  return html`<${Card}
+    title=${t('sessions')}
+    note=${matching.length > ROWS_MAX ? t('sessions.newest', { shown: ROWS_MAX, total: matching.length }) : undefined}>
+    ${
+      matching.length
+        ? html`<${Table}
+          label=${t('sessions')}
+          columns=${columns}
+          rows=${matching.slice(0, ROWS_MAX)}
+          keyOf=${(/** @type {LoginSession} */ session) => session.session_id} />`
+        : html`<${EmptyState} title=${t('no.results')} />`
+    }
+  <//>`
 }

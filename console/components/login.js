@@ -14,7 +14,10 @@ const OPTIONS_TIMEOUT_MS = 15_000
 const send = (path, body) => fetch(PREFIX + path, { method: 'POST', body })
 
 /** An older JobTracker has no such route, and a proxy whose own session has ended may block it. @returns {Promise<LoginOptions>} */
-const loadOptions = () => fetch(`${PREFIX}/sso/options`, { signal: AbortSignal.timeout(OPTIONS_TIMEOUT_MS) }).then((response) => response.json()).catch(() => ({}))
+const loadOptions = () =>
+  fetch(`${PREFIX}/sso/options`, { signal: AbortSignal.timeout(OPTIONS_TIMEOUT_MS) })
+    .then((response) => response.json())
+    .catch(() => ({}))
 
 /** Returns null until the options are loaded. */
 function useOptions() {
@@ -29,7 +32,9 @@ function useOptions() {
  */
 function beginLogin({ consoles = [] }, { asAnotherPerson } = {}) {
   const { url } = consoles.find(({ url }) => url === `${location.origin}${PREFIX}/`) ?? consoles[0]
-  location.assign(`${url}sso/login${queryString({ console: url, return_to: currentUrl.peek(), prompt: asAnotherPerson ? 'login' : '' })}`)
+  location.assign(
+    `${url}sso/login${queryString({ console: url, return_to: currentUrl.peek(), prompt: asAnotherPerson ? 'login' : '' })}`,
+  )
 }
 
 /** The JobTracker uses this role only if the person has it. An empty role restores the default. @param {string} role */
@@ -40,7 +45,8 @@ function preferRole(role) {
 
 /** Ordinary staff see the message about missing access, so it is translated. Others are for admins. @param {string} problem */
 function translated(problem) {
-  const [, name, reason, contact] = problem.match(/^(.*?) has no access to this cluster: (.*)\. Ask (.*) for access\.$/s) ?? []
+  const [, name, reason, contact] =
+    problem.match(/^(.*?) has no access to this cluster: (.*)\. Ask (.*) for access\.$/s) ?? []
   return name ? t('login.denied', { name, reason, contact }) : problem
 }
 
@@ -57,12 +63,30 @@ export function Login() {
   return html`<main id="main"><h1>${t('login')}</h1>
     ${options.problem && html`<p class="banner warn login-problem" role="alert">${translated(options.problem)}</p>`}
     ${hasEnded && html`<p class="banner login-problem" role="status">${t('login.ended')}</p>`}
-    ${hasProvider && html`<p class="login">
-      <button type="button" class="button primary" autofocus onClick=${() => beginLogin(options)}>${t('login.sso')}</button>
-      ${options.problem && html`<button type="button" class="button" onClick=${() => beginLogin(options, { asAnotherPerson: true })}>${t('login.other')}</button>`}</p>`}
-    ${hasProxy && html`<p class="login">
-      <button type="button" class="button primary" onClick=${() => location.reload()}>${t('login.sso')}</button>
-      ${options.proxy?.logout_url && html`<button type="button" class="button" onClick=${() => location.assign(options.proxy?.logout_url ?? '')}>${t('login.other')}</button>`}</p>`}
+    ${
+      hasProvider &&
+      html`<p class="login">
+        <button type="button" class="button primary" autofocus onClick=${() => beginLogin(options)}>${t('login.sso')}</button>
+        ${
+          options.problem &&
+          html`<button type="button" class="button" onClick=${() => beginLogin(options, { asAnotherPerson: true })}>
+            ${t('login.other')}
+          </button>`
+        }
+      </p>`
+    }
+    ${
+      hasProxy &&
+      html`<p class="login">
+        <button type="button" class="button primary" onClick=${() => location.reload()}>${t('login.sso')}</button>
+        ${
+          options.proxy?.logout_url &&
+          html`<button type="button" class="button" onClick=${() => location.assign(options.proxy?.logout_url ?? '')}>
+            ${t('login.other')}
+          </button>`
+        }
+      </p>`
+    }
     <${TokenLogin} isAlternative=${hasProvider || hasProxy} />
   </main>`
 }
@@ -73,7 +97,9 @@ function TokenLogin({ isAlternative }) {
   /** @param {SubmitEvent} event */
   const submit = async (event) => {
     event.preventDefault()
-    const field = /** @type {HTMLInputElement} */ (/** @type {HTMLFormElement} */ (event.target).elements.namedItem('token'))
+    const field = /** @type {HTMLInputElement} */ (
+      /** @type {HTMLFormElement} */ (event.target).elements.namedItem('token')
+    )
     const response = await send('/login', field.value.trim()).catch(() => null)
     // Reload, because all state was loaded without authentication.
     if (response?.ok) return location.reload()
@@ -82,7 +108,15 @@ function TokenLogin({ isAlternative }) {
   }
   return html`<p>${t(isAlternative ? 'login.or.token' : 'login.hint')}</p>
     <form class="login" onSubmit=${submit}>
-      <label>${t('token')} <input name="token" type="password" autocomplete="current-password" spellcheck=${false} required autofocus=${!isAlternative} /></label>
+      <label>
+        ${t('token')} <input
+          name="token"
+          type="password"
+          autocomplete="current-password"
+          spellcheck=${false}
+          required
+          autofocus=${!isAlternative} />
+      </label>
       <button class="button ${isAlternative ? '' : 'primary'}">${t('login')}</button>
       <p role="alert">${message}</p>
     </form>`
@@ -91,7 +125,9 @@ function TokenLogin({ isAlternative }) {
 /** The user's name, with the controls to log out and to switch roles. It is hidden if authentication is disabled. */
 export function Account() {
   if (!caller.value?.asked) return null
-  return caller.value.login_session ? html`<${SessionAccount} session=${caller.value.login_session} />` : html`<${LogoutButton} />`
+  return caller.value.login_session
+    ? html`<${SessionAccount} session=${caller.value.login_session} />`
+    : html`<${LogoutButton} />`
 }
 
 /** @param {{leave?: () => void}} props */
@@ -103,7 +139,13 @@ function LogoutButton({ leave = () => location.reload() }) {
     preferRole('')
     leave()
   }
-  return html`<button type="button" class="ghost account" title=${`${caller.value?.name}: ${roleNames(caller.value)}`} onClick=${logout}>${t('logout', { name: caller.value?.name })}</button>`
+  return html`<button
+    type="button"
+    class="ghost account"
+    title=${`${caller.value?.name}: ${roleNames(caller.value)}`}
+    onClick=${logout}>
+    ${t('logout', { name: caller.value?.name })}
+  </button>`
 }
 
 /** @param {{session: import('../app/api.js').LoginSession}} props */
@@ -118,8 +160,17 @@ function SessionAccount({ session: { name, method, role, available_roles = [] } 
     if (options.consoles?.length) beginLogin(options)
     else location.reload()
   }
-  return html`${available_roles.length > 1 && html`<label class="account"><span class="visually-hidden">${t('role.switch')}</span>
+  return html`${
+    available_roles.length > 1 &&
+    html`<label class="account"><span class="visually-hidden">${t('role.switch')}</span>
       <select value=${role} onChange=${(/** @type {any} */ e) => switchTo(e.target.value)}>
-        ${available_roles.map((value) => html`<option value=${value}>${t('role.as', { role: value.toLowerCase() })}</option>`)}</select></label>`}
-    ${method === 'proxy' && !proxyLogout ? html`<span class="account muted" title=${name}>${name}</span>` : html`<${LogoutButton} leave=${leave} />`}`
+        ${available_roles.map((value) => html`<option value=${value}>${t('role.as', { role: value.toLowerCase() })}</option>`)}
+      </select>
+    </label>`
+  }
+    ${
+      method === 'proxy' && !proxyLogout
+        ? html`<span class="account muted" title=${name}>${name}</span>`
+        : html`<${LogoutButton} leave=${leave} />`
+    }`
 }

@@ -30,7 +30,12 @@ export function errorDetails(error) {
   const text = error.reason === 'UNREACHABLE' ? t('no.response') : errorText(error)
   /** @type {import('../app/i18n.js').Violation[]} */
   const violations = error.violations ?? []
-  return [text, ...violations.filter((violation) => !text.includes(violationText(violation))).map((violation) => `${violation.field}: ${violationText(violation)}`)].join('\n')
+  return [
+    text,
+    ...violations
+      .filter((violation) => !text.includes(violationText(violation)))
+      .map((violation) => `${violation.field}: ${violationText(violation)}`),
+  ].join('\n')
 }
 
 /**
@@ -60,13 +65,21 @@ export async function perform(label, request, describe) {
   }
 }
 
-export const Toasts = () => html`<div class="toasts" role="status" aria-live="polite">${toasts.value.map(
-  (toast) => html`<div key=${toast.id} class="toast ${toast.tone}"><p>${toast.text}</p>
-    ${toast.tone !== 'busy' && html`<button type="button" class="ghost" aria-label=${t('close')} onClick=${() => dismiss(toast.id)}><${Icon} name="close" /></button>`}</div>`,
-)}</div>`
+export const Toasts = () =>
+  html`<div class="toasts" role="status" aria-live="polite">${toasts.value.map(
+    (toast) => html`<div key=${toast.id} class="toast ${toast.tone}"><p>${toast.text}</p>
+      ${
+        toast.tone !== 'busy' &&
+        html`<button type="button" class="ghost" aria-label=${t('close')} onClick=${() => dismiss(toast.id)}>
+          <${Icon} name="close" />
+        </button>`
+      }
+    </div>`,
+  )}</div>`
 
 /**
- * @typedef {{name: string, label: string, value?: string, type?: string, hint?: string, required?: boolean, pattern?: string, lengthMax?: number,
+ * @typedef {{name: string, label: string, value?: string, type?: string, hint?: string, required?: boolean, pattern?:
+ *   string, lengthMax?: number,
  *   options?: [string, string][], checked?: boolean}} Field `type` is the type of an input, or `textarea`
  * @typedef {{title: string, text?: any, body?: any, fields?: Field[] | ((values: Record<string, string>) => Field[]), action: string,
  *   cancelLabel?: string, destructive?: boolean, preview?: (values: Record<string, string>) => any,
@@ -77,7 +90,11 @@ export const Toasts = () => html`<div class="toasts" role="status" aria-live="po
 /** @type {import('@preact/signals').Signal<(Dialog & {resolve: (values: Record<string, string> | null) => void}) | null>} */
 const openDialog = signal(null)
 
-/** Opens a confirmation dialog. @param {Dialog} options @returns {Promise<Record<string, string> | null>} the field values, or null if the user cancelled */
+/**
+ * Opens a confirmation dialog.
+ * @param {Dialog} options
+ * @returns {Promise<Record<string, string> | null>} the field values, or null if the user cancelled
+ */
 export const confirm = (options) =>
   new Promise((resolve) => {
     openDialog.value = {
@@ -98,21 +115,37 @@ export const nameField = () => ({ name: 'by', label: t('your.name'), value: save
 export const reasonField = () => ({ name: 'reason', label: t('reason'), hint: t('reason.hint') })
 
 /** @param {{field: Field}} props */
-function DialogField({ field: { name, label, value = '', type = 'text', hint, required, pattern, lengthMax = 256, options, checked } }) {
-  if (type === 'checkbox') return html`<label class="check"><input type="checkbox" name=${name} defaultChecked=${checked} /> ${label}</label>`
+function DialogField({
+  field: { name, label, value = '', type = 'text', hint, required, pattern, lengthMax = 256, options, checked },
+}) {
+  if (type === 'checkbox')
+    return html`<label class="check"><input type="checkbox" name=${name} defaultChecked=${checked} /> ${label}</label>`
   const input = options
-    ? html`<select name=${name} defaultValue=${value}>${options.map(([item, text]) => html`<option value=${item} selected=${item === value}>${text}</option>`)}</select>`
+    ? html`<select name=${name} defaultValue=${value}>
+      ${options.map(([item, text]) => html`<option value=${item} selected=${item === value}>${text}</option>`)}
+    </select>`
     : type === 'textarea'
       ? html`<textarea name=${name} defaultValue=${value} required=${required} rows="2" spellcheck=${false}></textarea>`
-      : html`<input name=${name} type=${type} defaultValue=${value} required=${required} pattern=${pattern} autocomplete=${type === 'password' ? 'new-password' : 'off'} maxlength=${lengthMax} />`
+      : html`<input
+        name=${name}
+        type=${type}
+        defaultValue=${value}
+        required=${required}
+        pattern=${pattern}
+        autocomplete=${type === 'password' ? 'new-password' : 'off'}
+        maxlength=${lengthMax} />`
   return html`<div class="field"><label><span>${label}</span>${input}</label>${hint && html`<small>${hint}</small>`}</div>`
 }
 
 /** @param {Event} event an event of a form */
-const formValues = (event) => /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.currentTarget))))
+const formValues = (event) =>
+  /** @type {Record<string, string>} */ (
+    Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.currentTarget)))
+  )
 
 /** The key gives each dialog its own state. */
-export const ConfirmDialog = () => openDialog.value && html`<${OpenDialog} key=${openDialog.value} options=${openDialog.value} />`
+export const ConfirmDialog = () =>
+  openDialog.value && html`<${OpenDialog} key=${openDialog.value} options=${openDialog.value} />`
 
 /** @param {{options: NonNullable<typeof openDialog.value>}} props */
 function OpenDialog({ options }) {
@@ -134,7 +167,9 @@ function OpenDialog({ options }) {
         await options.save(values)
       } catch (error) {
         // The user may have closed the dialog while the request was in flight.
-        return dialog.current ? setFailure(errorDetails(error)) : notify('bad', `${options.title}: ${errorDetails(error)}`)
+        return dialog.current
+          ? setFailure(errorDetails(error))
+          : notify('bad', `${options.title}: ${errorDetails(error)}`)
       } finally {
         setSaving(false)
         writeCount.value += 1

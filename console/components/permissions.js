@@ -16,19 +16,31 @@ export const roleNames = (holder) => rolesOf(holder).join(', ').toLowerCase()
 /** Returns why the user lacks a permission, or an empty string if the user has it. @param {Permission} permission */
 export function missingPermission(permission) {
   const { asked: authEnabled, name = '', rights = [] } = caller.value ?? {}
-  return !authEnabled || rights.includes(permission) ? '' : t(rolesOf(caller.value).length > 1 ? 'denied.roles' : 'denied.role', { name, role: roleNames(caller.value), required: t(`requires.${permission}`) })
+  return !authEnabled || rights.includes(permission)
+    ? ''
+    : t(rolesOf(caller.value).length > 1 ? 'denied.roles' : 'denied.role', {
+        name,
+        role: roleNames(caller.value),
+        required: t(`requires.${permission}`),
+      })
 }
 
 /** Returns why the user's restricted token cannot access cluster-wide data, or an empty string if it is unrestricted. */
 export function missingClusterAccess() {
   const { name = '', node_groups = [], kinds = [], login_session } = caller.value ?? {}
-  return isRestricted() ? t(login_session ? 'denied.cluster.person' : 'denied.cluster', { name, scope: [...node_groups, ...kinds].join(', ') }) : ''
+  return isRestricted()
+    ? t(login_session ? 'denied.cluster.person' : 'denied.cluster', {
+        name,
+        scope: [...node_groups, ...kinds].join(', '),
+      })
+    : ''
 }
 
 /**
  * A button that requires a permission. Without it, the button stays visible and focusable, and explains why it is disabled on hover, tap or
  * key press. A `clusterWide` button also requires an unrestricted token.
- * @param {{needs: Permission, clusterWide?: boolean, type?: 'button' | 'submit', onClick?: () => unknown, children?: any, [attribute: string]: any}} props
+ * @param {{needs: Permission, clusterWide?: boolean, type?: 'button' | 'submit', onClick?: () => unknown, children?:
+ *   any, [attribute: string]: any}} props
  */
 export function Button({ needs, clusterWide, type = 'button', onClick, children, ...rest }) {
   const reason = missingPermission(needs) || (clusterWide ? missingClusterAccess() : '')
@@ -38,5 +50,13 @@ export function Button({ needs, clusterWide, type = 'button', onClick, children,
   }
   // The second click of a double click must not repeat the action.
   const press = (/** @type {MouseEvent} */ event) => (event.detail > 1 ? event.preventDefault() : onClick?.())
-  return html`<button ...${rest} type=${type} title=${reason || rest.title} aria-disabled=${reason ? 'true' : undefined} aria-description=${reason || undefined} onClick=${reason ? explain : press}>${children}</button>`
+  return html`<button
+    ...${rest}
+    type=${type}
+    title=${reason || rest.title}
+    aria-disabled=${reason ? 'true' : undefined}
+    aria-description=${reason || undefined}
+    onClick=${reason ? explain : press}>
+    ${children}
+  </button>`
 }

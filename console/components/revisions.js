@@ -14,24 +14,52 @@ const RECENT = 3
 export const readRevisions = async (id, signal) => (await read(`${jobPath(id)}/revisions`, {}, signal)).revisions
 
 /** @param {{revisions: any[], action?: (revision: any) => any}} props */
-export const RevisionList = ({ revisions, action }) => html`<ol class="revisions">${revisions.map((item) => html`<li key=${item.revision}>
-  <div class="revision-head">
-    <span><b>${t('revision.number', { number: item.revision })}</b> ${item.by && t('revision.by', { name: item.by })} ${item.job_set && t('revision.set', { name: item.job_set })} ${item.create_time && html`<span class="muted"><${Time} at=${item.create_time} /></span>`}</span>
-    ${action?.(item)}
-  </div>
-  ${item.reason && html`<p class="muted">${item.reason}</p>`}
-  <dl>${(item.changes ?? []).map((/** @type {any} */ change) => html`<div><dt><code>${change.field}</code></dt><dd><del>${change.before || t('unset')}</del> → <ins>${change.after || t('unset')}</ins></dd></div>`)}</dl>
-</li>`)}</ol>`
+export const RevisionList = ({ revisions, action }) =>
+  html`<ol class="revisions">${revisions.map(
+    (item) => html`<li key=${item.revision}>
+      <div class="revision-head">
+        <span>
+          <b>
+            ${t('revision.number', { number: item.revision })}
+          </b> ${item.by && t('revision.by', { name: item.by })} ${item.job_set && t('revision.set', { name: item.job_set })} ${
+            item.create_time && html`<span class="muted"><${Time} at=${item.create_time} /></span>`
+          }
+        </span>
+        ${action?.(item)}
+      </div>
+      ${item.reason && html`<p class="muted">${item.reason}</p>`}
+      <dl>
+        ${(item.changes ?? []).map(
+          (/** @type {any} */ change) =>
+            html`<div>
+              <dt><code>${change.field}</code></dt>
+              <dd><del>${change.before || t('unset')}</del> → <ins>${change.after || t('unset')}</ins></dd>
+            </div>`,
+        )}
+      </dl>
+    </li>`,
+  )}</ol>`
 
 /** @param {any} job @param {number} revision */
 async function rollBack(job, revision) {
   const action = t('rollback')
   const text = `${t('rollback.text')} ${job.job_set ? t('job.set.warning', { name: job.job_set }) : ''}`
-  const confirmed = await confirm({ title: t('rollback.title', { name: job.spec.task_id, number: revision }), text, fields: [{ ...reasonField(), lengthMax: 200 }], action })
+  const confirmed = await confirm({
+    title: t('rollback.title', { name: job.spec.task_id, number: revision }),
+    text,
+    fields: [{ ...reasonField(), lengthMax: 200 }],
+    action,
+  })
   if (!confirmed) return
   const body = { revision, expected_revision: job.revision, reason: confirmed.reason }
-  perform(action, () => write(`${jobPath(job.job_id)}/rollback`, body), ({ update }) =>
-    update.outcome === 'UPDATED' ? { tone: 'good', text: t('rollback.done', { number: revision }) } : { tone: 'warn', text: enumLabel('outcome.update', update.outcome) })
+  perform(
+    action,
+    () => write(`${jobPath(job.job_id)}/rollback`, body),
+    ({ update }) =>
+      update.outcome === 'UPDATED'
+        ? { tone: 'good', text: t('rollback.done', { number: revision }) }
+        : { tone: 'warn', text: enumLabel('outcome.update', update.outcome) },
+  )
 }
 
 /** @param {{job: any, active: boolean}} props only an active job can be rolled back */
@@ -39,10 +67,21 @@ export function RevisionHistory({ job, active }) {
   const { data, error } = usePolling((signal) => readRevisions(job.job_id, signal), [job.job_id, job.revision], 0)
   /** @param {any} item */
   const action = ({ revision }) =>
-    active && revision < job.revision && html`<${Button} needs="SUBMIT" aria-label=${t('rollback.to', { number: revision })} onClick=${() => rollBack(job, revision)}>${t('rollback')}<//>`
+    active &&
+    revision < job.revision &&
+    html`<${Button} needs="SUBMIT" aria-label=${t('rollback.to', { number: revision })} onClick=${() => rollBack(job, revision)}>
+      ${t('rollback')}
+    <//>`
   return html`<${Card} title=${t('revisions')}>
     <${LoadError} error=${error} />
     ${data && html`<${RevisionList} revisions=${data.slice(0, RECENT)} action=${action} />`}
-    ${data && data.length > RECENT && html`<details><summary>${t('revisions.older', { count: data.length - RECENT })}</summary><${RevisionList} revisions=${data.slice(RECENT)} action=${action} /></details>`}
+    ${
+      data &&
+      data.length > RECENT &&
+      html`<details>
+        <summary>${t('revisions.older', { count: data.length - RECENT })}</summary>
+        <${RevisionList} revisions=${data.slice(RECENT)} action=${action} />
+      </details>`
+    }
   <//>`
 }

@@ -11,24 +11,47 @@ import { Time } from './common.js'
  * table would have thousands; the job's page lists the same runs.
  * @param {{summary?: any}} props
  */
-export const RunStrip = ({ summary }) => html`<span class="strip">${(summary?.recent_runs ?? []).toReversed().map((/** @type {any} */ run) => {
-  const label = [enumLabel('state', run.state), dateTime(run.end_time), run.duration && duration(parseDuration(run.duration))].filter(Boolean).join(' · ')
-  return html`<a key=${run.run_id} class=${run.state.toLowerCase()} href=${runUrl(run.run_id)} tabindex="-1" title=${label} aria-label=${label}></a>`
-})}</span>`
+export const RunStrip = ({ summary }) =>
+  html`<span class="strip">${(summary?.recent_runs ?? []).toReversed().map((/** @type {any} */ run) => {
+    const label = [
+      enumLabel('state', run.state),
+      dateTime(run.end_time),
+      run.duration && duration(parseDuration(run.duration)),
+    ]
+      .filter(Boolean)
+      .join(' · ')
+    return html`<a
+      key=${run.run_id}
+      class=${run.state.toLowerCase()}
+      href=${runUrl(run.run_id)}
+      tabindex="-1"
+      title=${label}
+      aria-label=${label}>
+    </a>`
+  })}</span>`
 
 const TREND = { width: 56, height: 20, margin: 2 }
 
 /** The durations of the recent runs as a line, followed by the last one. @param {{summary?: any}} props */
 export function DurationTrend({ summary }) {
   /** @type {number[]} */
-  const durations = (summary?.recent_runs ?? []).filter((/** @type {any} */ run) => run.duration).map((/** @type {any} */ run) => parseDuration(run.duration)).reverse()
+  const durations = (summary?.recent_runs ?? [])
+    .filter((/** @type {any} */ run) => run.duration)
+    .map((/** @type {any} */ run) => parseDuration(run.duration))
+    .reverse()
   if (!durations.length) return null
   const { width, height, margin } = TREND
   const longest = Math.max(1, ...durations)
-  const points = durations.map((ms, at) => `${((at / (durations.length - 1)) * width).toFixed(1)},${(height - margin - (ms / longest) * (height - 2 * margin)).toFixed(1)}`)
+  const points = durations.map(
+    (ms, at) =>
+      `${((at / (durations.length - 1)) * width).toFixed(1)},${(height - margin - (ms / longest) * (height - 2 * margin)).toFixed(1)}`,
+  )
   const label = t('trend', { shortest: duration(Math.min(...durations)), longest: duration(longest) })
   return html`<span class="trend" title=${label}>
-    ${durations.length > 1 && html`<svg width=${width} height=${height} role="img" aria-label=${label}><polyline points=${points.join(' ')} /></svg>`}
+    ${
+      durations.length > 1 &&
+      html`<svg width=${width} height=${height} role="img" aria-label=${label}><polyline points=${points.join(' ')} /></svg>`
+    }
     ${duration(durations[durations.length - 1])}</span>`
 }
 
@@ -36,10 +59,17 @@ export function DurationTrend({ summary }) {
 export function LastFailure({ summary: { last_failure, last_error, failures_in_a_row } }) {
   const error = plainText(displayMessage(last_error)) || t('error.none')
   return html`<span class="last-failure">
-    <a href=${runUrl(last_failure.run_id)}>${failures_in_a_row > 1 ? t('failures.in.a.row', { count: failures_in_a_row }) : t('last.failure')} · <${Time} at=${last_failure.end_time} /></a>
+    <a href=${runUrl(last_failure.run_id)}>
+      ${failures_in_a_row > 1 ? t('failures.in.a.row', { count: failures_in_a_row }) : t('last.failure')} · <${Time}
+        at=${last_failure.end_time} />
+    </a>
     <span class="reason" title=${error}>${error}</span></span>`
 }
 
 /** A job's owner and tags. @param {{spec: any}} props */
 export const Ownership = ({ spec: { owner, tags = [] } }) =>
-  (owner || tags.length > 0) && html`<span class="ownership">${owner && html`<span title=${t('owner')}>${owner}</span>`}${tags.map((/** @type {string} */ tag) => html`<span class="tag" title=${t('tag')}>${tag}</span>`)}</span>`
+  (owner || tags.length > 0) &&
+  html`<span class="ownership">
+    ${owner && html`<span title=${t('owner')}>${owner}</span>`}
+    ${tags.map((/** @type {string} */ tag) => html`<span class="tag" title=${t('tag')}>${tag}</span>`)}
+  </span>`

@@ -18,11 +18,21 @@ const RUN_LOG_LINES = 100
 
 /** @param {any} attempt */
 const outcome = (attempt) =>
-  attempt.end === 'COMPLETED' ? enumLabel('action', attempt.action) : attempt.end === 'RECLAIMED' ? `${enumLabel('end', attempt.end)}: ${enumLabel('reclaim', attempt.reclaim_reason)}` : enumLabel('end', attempt.end ?? 'RUNNING')
+  attempt.end === 'COMPLETED'
+    ? enumLabel('action', attempt.action)
+    : attempt.end === 'RECLAIMED'
+      ? `${enumLabel('end', attempt.end)}: ${enumLabel('reclaim', attempt.reclaim_reason)}`
+      : enumLabel('end', attempt.end ?? 'RUNNING')
 
 /** Returns the CSS class that colours an attempt. @param {any} attempt */
 const tone = (attempt) =>
-  !attempt.end ? 'executing' : attempt.action === 'EXECUTE_SUCCESS' ? 'succeeded' : attempt.end === 'COMPLETED' && attempt.action !== 'EXECUTE_LATER' ? 'failed' : 'ready'
+  !attempt.end
+    ? 'executing'
+    : attempt.action === 'EXECUTE_SUCCESS'
+      ? 'succeeded'
+      : attempt.end === 'COMPLETED' && attempt.action !== 'EXECUTE_LATER'
+        ? 'failed'
+        : 'ready'
 
 /** @param {string | undefined} at @param {number} fallback */
 const timeOr = (at, fallback) => (at ? Date.parse(at) : fallback)
@@ -35,8 +45,19 @@ function timelineOf(run, currentTime) {
   const start = timeOr(run.planned_time, currentTime)
   const active = ['READY', 'EXECUTING', 'WAITING'].includes(run.state)
   const last = run.attempts?.at(-1)
-  const end = timeOr(run.end_time, active && (last || start < currentTime) ? currentTime : timeOr(last?.end_time, start))
-  return { start, end: Math.max(start, end), bars: (run.attempts ?? []).map((/** @type {any} */ attempt) => ({ attempt, from: timeOr(attempt.dispatch_time, start), to: timeOr(attempt.end_time, currentTime) })) }
+  const end = timeOr(
+    run.end_time,
+    active && (last || start < currentTime) ? currentTime : timeOr(last?.end_time, start),
+  )
+  return {
+    start,
+    end: Math.max(start, end),
+    bars: (run.attempts ?? []).map((/** @type {any} */ attempt) => ({
+      attempt,
+      from: timeOr(attempt.dispatch_time, start),
+      to: timeOr(attempt.end_time, currentTime),
+    })),
+  }
 }
 
 /** @param {{state: string}} run a run or a child of a step */
@@ -50,7 +71,11 @@ const RunLink = ({ id }) => html`<a href=${runUrl(id)}>${id}</a>`
 
 /** Shows which run retried this one, or that it was dismissed. @param {{run?: any}} props */
 export const Resolution = ({ run }) =>
-  run?.retried_by ? html`<span class="muted">${t('retried.by')} <${RunLink} id=${run.retried_by} /></span>` : run?.dismissed ? html`<span class="muted">${t('dismissed')}</span>` : null
+  run?.retried_by
+    ? html`<span class="muted">${t('retried.by')} <${RunLink} id=${run.retried_by} /></span>`
+    : run?.dismissed
+      ? html`<span class="muted">${t('dismissed')}</span>`
+      : null
 
 /** @param {{runs: any[], group: string, isChild: boolean, onDemand?: boolean}} props the run of a child is retried through its workflow */
 export function RunTimeline({ runs, group, isChild, onDemand }) {
@@ -59,24 +84,60 @@ export function RunTimeline({ runs, group, isChild, onDemand }) {
   const longest = Math.max(200, ...[...timelines.values()].map(({ start, end }) => end - start))
   const open = queryParam('open')
   return html`<div class="runs" role="list" aria-label=${t('runs')}>
-    <div class="scale" aria-hidden="true"><span>${t('scheduled.time')}</span><span>+ ${duration(longest / 2)}</span><span>+ ${duration(longest)}</span></div>
+    <div class="scale" aria-hidden="true">
+      <span>${t('scheduled.time')}</span>
+      <span>+ ${duration(longest / 2)}</span>
+      <span>+ ${duration(longest)}</span>
+    </div>
     ${runs.map((run) => {
       const { start, end, bars } = /** @type {any} */ (timelines.get(run.run_id))
-      const percentOf = (/** @type {number} */ time) => `${(Math.min(1, Math.max(0, (time - start) / longest)) * 100).toFixed(2)}%`
+      const percentOf = (/** @type {number} */ time) =>
+        `${(Math.min(1, Math.max(0, (time - start) / longest)) * 100).toFixed(2)}%`
       const expanded = open === run.run_id
       return html`<div key=${run.run_id} role="listitem" class="run ${expanded ? 'open' : ''}">
-        <button type="button" aria-expanded=${expanded ? 'true' : 'false'} onClick=${() => setQuery({ open: expanded ? undefined : run.run_id, step: undefined, children: undefined, after: undefined }, true)}>
-          <${Icon} name="chevron" /><span class="visually-hidden">${t('run')}</span><span class="run-number">${run.run_id.split('/')[1] ?? run.run_id}</span><${StateBadge} state=${run.state} />
+        <button
+          type="button"
+          aria-expanded=${expanded ? 'true' : 'false'}
+          onClick=${() =>
+            setQuery(
+              { open: expanded ? undefined : run.run_id, step: undefined, children: undefined, after: undefined },
+              true,
+            )}>
+          <${Icon} name="chevron" />
+          <span class="visually-hidden">${t('run')}</span>
+          <span class="run-number">${run.run_id.split('/')[1] ?? run.run_id}</span>
+          <${StateBadge} state=${run.state} />
           <span class="when"><${Time} at=${run.planned_time} /></span>
           <span class="line">
-            ${run.count > 1 || run.state === 'SKIPPED'
-              ? html`<span class="skip-reason">${run.count > 1 ? t('skipped.many', { count: run.count }) : ''} ${enumLabel('skip', run.skip_reason)}</span>`
-              : html`<svg width="100%" height="14" aria-hidden="true">
+            ${
+              run.count > 1 || run.state === 'SKIPPED'
+                ? html`<span class="skip-reason">
+                  ${run.count > 1 ? t('skipped.many', { count: run.count }) : ''} ${enumLabel('skip', run.skip_reason)}
+                </span>`
+                : html`<svg width="100%" height="14" aria-hidden="true">
                   <rect class="wait" x="0" y="5" height="4" width=${percentOf(end)} rx="2" />
-                  ${bars.map((/** @type {any} */ bar) => html`<rect class=${tone(bar.attempt)} x=${percentOf(bar.from)} y="1" height="12" width=${percentOf(start + Math.max(bar.to - bar.from, longest / 150))} rx="3" />`)}
-                </svg>`}
+                  ${bars.map(
+                    (/** @type {any} */ bar) =>
+                      html`<rect
+                        class=${tone(bar.attempt)}
+                        x=${percentOf(bar.from)}
+                        y="1"
+                        height="12"
+                        width=${percentOf(start + Math.max(bar.to - bar.from, longest / 150))}
+                        rx="3" />`,
+                  )}
+                </svg>`
+            }
           </span>
-          <span class="duration">${run.attempts?.length ? duration(bars.reduce((/** @type {number} */ sum, /** @type {any} */ bar) => sum + bar.to - bar.from, 0)) : ''}</span>
+          <span class="duration">
+            ${
+              run.attempts?.length
+                ? duration(
+                    bars.reduce((/** @type {number} */ sum, /** @type {any} */ bar) => sum + bar.to - bar.from, 0),
+                  )
+                : ''
+            }
+          </span>
         </button>
         ${expanded && html`<${RunDetails} run=${run} group=${group} isChild=${isChild} onDemand=${onDemand} />`}
       </div>`
@@ -107,10 +168,28 @@ function RunDetails({ run, group, isChild, onDemand }) {
   useEffect(reveal, [])
   const { start, bars } = timelineOf(run, now.value)
   const columns = [
-    { label: t('execution'), cell: (/** @type {any} */ row) => html`<code title=${t('fencing.token', { number: row.execution })}>${row.execution_id}</code>` },
-    { label: t('tasktracker'), cell: (/** @type {any} */ row) => html`<a href=${`/tasktrackers${queryString({ group, identity: row.tasktracker })}`}>${row.tasktracker}</a>` },
-    { label: t('started'), class: 'time', cell: (/** @type {any} */ row) => html`<time datetime=${row.dispatch_time} title=${dateTime(row.dispatch_time)}>${timeOfDay(row.dispatch_time)}</time>` },
-    { label: t('duration'), class: 'number', cell: (/** @type {any} */ row) => duration(timeOr(row.end_time, now.value) - timeOr(row.dispatch_time, now.value)) },
+    {
+      label: t('execution'),
+      cell: (/** @type {any} */ row) =>
+        html`<code title=${t('fencing.token', { number: row.execution })}>${row.execution_id}</code>`,
+    },
+    {
+      label: t('tasktracker'),
+      cell: (/** @type {any} */ row) =>
+        html`<a href=${`/tasktrackers${queryString({ group, identity: row.tasktracker })}`}>${row.tasktracker}</a>`,
+    },
+    {
+      label: t('started'),
+      class: 'time',
+      cell: (/** @type {any} */ row) =>
+        html`<time datetime=${row.dispatch_time} title=${dateTime(row.dispatch_time)}>${timeOfDay(row.dispatch_time)}</time>`,
+    },
+    {
+      label: t('duration'),
+      class: 'number',
+      cell: (/** @type {any} */ row) =>
+        duration(timeOr(row.end_time, now.value) - timeOr(row.dispatch_time, now.value)),
+    },
     { label: t('outcome'), cell: (/** @type {any} */ row) => outcome(row) },
     { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => plainText(row.error) },
   ]
@@ -137,10 +216,31 @@ function RunDetails({ run, group, isChild, onDemand }) {
       [t('manual'), run.manual && t('yes')],
       [t('stop.requested'), run.stop_requested && t('yes')],
     ]} />
-    ${run.progress && html`<label class="runs-progress">${t('progress')} <progress max=${run.progress.total || undefined} value=${run.progress.total ? run.progress.done : undefined}></progress> ${run.progress.done}${run.progress.total ? `/${run.progress.total}` : ''}</label>`}
-    ${run.attempts?.length > 0 && html`<${Table} label=${t('attempts')} columns=${columns} rows=${run.attempts} keyOf=${(/** @type {any} */ row) => row.execution} />`}
+    ${
+      run.progress &&
+      html`<label class="runs-progress">
+        ${t('progress')} <progress
+          max=${run.progress.total || undefined}
+          value=${run.progress.total ? run.progress.done : undefined}>
+        </progress> ${run.progress.done}
+        ${run.progress.total ? `/${run.progress.total}` : ''}
+      </label>`
+    }
+    ${
+      run.attempts?.length > 0 &&
+      html`<${Table}
+        label=${t('attempts')}
+        columns=${columns}
+        rows=${run.attempts}
+        keyOf=${(/** @type {any} */ row) => row.execution} />`
+    }
     ${run.error && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(run.error))} />`}
-    ${run.overrides && html`<h3>${t('overrides')}</h3>${data?.payload !== undefined && html`<${Code} text=${data.payload} />`}<${Properties} items=${Object.entries(run.overrides.params ?? {})} />`}
+    ${
+      run.overrides &&
+      html`<h3>${t('overrides')}</h3>
+        ${data?.payload !== undefined && html`<${Code} text=${data.payload} />`}
+        <${Properties} items=${Object.entries(run.overrides.params ?? {})} />`
+    }
     ${data?.result && html`<h3>${t('result')}</h3><${Code} text=${prettyJson(data.result)} />`}
     ${run.attempts?.length > 0 && html`<${RunLog} run=${run} final=${final} onLoad=${reveal} />`}
   </div>`
@@ -152,13 +252,22 @@ function RunDetails({ run, group, isChild, onDemand }) {
  */
 export function RunLog({ run, final, onLoad }) {
   const query = { 'filter.run_id': run.run_id, newest_first: true, page_size: RUN_LOG_LINES }
-  const { data, error } = usePolling(async (signal) => {
-    const page = await read('/v1/logs', query, signal)
-    return { lines: page.entries.reverse(), more: Boolean(page.next_page_token) }
-  }, [run.run_id, final], final ? 0 : 2000)
+  const { data, error } = usePolling(
+    async (signal) => {
+      const page = await read('/v1/logs', query, signal)
+      return { lines: page.entries.reverse(), more: Boolean(page.next_page_token) }
+    },
+    [run.run_id, final],
+    final ? 0 : 2000,
+  )
   useEffect(() => void (data && onLoad?.()), [Boolean(data)])
   const label = t('log.of.run', { id: run.run_id })
   return html`<h3>${label}</h3><${LoadError} error=${error} />
     ${data?.more && html`<p><a href=${`/logs?run=${encodeURIComponent(run.run_id)}`}>${t('log.from.start')}</a></p>`}
-    ${data && (data.lines.length ? html`<${LogPage} lines=${data.lines} label=${label} atEnd=${true} />` : html`<p class="none">${t('log.none')}</p>`)}`
+    ${
+      data &&
+      (data.lines.length
+        ? html`<${LogPage} lines=${data.lines} label=${label} atEnd=${true} />`
+        : html`<p class="none">${t('log.none')}</p>`)
+    }`
 }

@@ -12,8 +12,16 @@ export const calendarUrl = (name) => `/calendars/${encodeSegment(name)}`
 export function Schedule({ spec = {} }) {
   if (spec.on_demand) return t('when.on_demand')
   // UTC is named too, because the expression would otherwise look like local time.
-  if (spec.cron) return html`<code>${spec.cron.expression}</code> <span class="muted">${spec.cron.time_zone || 'UTC'}${spec.cron.calendar && ` · ${spec.cron.calendar}`}</span>`
-  if (spec.repeat) return html`${t('every', { duration: duration(parseDuration(spec.repeat.interval)) })}${spec.repeat.count > 0 && ` × ${spec.repeat.count}`}`
+  if (spec.cron)
+    return html`<code>
+      ${spec.cron.expression}
+    </code> <span class="muted">
+        ${spec.cron.time_zone || 'UTC'}
+        ${spec.cron.calendar && ` · ${spec.cron.calendar}`}
+      </span>`
+  if (spec.repeat)
+    return html`${t('every', { duration: duration(parseDuration(spec.repeat.interval)) })}
+      ${spec.repeat.count > 0 && ` × ${spec.repeat.count}`}`
   if (spec.trigger_time) return html`<${Time} at=${spec.trigger_time} />`
   return t(spec.trigger_delay ? 'schedule.delayed' : 'schedule.immediate')
 }
@@ -23,20 +31,59 @@ export function Schedule({ spec = {} }) {
  * @param {{cron?: any, start_time?: string, end_time?: string}} job @param {AbortSignal} [signal] @param {number} [count]
  */
 export const previewCron = ({ cron, start_time, end_time }, signal, count = 6) =>
-  get('/v1/crons/preview', { 'cron.expression': cron.expression, 'cron.time_zone': cron.time_zone, 'cron.dst': cron.dst, 'cron.calendar': cron.calendar, 'cron.shift': cron.shift, start_time, end_time, count, language: language() }, signal)
+  get(
+    '/v1/crons/preview',
+    {
+      'cron.expression': cron.expression,
+      'cron.time_zone': cron.time_zone,
+      'cron.dst': cron.dst,
+      'cron.calendar': cron.calendar,
+      'cron.shift': cron.shift,
+      start_time,
+      end_time,
+      count,
+      language: language(),
+    },
+    signal,
+  )
 
 /** @param {{preview: any}} props */
 export const Occurrences = ({ preview }) => html`<div class="occurrences">
   <p class="cron-description">${preview.description}</p>
-  <ol>${preview.instants.map((/** @type {any} */ occurrence) => html`<li><time datetime=${occurrence.time}>${occurrence.local_time.replace(/(\d)T(\d)/, '$1 $2')}</time> <span class="muted"><${Time} at=${occurrence.time} /></span></li>`)}</ol>
+  <ol>
+    ${preview.instants.map(
+      (/** @type {any} */ occurrence) =>
+        html`<li>
+          <time datetime=${occurrence.time}>
+            ${occurrence.local_time.replace(/(\d)T(\d)/, '$1 $2')}
+          </time> <span class="muted">
+            <${Time} at=${occurrence.time} />
+          </span>
+        </li>`,
+    )}
+  </ol>
   ${!preview.instants.length && html`<p class="error-text">${t('never')}</p>`}
   ${preview.warnings?.map((/** @type {string} */ warning) => html`<p class="banner warn">${previewText(warning)}</p>`)}
-  ${preview.exclusions?.length > 0 && html`<details><summary>${t('cron.exclusions', { count: preview.exclusions.length })}</summary><ul class="exclusions">${preview.exclusions.map(exclusion)}</ul></details>`}
+  ${
+    preview.exclusions?.length > 0 &&
+    html`<details>
+      <summary>${t('cron.exclusions', { count: preview.exclusions.length })}</summary>
+      <ul class="exclusions">${preview.exclusions.map(exclusion)}</ul>
+    </details>`
+  }
 </div>`
 
 /** @param {{date: string, reason: string, shifted_to?: string}} day */
 const exclusion = ({ date, reason, shifted_to }) =>
-  html`<li><code>${date}</code> <span>${previewText(reason)}</span> <span class="muted">${shifted_to ? t('cron.shifted', { date: shifted_to }) : t('cron.left.out')}</span></li>`
+  html`<li>
+    <code>
+      ${date}
+    </code> <span>
+      ${previewText(reason)}
+    </span> <span class="muted">
+      ${shifted_to ? t('cron.shifted', { date: shifted_to }) : t('cron.left.out')}
+    </span>
+  </li>`
 
 const UTC_TIME = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g
 
@@ -48,8 +95,21 @@ export function waitReason({ why_waiting = '', waiting = {}, spec }) {
   if (spec.on_demand && waiting.reason === 'NOT_DUE' && !waiting.until_time) return t('on.demand.hint')
   const [since, until] = [waiting.since_time, waiting.until_time].map((at) => at && dateTime(at))
   const pause = [since, waiting.by, waiting.comment].filter(Boolean).join('，')
-  const values = { group: spec.node_group, kind: spec.kind, since, until, pause, slots: waiting.slots ?? 0, busy: waiting.busy_slots ?? 0, ready: waiting.ready_runs || '–' }
+  const values = {
+    group: spec.node_group,
+    kind: spec.kind,
+    since,
+    until,
+    pause,
+    slots: waiting.slots ?? 0,
+    busy: waiting.busy_slots ?? 0,
+    ready: waiting.ready_runs || '–',
+  }
   // A run at a gate has the reason SLOTS_BUSY, even if slots are free. Its sentence quotes the key, which must not be reworded.
-  if (waiting.gate) return serverText(`wait.${waiting.gate.code}`, why_waiting.replace(/(?<=start is at )\S+$/, localTimes), { gate: waiting.gate.name, key: JSON.stringify(waiting.gate.key ?? '') })
+  if (waiting.gate)
+    return serverText(`wait.${waiting.gate.code}`, why_waiting.replace(/(?<=start is at )\S+$/, localTimes), {
+      gate: waiting.gate.name,
+      key: JSON.stringify(waiting.gate.key ?? ''),
+    })
   return serverText(`wait.${waiting.reason}`, localTimes(displayMessage(why_waiting)), values)
 }

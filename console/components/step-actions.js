@@ -12,14 +12,22 @@ import { Button } from './permissions.js'
 
 /**
  * A button that asks for confirmation and a reason. It ignores clicks while its request is in flight.
- * @param {{name: 'retry' | 'rerun' | 'skip' | 'approve' | 'reject' | 'stop', subject: string, body?: any, class?: string, send: (reason: string, action: string) => Promise<unknown>}} props
+ * @param {{name: 'retry' | 'rerun' | 'skip' | 'approve' | 'reject' | 'stop', subject: string, body?: any, class?:
+ *   string, send: (reason: string, action: string) => Promise<unknown>}} props
  */
 function ConfirmedButton({ name, subject, body, class: style, send }) {
   const inFlight = useRef(false)
   const action = t(`step.action.${name}`)
   const click = async () => {
     if (inFlight.current) return
-    const confirmed = await confirm({ title: t(`step.title.${name}`, { name: subject }), text: t(`step.confirm.${name}`), body, fields: [reasonField()], action, destructive: name === 'reject' || name === 'stop' })
+    const confirmed = await confirm({
+      title: t(`step.title.${name}`, { name: subject }),
+      text: t(`step.confirm.${name}`),
+      body,
+      fields: [reasonField()],
+      action,
+      destructive: name === 'reject' || name === 'stop',
+    })
     if (!confirmed) return
     inFlight.current = true
     await send(confirmed.reason, `${action} ${subject}`)
@@ -28,29 +36,45 @@ function ConfirmedButton({ name, subject, body, class: style, send }) {
   return html`<${Button} needs="SUBMIT" class=${style} aria-label=${`${action} ${subject}`} onClick=${click}>${action}<//>`
 }
 
-/** Continues a finished workflow in a new run, and shows that run. @param {{name: 'retry' | 'rerun' | 'skip', runId: string, step?: string}} props */
+/**
+ * Continues a finished workflow in a new run, and shows that run.
+ * @param {{name: 'retry' | 'rerun' | 'skip', runId: string, step?: string}} props
+ */
 export function RetryButton({ name, runId, step }) {
   /** @param {string} reason @param {string} label */
   const send = async (reason, label) => {
     const body = { reason, ...(step && { [`${name}_steps`]: [step] }) }
-    const response = await perform(label, () => write(`${jobPath(runId)}/retry`, body), (response) => {
-      const { tone, text } = describeOutcome('retry', response)
-      return { tone, text: html`<b>${runId}</b> ${text}` }
-    })
+    const response = await perform(
+      label,
+      () => write(`${jobPath(runId)}/retry`, body),
+      (response) => {
+        const { tone, text } = describeOutcome('retry', response)
+        return { tone, text: html`<b>${runId}</b> ${text}` }
+      },
+    )
     // The user may have left the job's page while the request was in flight.
-    if (response?.outcome === 'ACCEPTED' && location.pathname.endsWith(`/${runId.split('/')[0]}`)) setQuery({ open: response.run_id, after: undefined })
+    if (response?.outcome === 'ACCEPTED' && location.pathname.endsWith(`/${runId.split('/')[0]}`))
+      setQuery({ open: response.run_id, after: undefined })
   }
-  return html`<${ConfirmedButton} name=${name} subject=${step ?? runId} class=${name === 'retry' ? 'primary' : ''} send=${send} />`
+  return html`<${ConfirmedButton}
+    name=${name}
+    subject=${step ?? runId}
+    class=${name === 'retry' ? 'primary' : ''}
+    send=${send} />`
 }
 
 /** Stops a workflow's run, but lets its cleanup steps run. @param {{runId: string}} props */
 export function StopButton({ runId }) {
   /** @param {string} reason @param {string} label */
   const send = (reason, label) =>
-    perform(label, () => write(`${jobPath(runId)}/terminate`, { reason, cleanup: true }), (response) => {
-      const { tone, text } = describeOutcome('terminate', response)
-      return { tone, text: html`<b>${runId}</b> ${text}` }
-    })
+    perform(
+      label,
+      () => write(`${jobPath(runId)}/terminate`, { reason, cleanup: true }),
+      (response) => {
+        const { tone, text } = describeOutcome('terminate', response)
+        return { tone, text: html`<b>${runId}</b> ${text}` }
+      },
+    )
   return html`<${ConfirmedButton} name="stop" subject=${runId} class="danger-text" send=${send} />`
 }
 
@@ -58,10 +82,22 @@ export function StopButton({ runId }) {
 export function ApprovalButtons({ child, label }) {
   /** @param {'resume' | 'cancel'} operation @returns {(reason: string, action: string) => Promise<unknown>} */
   const send = (operation) => (reason, action) =>
-    perform(action, () => sendAction(operation, child.job_id, reason), (response) => {
-      const { tone, text } = describeOutcome(operation, response)
-      return { tone, text: html`<b>${label}</b> ${tone === 'good' ? t(operation === 'resume' ? 'step.approved' : 'step.rejected') : text}` }
-    })
-  return html`<${ConfirmedButton} name="approve" subject=${label} body=${html`<${OlderRevision} id=${child.job_id} />`} class="primary" send=${send('resume')} />
+    perform(
+      action,
+      () => sendAction(operation, child.job_id, reason),
+      (response) => {
+        const { tone, text } = describeOutcome(operation, response)
+        return {
+          tone,
+          text: html`<b>${label}</b> ${tone === 'good' ? t(operation === 'resume' ? 'step.approved' : 'step.rejected') : text}`,
+        }
+      },
+    )
+  return html`<${ConfirmedButton}
+    name="approve"
+    subject=${label}
+    body=${html`<${OlderRevision} id=${child.job_id} />`}
+    class="primary"
+    send=${send('resume')} />
     <${ConfirmedButton} name="reject" subject=${label} class="danger-text" send=${send('cancel')} />`
 }

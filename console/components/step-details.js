@@ -38,13 +38,26 @@ function keptResult({ result, result_base64 }) {
 export function describeFanOut({ items_from, each_item, shards, auto_shards, broadcast, planned_times }) {
   if (items_from) return t('fan.out.items', { name: items_from })
   if (shards) return t('fan.out.shards', { count: number(shards) })
-  if (planned_times) return t('fan.out.times', { count: number(planned_times.count), first: dateTime(planned_times.first_time), last: dateTime(planned_times.last_time) })
-  return each_item ? t('fan.out.each') : auto_shards ? t('sharding.auto_shards') : broadcast ? t('sharding.broadcast') : ''
+  if (planned_times)
+    return t('fan.out.times', {
+      count: number(planned_times.count),
+      first: dateTime(planned_times.first_time),
+      last: dateTime(planned_times.last_time),
+    })
+  return each_item
+    ? t('fan.out.each')
+    : auto_shards
+      ? t('sharding.auto_shards')
+      : broadcast
+        ? t('sharding.broadcast')
+        : ''
 }
 
 /** @param {any} condition the `only_if` of a step */
 export function describeCondition({ param, result_of, field, equals, not_equals }) {
-  const operand = param ? t('condition.param', { name: param }) : t(field ? 'condition.field' : 'condition.result', { name: result_of, field })
+  const operand = param
+    ? t('condition.param', { name: param })
+    : t(field ? 'condition.field' : 'condition.result', { name: result_of, field })
   return `${operand} ${not_equals === undefined ? '=' : '≠'} ${JSON.stringify(not_equals ?? equals ?? '')}`
 }
 
@@ -54,14 +67,23 @@ export function StepDetails({ runId, via, status, canRetry }) {
   const title = useRef(/** @type {HTMLElement | null} */ (null))
   // The details are below the graph and the table, so they may be out of view.
   useEffect(() => title.current?.focus(), [])
-  const explanation = useExplanation(runId, { state: stepState(status), isActive: ['PENDING', 'RUNNING'].includes(status.state), step: step.name })
+  const explanation = useExplanation(runId, {
+    state: stepState(status),
+    isActive: ['PENDING', 'RUNNING'].includes(status.state),
+    step: step.name,
+  })
   return html`<section class="step-details" aria-label=${t('step.named', { name: step.name })}>
     <div class="card-head">
       <h3 tabindex="-1" ref=${title}>${step.name} <${StateBadge} state=${stepState(status)} /></h3>
       <div class="actions">
         ${canRetry && html`<${RetryButton} name="rerun" runId=${runId} step=${step.name} />`}
         ${canRetry && SKIPPABLE_STATES.has(status.state) && html`<${RetryButton} name="skip" runId=${runId} step=${step.name} />`}
-        ${child && html`<a class="button" href=${childUrl(via ?? runId, step, child)}>${t(isNested(step, child) ? 'step.open.nested' : 'step.open.job')}</a>`}
+        ${
+          child &&
+          html`<a class="button" href=${childUrl(via ?? runId, step, child)}>
+            ${t(isNested(step, child) ? 'step.open.nested' : 'step.open.job')}
+          </a>`
+        }
         <a class="button ghost" href=${stepUrl()} aria-label=${t('close')}><${Icon} name="close" /></a>
       </div>
     </div>
@@ -78,14 +100,28 @@ export function StepDetails({ runId, via, status, canRetry }) {
       [t('tolerate'), step.tolerate === -1 ? t('all') : step.tolerate || ''],
       [t('delay'), step.delay && duration(parseDuration(step.delay))],
       [t('labels'), Labels(step)],
-      [t('gate'), step.gate && [step.gate.name, step.gate.key_from_item ? t('gate.key.from.item') : step.gate.key].filter(Boolean).join(' · ')],
+      [
+        t('gate'),
+        step.gate &&
+          [step.gate.name, step.gate.key_from_item ? t('gate.key.from.item') : step.gate.key]
+            .filter(Boolean)
+            .join(' · '),
+      ],
       [t('step.nested'), step.steps?.map((/** @type {any} */ nested) => nested.name).join(', ')],
       [t('started'), status.start_time && dateTime(status.start_time)],
       [t('finished.at'), status.end_time && dateTime(status.end_time)],
       [t('step.items'), status.items ? number(status.items) : ''],
     ]} />
-    ${status.error && status.state !== 'SKIPPED' && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(status.error))} />`}
-    ${child ? html`<${OnlyChild} key=${child.job_id} child=${child} />` : hasChildren(status) && html`<${Children} runId=${runId} workflow=${via ?? runId} status=${status} />`}
+    ${
+      status.error &&
+      status.state !== 'SKIPPED' &&
+      html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(status.error))} />`
+    }
+    ${
+      child
+        ? html`<${OnlyChild} key=${child.job_id} child=${child} />`
+        : hasChildren(status) && html`<${Children} runId=${runId} workflow=${via ?? runId} status=${status} />`
+    }
   </section>`
 }
 
@@ -93,14 +129,18 @@ export function StepDetails({ runId, via, status, canRetry }) {
 function OnlyChild({ child }) {
   const runId = `${child.job_id}/0`
   const ended = hasEnded(child)
-  const { data, error } = usePolling(async (signal) => {
-    const [text, outcome] = await Promise.all([
-      readText(jobPath(child.job_id), { payload_bytes_max: INLINE_PAYLOAD_BYTES_MAX }, signal),
-      ended ? readText(`${jobPath(runId)}/result`, { timeout: '1ms' }, signal) : '{}',
-    ])
-    const result = rawField(outcome, ['run', 'result'])
-    return { text, job: JSON.parse(text).job, result: result && prettyJson(result) }
-  }, [child.state], 0)
+  const { data, error } = usePolling(
+    async (signal) => {
+      const [text, outcome] = await Promise.all([
+        readText(jobPath(child.job_id), { payload_bytes_max: INLINE_PAYLOAD_BYTES_MAX }, signal),
+        ended ? readText(`${jobPath(runId)}/result`, { timeout: '1ms' }, signal) : '{}',
+      ])
+      const result = rawField(outcome, ['run', 'result'])
+      return { text, job: JSON.parse(text).job, result: result && prettyJson(result) }
+    },
+    [child.state],
+    0,
+  )
   const hasExpired = error?.status === 404
   const result = hasExpired ? keptResult(child) : data?.result
   return html`${hasExpired ? html`<p class="none">${t('step.child.expired')}</p>` : html`<${LoadError} error=${error} />`}
@@ -113,25 +153,68 @@ function OnlyChild({ child }) {
 function Children({ runId, workflow, status }) {
   const filter = queryParam('children')
   const query = { step: status.step.name, filter, page_size: CHILDREN_PER_PAGE, page_token: queryParam('after') }
-  const { data, error } = usePolling((signal) => read(`${jobPath(workflow)}/children`, query, signal), [JSON.stringify(query), status.state], status.state === 'RUNNING' ? 2000 : 0)
+  const { data, error } = usePolling(
+    (signal) => read(`${jobPath(workflow)}/children`, query, signal),
+    [JSON.stringify(query), status.state],
+    status.state === 'RUNNING' ? 2000 : 0,
+  )
   const counts = { '': status.total, ACTIVE: status.active, SUCCEEDED: status.succeeded, FAILED: status.failed }
   const labelOf = (/** @type {any} */ child) => `${status.step.name}[${child.index ?? 0}]`
   const columns = [
-    { label: t('step.child'), class: 'main-cell', cell: (/** @type {any} */ child) => html`<a href=${childUrl(workflow, status.step, child)}>${labelOf(child)}</a> ${isNested(status.step, child) && html`<span class="tag">${t('workflow')}</span>`}` },
-    { label: t('step.key'), cell: (/** @type {any} */ child) => (status.step.planned_times && child.key ? dateTime(child.key) : child.key) },
+    {
+      label: t('step.child'),
+      class: 'main-cell',
+      cell: (/** @type {any} */ child) =>
+        html`<a href=${childUrl(workflow, status.step, child)}>
+          ${labelOf(child)}
+        </a> ${isNested(status.step, child) && html`<span class="tag">${t('workflow')}</span>`}`,
+    },
+    {
+      label: t('step.key'),
+      cell: (/** @type {any} */ child) => (status.step.planned_times && child.key ? dateTime(child.key) : child.key),
+    },
     { label: t('state'), cell: (/** @type {any} */ child) => html`<${StateBadge} state=${child.state} />` },
-    { label: t('duration'), class: 'number', cell: (/** @type {any} */ child) => duration((child.end_time ? Date.parse(child.end_time) : now.value) - Date.parse(child.create_time)) },
-    { label: t('outcome'), class: 'child-outcome', cell: (/** @type {any} */ child) => (child.error ? html`<span class="error">${plainText(displayMessage(child.error))}</span>` : html`<span class="code-like">${keptResult(child)}</span>`) },
-    status.step.approval && { label: '', class: 'end', cell: (/** @type {any} */ child) => child.state === 'SUSPENDED' && html`<${ApprovalButtons} child=${child} label=${labelOf(child)} />` },
+    {
+      label: t('duration'),
+      class: 'number',
+      cell: (/** @type {any} */ child) =>
+        duration((child.end_time ? Date.parse(child.end_time) : now.value) - Date.parse(child.create_time)),
+    },
+    {
+      label: t('outcome'),
+      class: 'child-outcome',
+      cell: (/** @type {any} */ child) =>
+        child.error
+          ? html`<span class="error">${plainText(displayMessage(child.error))}</span>`
+          : html`<span class="code-like">${keptResult(child)}</span>`,
+    },
+    status.step.approval && {
+      label: '',
+      class: 'end',
+      cell: (/** @type {any} */ child) =>
+        child.state === 'SUSPENDED' && html`<${ApprovalButtons} child=${child} label=${labelOf(child)} />`,
+    },
   ]
   return html`<h3>${t('step.children')}</h3>
     <${StepProgress} status=${status} />
-    <div class="segments" role="group" aria-label=${t('step.children.filter')}>${CHILD_FILTERS.map((value) => html`<button type="button" aria-pressed=${filter === value ? 'true' : 'false'} onClick=${() => setQuery({ children: value, after: undefined })}>
-      ${t(value ? `step.children.${value}` : 'all')} <span class="count">${number(counts[value] ?? 0)}</span></button>`)}</div>
+    <div class="segments" role="group" aria-label=${t('step.children.filter')}>${CHILD_FILTERS.map(
+      (value) => html`<button
+        type="button"
+        aria-pressed=${filter === value ? 'true' : 'false'}
+        onClick=${() => setQuery({ children: value, after: undefined })}>
+        ${t(value ? `step.children.${value}` : 'all')} <span class="count">${number(counts[value] ?? 0)}</span></button>`,
+    )}</div>
     <${LoadError} error=${error} stale=${Boolean(data)} />
-    ${data && (data.children.length
-      ? html`<${Table} label=${t('step.children')} columns=${columns} rows=${data.children} keyOf=${(/** @type {any} */ child) => child.job_id} />`
-      : html`<p class="none">${t(data.next_page_token ? 'no.results.yet' : 'no.results')}</p>`)}
+    ${
+      data &&
+      (data.children.length
+        ? html`<${Table}
+          label=${t('step.children')}
+          columns=${columns}
+          rows=${data.children}
+          keyOf=${(/** @type {any} */ child) => child.job_id} />`
+        : html`<p class="none">${t(data.next_page_token ? 'no.results.yet' : 'no.results')}</p>`)
+    }
     <nav class="pager" aria-label=${t('step.children.pages')}>
       ${queryParam('after') && html`<a href=${urlWith({ after: undefined })}>${t('page.first')}</a>`}
       ${data?.next_page_token && html`<a href=${urlWith({ open: runId, after: data.next_page_token })}>${t('page.next')}</a>`}

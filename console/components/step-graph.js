@@ -18,15 +18,20 @@ const EDGE_LENGTH_MAX = 1000
 /** @param {any[]} steps */
 function isTooLarge(steps) {
   const depths = depthsOf(steps)
-  const lengths = steps.flatMap(({ step, predecessors = [] }) => predecessors.map((/** @type {string} */ name) => (depths.get(step.name) ?? 0) - (depths.get(name) ?? 0)))
+  const lengths = steps.flatMap(({ step, predecessors = [] }) =>
+    predecessors.map((/** @type {string} */ name) => (depths.get(step.name) ?? 0) - (depths.get(name) ?? 0)),
+  )
   return lengths.reduce((sum, length) => sum + length, 0) > EDGE_LENGTH_MAX
 }
 
 /** Returns an SVG path that leaves and enters each point horizontally. @param {Point[]} points */
-const curveThrough = (points) => points.map(({ x, y }, at) => {
-  const before = points[at - 1]
-  return before ? `C${(before.x + x) / 2},${before.y} ${(before.x + x) / 2},${y} ${x},${y}` : `M${x},${y}`
-}).join('')
+const curveThrough = (points) =>
+  points
+    .map(({ x, y }, at) => {
+      const before = points[at - 1]
+      return before ? `C${(before.x + x) / 2},${before.y} ${(before.x + x) / 2},${y} ${x},${y}` : `M${x},${y}`
+    })
+    .join('')
 
 /** Returns the box of each step, in the order of `steps`, and the edges between them. @param {any[]} steps */
 async function layOut(steps) {
@@ -37,8 +42,11 @@ async function layOut(steps) {
   const ids = new Map(steps.map(({ step }, at) => [step.name, `step${at}`]))
   const idOf = (/** @type {string} */ name) => ids.get(name) ?? ''
   /** @type {{from: string, to: string}[]} */
-  const edges = steps.flatMap(({ step, predecessors = [] }) => predecessors.map((/** @type {string} */ from) => ({ from, to: step.name })))
-  for (const { step } of steps) graph.setNode(idOf(step.name), { width: NODE.width, height: isFanOut(step) ? NODE.fanOutHeight : NODE.height })
+  const edges = steps.flatMap(({ step, predecessors = [] }) =>
+    predecessors.map((/** @type {string} */ from) => ({ from, to: step.name })),
+  )
+  for (const { step } of steps)
+    graph.setNode(idOf(step.name), { width: NODE.width, height: isFanOut(step) ? NODE.fanOutHeight : NODE.height })
   for (const { from, to } of edges) graph.setEdge(idOf(from), idOf(to), {})
   layout(graph)
   // dagre measures the graph without the edges that pass above or below all steps.
@@ -52,23 +60,46 @@ async function layOut(steps) {
   /** An edge passes other steps in a straight line, at the heights that dagre has kept free. @param {string} from @param {string} to */
   const route = (from, to) => {
     /** @type {Point[]} */
-    const between = graph.edge(idOf(from), idOf(to)).points.slice(1, -1).filter((/** @type {Point} */ _, /** @type {number} */ at) => at % 2 === 1)
+    const between = graph
+      .edge(idOf(from), idOf(to))
+      .points.slice(1, -1)
+      .filter((/** @type {Point} */ _, /** @type {number} */ at) => at % 2 === 1)
     const end = port(to, -1)
-    return `${curveThrough([port(from, 1), ...between.flatMap(({ x, y }) => [{ x: x - NODE.width / 2, y }, { x: x + NODE.width / 2, y }]), { ...end, x: end.x - 7 }])}h6`
+    return `${curveThrough([
+      port(from, 1),
+      ...between.flatMap(({ x, y }) => [
+        { x: x - NODE.width / 2, y },
+        { x: x + NODE.width / 2, y },
+      ]),
+      { ...end, x: end.x - 7 },
+    ])}h6`
   }
   return {
     width: Math.ceil(graph.graph().width),
     height: Math.ceil(height),
-    boxes: steps.map(({ step }) => graph.node(idOf(step.name))).map(({ x, y, width, height }) => ({ left: `${x - width / 2}px`, top: `${y - height / 2}px`, width: `${width}px`, height: `${height}px` })),
+    boxes: steps
+      .map(({ step }) => graph.node(idOf(step.name)))
+      .map(({ x, y, width, height }) => ({
+        left: `${x - width / 2}px`,
+        top: `${y - height / 2}px`,
+        width: `${width}px`,
+        height: `${height}px`,
+      })),
     edges: edges.map(({ from, to }) => ({ from, to, path: route(from, to) })),
   }
 }
 
-/** The key gives each shape its own layout, so that a change of state moves nothing. @param {{steps: any[], critical: Set<string>}} props */
+/**
+ * The key gives each shape its own layout, so that a change of state moves nothing.
+ * @param {{steps: any[], critical: Set<string>}} props
+ */
 export const StepGraph = ({ steps, critical }) =>
   isTooLarge(steps)
     ? html`<p class="none">${t('graph.too.large')}</p>`
-    : html`<${Drawing} key=${JSON.stringify(steps.map(({ step, predecessors }) => [step.name, isFanOut(step), predecessors]))} steps=${steps} critical=${critical} />`
+    : html`<${Drawing}
+      key=${JSON.stringify(steps.map(({ step, predecessors }) => [step.name, isFanOut(step), predecessors]))}
+      steps=${steps}
+      critical=${critical} />`
 
 /** @param {{steps: any[], critical: Set<string>}} props */
 function Drawing({ steps, critical }) {
@@ -77,22 +108,49 @@ function Drawing({ steps, critical }) {
   const frame = useRef(/** @type {HTMLElement | null} */ (null))
   // A large graph opens at the step that matters most.
   useEffect(() => {
-    const node = ['[aria-current]', '.failed', '.awaiting_approval', '.running'].map((kind) => frame.current?.querySelector(`.step-node${kind}`)).find(Boolean)
-    if (node instanceof HTMLElement && frame.current) frame.current.scrollTo(node.offsetLeft + NODE.width * 1.5 - frame.current.clientWidth, node.offsetTop + NODE.height * 2 - frame.current.clientHeight)
+    const node = ['[aria-current]', '.failed', '.awaiting_approval', '.running']
+      .map((kind) => frame.current?.querySelector(`.step-node${kind}`))
+      .find(Boolean)
+    if (node instanceof HTMLElement && frame.current)
+      frame.current.scrollTo(
+        node.offsetLeft + NODE.width * 1.5 - frame.current.clientWidth,
+        node.offsetTop + NODE.height * 2 - frame.current.clientHeight,
+      )
   }, [data])
   if (!data) return error ? html`<p class="none">${t('graph.not.loaded')}</p>` : null
   const order = [...critical]
-  const isCritical = (/** @type {string} */ from, /** @type {string} */ to) => critical.has(to) && order[order.indexOf(to) + 1] === from
+  const isCritical = (/** @type {string} */ from, /** @type {string} */ to) =>
+    critical.has(to) && order[order.indexOf(to) + 1] === from
   const conditions = new Map(steps.map(({ step }) => [step.name, step.when]))
-  return html`<div class="step-graph" role="group" aria-label=${t('graph')} ref=${frame}><div style=${{ width: `${data.width}px`, height: `${data.height}px` }}>
-    <svg width=${data.width} height=${data.height} aria-hidden="true">
-      <marker id="step-arrow" markerUnits="userSpaceOnUse" markerWidth="8" markerHeight="8" refX="7" refY="4" orient="auto"><path d="M0,0L8,4L0,8z" /></marker>
-      ${data.edges.map(({ from, to, path }) => html`<path class="edge ${isCritical(from, to) ? 'on-path' : ''} ${['FAILURE', 'ALWAYS'].includes(conditions.get(to)) ? 'conditional' : ''}" d=${path} marker-end="url(#step-arrow)" />`)}
-    </svg>
-    ${steps.map((status, at) => {
-      const { name } = status.step
-      return html`<a key=${name} class="step-node ${stepState(status).toLowerCase()} ${isNested(status.step, status.child) ? 'nested' : ''}" style=${data.boxes[at]} href=${stepUrl(name)} title=${name} aria-current=${queryParam('step') === name ? 'true' : undefined}>
-        <b>${name}</b><${StateBadge} state=${stepState(status)} />${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}</a>`
-    })}
-  </div></div>`
+  return html`<div class="step-graph" role="group" aria-label=${t('graph')} ref=${frame}>
+    <div style=${{ width: `${data.width}px`, height: `${data.height}px` }}>
+      <svg width=${data.width} height=${data.height} aria-hidden="true">
+        <marker id="step-arrow" markerUnits="userSpaceOnUse" markerWidth="8" markerHeight="8" refX="7" refY="4" orient="auto">
+          <path d="M0,0L8,4L0,8z" />
+        </marker>
+        ${data.edges.map(
+          ({ from, to, path }) =>
+            html`<path
+              class="edge ${isCritical(from, to) ? 'on-path' : ''} ${
+                ['FAILURE', 'ALWAYS'].includes(conditions.get(to)) ? 'conditional' : ''
+              }"
+              d=${path}
+              marker-end="url(#step-arrow)" />`,
+        )}
+      </svg>
+      ${steps.map((status, at) => {
+        const { name } = status.step
+        return html`<a
+          key=${name}
+          class="step-node ${stepState(status).toLowerCase()} ${isNested(status.step, status.child) ? 'nested' : ''}"
+          style=${data.boxes[at]}
+          href=${stepUrl(name)}
+          title=${name}
+          aria-current=${queryParam('step') === name ? 'true' : undefined}>
+          <b>${name}</b>
+          <${StateBadge} state=${stepState(status)} />
+          ${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}
+        </a>`
+      })}
+    </div></div>`
 }

@@ -34,9 +34,19 @@ export function TimePresets({ since }) {
     setQuery({ ...parameters(name, now), page: undefined, open: undefined })
   }
   /** @param {keyof typeof PRESETS} name */
-  const isChosen = (name) => Object.entries(parameters(name, chosenAt)).every(([key, value]) => queryParam(key) === (value ?? ''))
+  const isChosen = (name) =>
+    Object.entries(parameters(name, chosenAt)).every(([key, value]) => queryParam(key) === (value ?? ''))
   const names = /** @type {(keyof typeof PRESETS)[]} */ (Object.keys(PRESETS))
-  return html`<div class="segments" role="group" aria-label=${t('period')}>${names.map((name) => html`<button type="button" aria-pressed=${isChosen(name) ? 'true' : 'false'} onClick=${() => choose(name)}>${t(`period.${name}`)}</button>`)}</div>`
+  return html`<div class="segments" role="group" aria-label=${t('period')}>
+    ${names.map(
+      (name) =>
+        html`<button type="button" aria-pressed=${isChosen(name) ? 'true' : 'false'} onClick=${() => choose(name)}>
+          ${t(`period.${name}`)}
+        </button>`,
+    )}
+  </div>`
 }
 
-export const TimeRange = () => html`<${Filter} name="from" type="datetime-local" label=${t('from')} /><${Filter} name="to" type="datetime-local" label=${t('to')} />`
+export const TimeRange = () =>
+  html`<${Filter} name="from" type="datetime-local" label=${t('from')} />
+    <${Filter} name="to" type="datetime-local" label=${t('to')} />`

@@ -22,7 +22,8 @@ import { StepProgress, stepUrl } from './step-progress.js'
 export function ParentLinks({ parent: { root_run_id, run_id, step, index = 0 }, via = '' }) {
   // The parent may have expired too, so its links carry its own path.
   const above = via.slice(0, via.lastIndexOf('/'))
-  const parentLink = (query = {}) => `/jobs/${run_id.split('/')[0]}${queryString({ open: run_id, via: above === run_id ? '' : above, ...query })}`
+  const parentLink = (query = {}) =>
+    `/jobs/${run_id.split('/')[0]}${queryString({ open: run_id, via: above === run_id ? '' : above, ...query })}`
   return html`<nav class="banner parents" aria-label=${t('workflow')}>
     <a href=${runUrl(root_run_id)}>${t('workflow.root', { id: root_run_id })}</a>
     ${run_id !== root_run_id && html`<a href=${parentLink()}>${t('workflow.parent', { id: run_id })}</a>`}
@@ -43,7 +44,8 @@ export function ExpiredWorkflow({ jobId, via }) {
   const { data, error } = usePolling((signal) => read(`${jobPath(via)}/steps`, {}, signal), [via], 10_000)
   if (!data && error?.status !== 404) return html`<${LoadError} error=${error} />`
   // After a retry, the path can lead to the child that has replaced this one.
-  if (error?.status === 404 || data.run?.job_id !== jobId || !data.steps?.length) return html`<p class="banner warn">${t('workflow.expired.steps')}</p>`
+  if (error?.status === 404 || data.run?.job_id !== jobId || !data.steps?.length)
+    return html`<p class="banner warn">${t('workflow.expired.steps')}</p>`
   return html`<${ParentLinks} parent=${data.parent} via=${via} />
     <p class="banner">${t('workflow.expired')}</p>
     <${StepsCard} id=${jobId} via=${via} data=${data} error=${error} />`
@@ -58,16 +60,29 @@ function StepsCard({ id, via, data, error }) {
   // Only the newest run of the root can be retried.
   const canRetry = Boolean(run?.has_steps) && hasEnded(run) && !continued_by && !parent
   const selected = steps.find((/** @type {any} */ status) => status.step.name === queryParam('step'))
-  const note = run && html`<div class="actions">${t('run')} ${run.run_id} <${StateBadge} state=${run.state} />
-    ${run.has_steps && !hasEnded(run) && html`<${StopButton} runId=${run.run_id} />`}
-    ${canRetry && run.state !== 'SUCCEEDED' && html`<${RetryButton} name="retry" runId=${run.run_id} />`}</div>`
+  const note =
+    run &&
+    html`<div class="actions">${t('run')} ${run.run_id} <${StateBadge} state=${run.state} />
+      ${run.has_steps && !hasEnded(run) && html`<${StopButton} runId=${run.run_id} />`}
+      ${canRetry && run.state !== 'SUCCEEDED' && html`<${RetryButton} name="retry" runId=${run.run_id} />`}</div>`
   return html`<${Card} title=${t('steps')} class="workflow" note=${note}>
     <${LoadError} error=${error} stale=${true} />
-    ${continued_by && html`<p class="banner"><a href=${runUrl(continued_by)}>${t('workflow.continued', { id: continued_by })}</a></p>`}
+    ${
+      continued_by &&
+      html`<p class="banner"><a href=${runUrl(continued_by)}>${t('workflow.continued', { id: continued_by })}</a></p>`
+    }
     <${StepGraph} steps=${steps} critical=${critical} />
     ${steps.some((/** @type {any} */ status) => status.awaiting_approval) && html`<${OlderRevision} id=${run.run_id} />`}
     <${StepTable} steps=${steps} start=${start} spans=${spans} critical=${critical} />
-    ${selected && html`<${StepDetails} key=${selected.step.name} runId=${run?.run_id ?? id} via=${via} status=${selected} canRetry=${canRetry} />`}
+    ${
+      selected &&
+      html`<${StepDetails}
+        key=${selected.step.name}
+        runId=${run?.run_id ?? id}
+        via=${via}
+        status=${selected}
+        canRetry=${canRetry} />`
+    }
   <//>`
 }
 
@@ -85,24 +100,58 @@ function StepTable({ steps, start, spans, critical }) {
     const left = Math.min(100 - width, ((span.from - start) / length) * 100)
     const label = t('step.span', { offset: duration(span.from - start), duration: duration(span.to - span.from) })
     return html`<svg width="100%" height="16" role="img" aria-label=${label}><title>${label}</title>
-      <rect class="${stepState(status).toLowerCase()} ${critical.has(status.step.name) ? 'on-path' : ''}" x=${`${left.toFixed(2)}%`} y="2" width=${`${width.toFixed(2)}%`} height="12" rx="3" /></svg>`
+      <rect
+        class="${stepState(status).toLowerCase()} ${critical.has(status.step.name) ? 'on-path' : ''}"
+        x=${`${left.toFixed(2)}%`}
+        y="2"
+        width=${`${width.toFixed(2)}%`}
+        height="12"
+        rx="3" />
+    </svg>`
   }
   /** @param {any} status */
-  const elapsed = ({ step, start_time, end_time }) => start_time && duration((spans.get(step.name)?.to ?? Date.parse(end_time ?? start_time)) - Date.parse(start_time))
+  const elapsed = ({ step, start_time, end_time }) =>
+    start_time && duration((spans.get(step.name)?.to ?? Date.parse(end_time ?? start_time)) - Date.parse(start_time))
   /** @param {any} status */
-  const after = ({ step, predecessors = [] }) => html`${predecessors.join(', ')} ${['FAILURE', 'ALWAYS'].includes(step.when) && html`<span class="tag">${t(step.when === 'FAILURE' ? 'step.when.FAILURE' : 'step.when.ALWAYS')}</span>`}
+  const after = ({ step, predecessors = [] }) => html`${predecessors.join(', ')} ${
+    ['FAILURE', 'ALWAYS'].includes(step.when) &&
+    html`<span class="tag">${t(step.when === 'FAILURE' ? 'step.when.FAILURE' : 'step.when.ALWAYS')}</span>`
+  }
     ${step.only_if && html`<p class="muted">${t('step.only.if')} ${describeCondition(step.only_if)}</p>`}`
   /** @param {any} status */
-  const state = (status) => html`<${StateBadge} state=${stepState(status)} />${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}
-    ${status.awaiting_approval && status.child
-      ? html`<div class="actions"><${ApprovalButtons} child=${status.child} label=${status.step.name} /></div>`
-      : status.state !== 'PENDING' && status.why && html`<p class="muted">${localTimes(status.why)}</p>`}`
+  const state = (
+    status,
+  ) => html`<${StateBadge} state=${stepState(status)} />${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}
+    ${
+      status.awaiting_approval && status.child
+        ? html`<div class="actions"><${ApprovalButtons} child=${status.child} label=${status.step.name} /></div>`
+        : status.state !== 'PENDING' && status.why && html`<p class="muted">${localTimes(status.why)}</p>`
+    }`
   const columns = [
-    { label: t('step'), class: 'main-cell', cell: (/** @type {any} */ { step, child }) => html`<a class="row" href=${stepUrl(step.name)}>${step.name}</a> ${isNested(step, child) && html`<span class="tag">${t('workflow')}</span>`} ${step.optional && html`<span class="tag">${t('step.optional')}</span>`} ${critical.has(step.name) && html`<span class="tag on-path">${t('critical.path')}</span>`}` },
+    {
+      label: t('step'),
+      class: 'main-cell',
+      cell: (/** @type {any} */ { step, child }) =>
+        html`<a class="row" href=${stepUrl(step.name)}>
+          ${step.name}
+        </a> ${
+          isNested(step, child) && html`<span class="tag">${t('workflow')}</span>`
+        } ${step.optional && html`<span class="tag">${t('step.optional')}</span>`} ${
+          critical.has(step.name) && html`<span class="tag on-path">${t('critical.path')}</span>`
+        }`,
+    },
     { label: t('step.after'), cell: after },
     { label: t('state'), class: 'step-state', cell: state },
-    { label: spans.size ? t('step.timeline.of', { duration: duration(length) }) : t('step.timeline'), class: 'step-timeline', cell: timeline },
+    {
+      label: spans.size ? t('step.timeline.of', { duration: duration(length) }) : t('step.timeline'),
+      class: 'step-timeline',
+      cell: timeline,
+    },
     { label: t('duration'), class: 'number', cell: elapsed },
   ]
-  return html`<${Table} label=${t('steps')} columns=${columns} rows=${steps} keyOf=${(/** @type {any} */ { step }) => step.name} />`
+  return html`<${Table}
+    label=${t('steps')}
+    columns=${columns}
+    rows=${steps}
+    keyOf=${(/** @type {any} */ { step }) => step.name} />`
 }

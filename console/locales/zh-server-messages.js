@@ -329,11 +329,12 @@ const PREVIEW_TEXTS = [
 const PLACEHOLDER = /\{(\w+)\}/g
 
 /** @param {[string, string][]} errors */
-const compile = (errors) => errors.map(([english, chinese]) => {
-  const escaped = english.replace(/[\\^$.*+?()[\]|]/g, '\\$&')
-  const source = escaped.replace(PLACEHOLDER, (_, name) => `(?<${name}>${name === 'field' ? Object.keys(CRON_FIELDS).join('|') : '.*?'})`)
-  return { pattern: new RegExp(`^${source}$`, 's'), chinese }
-})
+const compile = (errors) =>
+  errors.map(([english, chinese]) => {
+    const escaped = english.replace(/[\\^$.*+?()[\]|]/g, '\\$&')
+    const source = escaped.replace(PLACEHOLDER, (_, name) => `(?<${name}>${name === 'field' ? Object.keys(CRON_FIELDS).join('|') : '.*?'})`)
+    return { pattern: new RegExp(`^${source}$`, 's'), chinese }
+  })
 
 const CRON_PATTERNS = compile(CRON_ERRORS)
 const FIELD_PATTERNS = compile(FIELD_ERRORS)

@@ -13,7 +13,8 @@ import { confirm, perform } from '../components/notifications.js'
 /** Ordered from most to least privileged. The last role is the default. */
 const ROLES = ['ADMIN', 'OPERATOR', 'SUBMITTER', 'TASKTRACKER', 'VIEWER']
 
-const hasExpired = (/** @type {any} */ token) => Boolean(token.expire_time) && Date.parse(token.expire_time) <= now.value
+const hasExpired = (/** @type {any} */ token) =>
+  Boolean(token.expire_time) && Date.parse(token.expire_time) <= now.value
 
 /**
  * Returns the tokens that could be the user's own. The API reports the user's token name but not its ID, and names are not unique.
@@ -21,15 +22,38 @@ const hasExpired = (/** @type {any} */ token) => Boolean(token.expire_time) && D
  */
 function possiblyOwnTokens(tokens) {
   const { asked: authEnabled, name, login_session } = caller.value ?? {}
-  return tokens.filter((token) => authEnabled && !login_session && token.name === name && roleNames(token) === roleNames(caller.value) && !token.node_groups?.length && !token.kinds?.length && !hasExpired(token))
+  return tokens.filter(
+    (token) =>
+      authEnabled &&
+      !login_session &&
+      token.name === name &&
+      roleNames(token) === roleNames(caller.value) &&
+      !token.node_groups?.length &&
+      !token.kinds?.length &&
+      !hasExpired(token),
+  )
 }
 
 /** @param {any} token @param {any[]} own */
 async function revoke({ token_id, name }, own) {
   const isOwn = own.some((item) => item.token_id === token_id)
-  const warning = isOwn && html` <strong>${own.length > 1 ? t('revoke.maybe.own', { count: own.length }) : t('revoke.own')}</strong>`
-  const confirmed = await confirm({ title: t('revoke.title', { name }), text: html`${t('revoke.text', { id: token_id })}${warning}`, action: t('revoke'), destructive: true })
-  if (confirmed) perform(`${t('revoke')} ${name}`, () => write(`/v1/access/tokens/${encodeSegment(token_id)}`, undefined, 'DELETE'), (result) => ({ tone: result.revoked ? 'good' : 'warn', text: t(result.revoked ? 'revoked' : 'revoked.already', { name }) }))
+  const warning =
+    isOwn && html` <strong>${own.length > 1 ? t('revoke.maybe.own', { count: own.length }) : t('revoke.own')}</strong>`
+  const confirmed = await confirm({
+    title: t('revoke.title', { name }),
+    text: html`${t('revoke.text', { id: token_id })}${warning}`,
+    action: t('revoke'),
+    destructive: true,
+  })
+  if (confirmed)
+    perform(
+      `${t('revoke')} ${name}`,
+      () => write(`/v1/access/tokens/${encodeSegment(token_id)}`, undefined, 'DELETE'),
+      (result) => ({
+        tone: result.revoked ? 'good' : 'warn',
+        text: t(result.revoked ? 'revoked' : 'revoked.already', { name }),
+      }),
+    )
 }
 
 export default function Access() {
@@ -39,25 +63,89 @@ export default function Access() {
   const search = queryParam('name').toLowerCase()
   const matching = data?.filter((/** @type {any} */ token) => token.name.toLowerCase().includes(search)) ?? []
   // Newest first, so that a token appears at the top after it is created.
-  const tokens = matching.toSorted((/** @type {any} */ a, /** @type {any} */ b) => Date.parse(b.create_time) - Date.parse(a.create_time))
-  const scopeCell = (/** @type {string[]} */ names = []) => (names.length ? names.join(', ') : html`<span class="muted">${t('all')}</span>`)
+  const tokens = matching.toSorted(
+    (/** @type {any} */ a, /** @type {any} */ b) => Date.parse(b.create_time) - Date.parse(a.create_time),
+  )
+  const scopeCell = (/** @type {string[]} */ names = []) =>
+    names.length ? names.join(', ') : html`<span class="muted">${t('all')}</span>`
   const columns = [
-    { label: t('name'), class: 'main-cell', by: (/** @type {any} */ token) => token.name, cell: (/** @type {any} */ token) => html`<b>${token.name}</b> <span class="muted id">${token.token_id}</span>` },
-    { label: t('role'), by: (/** @type {any} */ token) => ROLES.indexOf(token.role), cell: (/** @type {any} */ token) => html`<span title=${rolesOf(token).map((role) => enumLabel('role', role)).join('; ')}>${roleNames(token)}</span>` },
+    {
+      label: t('name'),
+      class: 'main-cell',
+      by: (/** @type {any} */ token) => token.name,
+      cell: (/** @type {any} */ token) => html`<b>${token.name}</b> <span class="muted id">${token.token_id}</span>`,
+    },
+    {
+      label: t('role'),
+      by: (/** @type {any} */ token) => ROLES.indexOf(token.role),
+      cell: (/** @type {any} */ token) =>
+        html`<span title=${rolesOf(token)
+          .map((role) => enumLabel('role', role))
+          .join('; ')}>${roleNames(token)}</span>`,
+    },
     { label: t('menu.groups'), cell: (/** @type {any} */ token) => scopeCell(token.node_groups) },
     { label: t('kinds'), cell: (/** @type {any} */ token) => scopeCell(token.kinds) },
-    { label: t('token.created.at'), class: 'time', by: (/** @type {any} */ token) => token.create_time, cell: (/** @type {any} */ token) => html`<${Time} at=${token.create_time} /> <span class="muted">${token.created_by || t('audit.anybody')}</span>` },
-    { label: t('last.used'), class: 'time', by: (/** @type {any} */ token) => token.last_use_time ?? '', cell: (/** @type {any} */ token) => html`<${Time} at=${token.last_use_time} />` },
-    { label: t('expires'), class: 'time', by: (/** @type {any} */ token) => token.expire_time ?? '9', cell: (/** @type {any} */ token) => html`${hasExpired(token) && html`<span class="state offline">${t('expired')}</span> `}<${Time} at=${token.expire_time} />` },
-    { label: '', class: 'end', cell: (/** @type {any} */ token) => html`<${Button} needs="ADMINISTER" class="danger-text" aria-label=${`${t('revoke')} ${token.name}`} onClick=${() => revoke(token, possiblyOwnTokens(data))}>${t('revoke')}<//>` },
+    {
+      label: t('token.created.at'),
+      class: 'time',
+      by: (/** @type {any} */ token) => token.create_time,
+      cell: (/** @type {any} */ token) =>
+        html`<${Time} at=${token.create_time} /> <span class="muted">${token.created_by || t('audit.anybody')}</span>`,
+    },
+    {
+      label: t('last.used'),
+      class: 'time',
+      by: (/** @type {any} */ token) => token.last_use_time ?? '',
+      cell: (/** @type {any} */ token) => html`<${Time} at=${token.last_use_time} />`,
+    },
+    {
+      label: t('expires'),
+      class: 'time',
+      by: (/** @type {any} */ token) => token.expire_time ?? '9',
+      cell: (/** @type {any} */ token) =>
+        html`${hasExpired(token) && html`<span class="state offline">${t('expired')}</span> `}
+          <${Time} at=${token.expire_time} />`,
+    },
+    {
+      label: '',
+      class: 'end',
+      cell: (/** @type {any} */ token) =>
+        html`<${Button}
+          needs="ADMINISTER"
+          class="danger-text"
+          aria-label=${`${t('revoke')} ${token.name}`}
+          onClick=${() => revoke(token, possiblyOwnTokens(data))}>
+          ${t('revoke')}
+        <//>`,
+    },
   ]
-  return html`<${Heading} title=${t('menu.access')} about=${t('access.about')}><a class="button primary" href=${urlWith({ new: 1 })}>${t('token.new')}</a><//>
+  return html`<${Heading} title=${t('menu.access')} about=${t('access.about')}>
+    <a class="button primary" href=${urlWith({ new: 1 })}>${t('token.new')}</a>
+  <//>
     ${!caller.value?.asked && html`<p class="banner warn"><b>${t('auth.disabled')}</b> ${t('auth.disabled.hint')}</p>`}
     ${created && html`<${TokenSecret} key=${created.secret} ...${created} />`}
     ${queryParam('new') && html`<${TokenForm} onCreated=${setCreated} />`}
     <${LoadError} error=${error} stale=${Boolean(data)} />
-    ${data?.length > 0 && html`<form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}><${Filter} name="name" label=${t('name')} /></form>`}
-    ${data && html`<${Card}>${tokens.length ? html`<${Table} label=${t('menu.access')} columns=${columns} rows=${tokens} keyOf=${(/** @type {any} */ token) => token.token_id} />` : html`<${EmptyState} title=${t(data.length ? 'no.results' : 'tokens.none')} />`}<//>`}
+    ${
+      data?.length > 0 &&
+      html`<form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
+        <${Filter} name="name" label=${t('name')} />
+      </form>`
+    }
+    ${
+      data &&
+      html`<${Card}>
+        ${
+          tokens.length
+            ? html`<${Table}
+              label=${t('menu.access')}
+              columns=${columns}
+              rows=${tokens}
+              keyOf=${(/** @type {any} */ token) => token.token_id} />`
+            : html`<${EmptyState} title=${t(data.length ? 'no.results' : 'tokens.none')} />`
+        }
+      <//>`
+    }
     <${LoginSessions} />`
 }
 
@@ -65,7 +153,9 @@ export default function Access() {
 function TokenSecret({ name, secret }) {
   const container = useRef(/** @type {HTMLElement | null} */ (null))
   useEffect(() => container.current?.querySelector('button')?.focus(), [])
-  return html`<div ref=${container}><${Card} title=${t('token.title', { name })} note=${t('token.once')}><${Code} text=${secret} /><//></div>`
+  return html`<div ref=${container}>
+    <${Card} title=${t('token.title', { name })} note=${t('token.once')}><${Code} text=${secret} /><//>
+  </div>`
 }
 
 /** @param {{onCreated: (made: {name: string, secret: string}) => void}} props */
@@ -76,18 +166,36 @@ function TokenForm({ onCreated }) {
   useEffect(() => nameInput.current?.focus(), [])
   /** @param {string} name @param {string} label @param {any} input @param {string} [hint] */
   const field = (name, label, input, hint) => {
-    const problem = failure?.violations?.filter((/** @type {any} */ item) => item.field.startsWith(name)).map((/** @type {any} */ item) => item.description).join('; ')
-    return html`<div class="field ${problem ? 'wrong' : ''}"><label><span>${label}</span>${input}</label>${(problem || hint) && html`<small>${problem || hint}</small>`}</div>`
+    const problem = failure?.violations
+      ?.filter((/** @type {any} */ item) => item.field.startsWith(name))
+      .map((/** @type {any} */ item) => item.description)
+      .join('; ')
+    return html`<div class="field ${problem ? 'wrong' : ''}">
+      <label><span>${label}</span>${input}</label>
+      ${(problem || hint) && html`<small>${problem || hint}</small>`}
+    </div>`
   }
   /** @param {SubmitEvent} event */
   const submit = async (event) => {
     event.preventDefault()
-    const values = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.target))))
-    const lines = (/** @type {string} */ text) => text.split('\n').map((line) => line.trim()).filter(Boolean)
+    const values = /** @type {Record<string, string>} */ (
+      Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.target)))
+    )
+    const lines = (/** @type {string} */ text) =>
+      text
+        .split('\n')
+        .map((line) => line.trim())
+        .filter(Boolean)
     const name = values.name.trim()
     // Each of the other roles includes the lesser ones, so only this one is worth adding.
     const roles = values.executes ? { roles: [values.role, 'TASKTRACKER'] } : { role: values.role }
-    const body = { name, ...roles, node_groups: lines(values.node_groups), kinds: lines(values.kinds), lifetime: values.lifetime.trim() || undefined }
+    const body = {
+      name,
+      ...roles,
+      node_groups: lines(values.node_groups),
+      kinds: lines(values.kinds),
+      lifetime: values.lifetime.trim() || undefined,
+    }
     setBusy(true)
     setFailure(null)
     const onRejected = (/** @type {any} */ error) => {
@@ -95,21 +203,52 @@ function TokenForm({ onCreated }) {
       throw error
     }
     // If the first response was lost, the retry confirms that the token exists but does not include its secret.
-    const response = await perform(t('token.new'), () => write('/v1/access/tokens', body).catch(onRejected), (result) => ({ tone: result.secret ? 'good' : 'bad', text: t(result.secret ? 'token.created' : 'token.lost', { name }) }))
+    const response = await perform(
+      t('token.new'),
+      () => write('/v1/access/tokens', body).catch(onRejected),
+      (result) => ({
+        tone: result.secret ? 'good' : 'bad',
+        text: t(result.secret ? 'token.created' : 'token.lost', { name }),
+      }),
+    )
     setBusy(false)
     if (!response) return
     if (response.secret) onCreated({ name, secret: response.secret })
     setQuery({ new: undefined }, true)
   }
   return html`<form class="form" onSubmit=${submit}><${Card} title=${t('token.new')}>
-    <div class="fields">
-      ${field('name', t('name'), html`<input ref=${nameInput} name="name" required maxlength="64" autocomplete="off" spellcheck=${false} />`, t('token.name.hint'))}
-      ${field('role', t('role'), html`<select name="role">${ROLES.map((role) => html`<option value=${role} selected=${role === 'VIEWER'}>${role.toLowerCase()}: ${enumLabel('role', role)}</option>`)}</select>`)}
-      ${field('lifetime', t('lifetime'), html`<input name="lifetime" autocomplete="off" />`, t('lifetime.hint'))}
-    </div><label class="check"><input type="checkbox" name="executes" /> ${t('token.executes')}</label><div class="fields">
-      ${field('node_groups', t('menu.groups'), html`<textarea name="node_groups" rows="2" spellcheck=${false}></textarea>`, t('scope.hint'))}
-      ${field('kinds', t('kinds'), html`<textarea name="kinds" rows="2" spellcheck=${false}></textarea>`, t('scope.hint'))}
-    </div>
-    <div class="actions"><${Button} needs="ADMINISTER" type="submit" class="primary" disabled=${busy}>${t('token.create')}<//><a class="button" href=${urlWith({ new: undefined })}>${t('cancel')}</a></div>
-  <//></form>`
+      <div class="fields">
+        ${field(
+          'name',
+          t('name'),
+          html`<input ref=${nameInput} name="name" required maxlength="64" autocomplete="off" spellcheck=${false} />`,
+          t('token.name.hint'),
+        )}
+        ${field(
+          'role',
+          t('role'),
+          html`<select name="role">
+            ${ROLES.map(
+              (role) =>
+                html`<option value=${role} selected=${role === 'VIEWER'}>
+                  ${role.toLowerCase()}: ${enumLabel('role', role)}
+                </option>`,
+            )}
+          </select>`,
+        )}
+        ${field('lifetime', t('lifetime'), html`<input name="lifetime" autocomplete="off" />`, t('lifetime.hint'))}
+      </div><label class="check"><input type="checkbox" name="executes" /> ${t('token.executes')}</label><div class="fields">
+        ${field(
+          'node_groups',
+          t('menu.groups'),
+          html`<textarea name="node_groups" rows="2" spellcheck=${false}></textarea>`,
+          t('scope.hint'),
+        )}
+        ${field('kinds', t('kinds'), html`<textarea name="kinds" rows="2" spellcheck=${false}></textarea>`, t('scope.hint'))}
+      </div>
+      <div class="actions">
+        <${Button} needs="ADMINISTER" type="submit" class="primary" disabled=${busy}>${t('token.create')}<//>
+        <a class="button" href=${urlWith({ new: undefined })}>${t('cancel')}</a>
+      </div>
+    <//></form>`
 }

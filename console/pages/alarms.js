@@ -6,61 +6,166 @@ import { usePolling } from '../app/live.js'
 import { queryParam, runUrl, urlWith } from '../app/route.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { AlarmTargets } from '../components/alarm-targets.js'
-import { alarmText, alarmValue, Card, EmptyState, Heading, LoadError, StateBadge, Table, Time } from '../components/common.js'
+import {
+  alarmText,
+  alarmValue,
+  Card,
+  EmptyState,
+  Heading,
+  LoadError,
+  StateBadge,
+  Table,
+  Time,
+} from '../components/common.js'
 import { Button } from '../components/permissions.js'
 import { confirm, nameField, perform } from '../components/notifications.js'
 import { calendarUrl } from '../components/schedule.js'
 
 /** @param {string} rule @param {string} [subject] */
 async function silence(rule, subject = '') {
-  const confirmed = await confirm({ title: t('silence.title', { name: `${rule} ${subject}` }), text: t('silence.text'), fields: [{ name: 'span', label: t('silence.duration'), value: '2h', required: true, hint: t('duration.hint') }, { ...nameField(), required: true }], action: t('silence') })
-  if (confirmed) perform(t('silence'), () => write(`/v1/alarms/${encodeSegment(rule)}/silence`, { subject, ...confirmed }), () => ({ tone: 'good', text: t('silenced', { name: `${rule} ${subject}` }) }))
+  const confirmed = await confirm({
+    title: t('silence.title', { name: `${rule} ${subject}` }),
+    text: t('silence.text'),
+    fields: [
+      { name: 'span', label: t('silence.duration'), value: '2h', required: true, hint: t('duration.hint') },
+      { ...nameField(), required: true },
+    ],
+    action: t('silence'),
+  })
+  if (confirmed)
+    perform(
+      t('silence'),
+      () => write(`/v1/alarms/${encodeSegment(rule)}/silence`, { subject, ...confirmed }),
+      () => ({ tone: 'good', text: t('silenced', { name: `${rule} ${subject}` }) }),
+    )
 }
 
 /** @param {any} silence */
 async function unsilence({ rule, subject = '' }) {
-  const confirmed = await confirm({ title: t('unsilence.title', { name: `${rule} ${subject}` }), fields: [{ ...nameField(), required: true }], action: t('unsilence') })
-  if (confirmed) perform(t('unsilence'), () => write(`/v1/alarms/${encodeSegment(rule)}/unsilence`, { subject, ...confirmed }), () => ({ tone: 'good', text: t('unsilenced', { name: `${rule} ${subject}` }) }))
+  const confirmed = await confirm({
+    title: t('unsilence.title', { name: `${rule} ${subject}` }),
+    fields: [{ ...nameField(), required: true }],
+    action: t('unsilence'),
+  })
+  if (confirmed)
+    perform(
+      t('unsilence'),
+      () => write(`/v1/alarms/${encodeSegment(rule)}/unsilence`, { subject, ...confirmed }),
+      () => ({ tone: 'good', text: t('unsilenced', { name: `${rule} ${subject}` }) }),
+    )
 }
 
 /** An alarm about a job names the job, and links to the run that raised it. @param {any} alarm */
 function describe(alarm) {
   const { job, rule, subject, local_to } = alarm
   const text = plainText(alarmText(alarm))
-  if (rule === 'calendar_expiry') return html`<a class="row" href=${calendarUrl(subject)}>${subject}</a> · ${enumLabel('rule', rule)}<p>${text}</p><span class="muted">${rule}</span>`
-  if (!job) return html`<b>${subject}</b> ${text}<br /><span class="muted">${rule}${local_to && ` · ${t('local.to', { name: local_to })}`}</span>`
+  if (rule === 'calendar_expiry')
+    return html`<a class="row" href=${calendarUrl(subject)}>${subject}</a> · ${enumLabel('rule', rule)}
+      <p>${text}</p>
+      <span class="muted">${rule}</span>`
+  if (!job)
+    return html`<b>${subject}</b> ${text}
+      <br />
+      <span class="muted">${rule}${local_to && ` · ${t('local.to', { name: local_to })}`}</span>`
   const error = plainText(job.error)
   // The English text quotes the error on one line. Translations do not.
   const quotesError = text.includes(error.split('\n')[0])
-  return html`<a class="row" href=${`/jobs/${job.job_id}`}>${job.task_id}</a> · ${enumLabel('rule', rule)}${job.run_id && html` · <a class="run-link" href=${runUrl(job.run_id)}>${t('run')} ${job.run_id}</a>`}
+  return html`<a class="row" href=${`/jobs/${job.job_id}`}>${job.task_id}</a> · ${enumLabel('rule', rule)}
+    ${job.run_id && html` · <a class="run-link" href=${runUrl(job.run_id)}>${t('run')} ${job.run_id}</a>`}
     <p>${text}</p>${!quotesError && html`<p class="error-text">${error}</p>`}
     <span class="muted">${[rule, job.node_group, job.owner, ...(job.tags ?? [])].filter(Boolean).join(' · ')}</span>`
 }
 
 export default function Alarms() {
   const includeResolved = queryParam('past') === '1'
-  const { data, error } = usePolling((signal) => read('/v1/alarms', { raised_only: !includeResolved }, signal), [includeResolved])
+  const { data, error } = usePolling(
+    (signal) => read('/v1/alarms', { raised_only: !includeResolved }, signal),
+    [includeResolved],
+  )
   if (!data) return html`<${Heading} title=${t('menu.alarms')} /><${LoadError} error=${error} />`
   const columns = [
-    { label: t('severity'), cell: (/** @type {any} */ alarm) => html`<${StateBadge} state=${alarm.raised ? alarm.severity : 'RECOVERED'} />` },
+    {
+      label: t('severity'),
+      cell: (/** @type {any} */ alarm) => html`<${StateBadge} state=${alarm.raised ? alarm.severity : 'RECOVERED'} />`,
+    },
     { label: t('alarm'), class: 'main-cell', cell: describe },
-    { label: t('alarm.value'), class: 'number', cell: (/** @type {any} */ alarm) => html`<span title=${t('threshold', { value: alarmValue(alarm, alarm.threshold) })}>${alarmValue(alarm, alarm.value)}</span>` },
+    {
+      label: t('alarm.value'),
+      class: 'number',
+      cell: (/** @type {any} */ alarm) =>
+        html`<span title=${t('threshold', { value: alarmValue(alarm, alarm.threshold) })}>
+          ${alarmValue(alarm, alarm.value)}
+        </span>`,
+    },
     { label: t('since'), class: 'time', cell: (/** @type {any} */ alarm) => html`<${Time} at=${alarm.raised_time} />` },
-    includeResolved && { label: t('resolved'), class: 'time', cell: (/** @type {any} */ alarm) => html`<${Time} at=${alarm.recovered_time} />` },
-    { label: t('notified'), class: 'secondary', cell: (/** @type {any} */ alarm) => (alarm.told ?? []).map((/** @type {any} */ result) => `${result.target}${result.times > 1 ? ` ×${result.times}` : ''}`).join(', ') || '–' },
-    { label: '', class: 'end', cell: (/** @type {any} */ alarm) => (alarm.silenced_until ? html`${t('silence.expires')} <${Time} at=${alarm.silenced_until} />` : alarm.raised && html`<${Button} needs="OPERATE" onClick=${() => silence(alarm.rule, alarm.subject)}>${t('silence')}<//>`) },
+    includeResolved && {
+      label: t('resolved'),
+      class: 'time',
+      cell: (/** @type {any} */ alarm) => html`<${Time} at=${alarm.recovered_time} />`,
+    },
+    {
+      label: t('notified'),
+      class: 'secondary',
+      cell: (/** @type {any} */ alarm) =>
+        (alarm.told ?? [])
+          .map((/** @type {any} */ result) => `${result.target}${result.times > 1 ? ` ×${result.times}` : ''}`)
+          .join(', ') || '–',
+    },
+    {
+      label: '',
+      class: 'end',
+      cell: (/** @type {any} */ alarm) =>
+        alarm.silenced_until
+          ? html`${t('silence.expires')} <${Time} at=${alarm.silenced_until} />`
+          : alarm.raised &&
+            html`<${Button} needs="OPERATE" onClick=${() => silence(alarm.rule, alarm.subject)}>${t('silence')}<//>`,
+    },
   ]
   const silences = [
-    { label: t('rule'), class: 'main-cell', cell: (/** @type {any} */ silenced) => html`<b>${silenced.rule}</b> ${silenced.subject}` },
-    { label: t('until'), class: 'time', cell: (/** @type {any} */ silenced) => html`<${Time} at=${silenced.until_time} />` },
+    {
+      label: t('rule'),
+      class: 'main-cell',
+      cell: (/** @type {any} */ silenced) => html`<b>${silenced.rule}</b> ${silenced.subject}`,
+    },
+    {
+      label: t('until'),
+      class: 'time',
+      cell: (/** @type {any} */ silenced) => html`<${Time} at=${silenced.until_time} />`,
+    },
     { label: t('actor'), cell: (/** @type {any} */ silenced) => silenced.by },
-    { label: '', class: 'end', cell: (/** @type {any} */ silenced) => html`<${Button} needs="OPERATE" onClick=${() => unsilence(silenced)}>${t('unsilence')}<//>` },
+    {
+      label: '',
+      class: 'end',
+      cell: (/** @type {any} */ silenced) =>
+        html`<${Button} needs="OPERATE" onClick=${() => unsilence(silenced)}>${t('unsilence')}<//>`,
+    },
   ]
-  return html`<${Heading} title=${t('menu.alarms')} about=${t('alarms.about')}><div class="segments" role="group" aria-label=${t('state')}>
+  return html`<${Heading} title=${t('menu.alarms')} about=${t('alarms.about')}>
+    <div class="segments" role="group" aria-label=${t('state')}>
       <a href=${urlWith({ past: undefined })} aria-current=${includeResolved ? undefined : 'true'}>${t('alarms.show.active')}</a>
-      <a href=${urlWith({ past: 1 })} aria-current=${includeResolved ? 'true' : undefined}>${t('alarms.show.resolved')}</a></div><//>
+      <a href=${urlWith({ past: 1 })} aria-current=${includeResolved ? 'true' : undefined}>${t('alarms.show.resolved')}</a></div>
+  <//>
     <${LoadError} error=${error} stale=${true} />
-    <${Card}>${data.alarms.length ? html`<${Table} label=${t('menu.alarms')} columns=${columns} rows=${data.alarms} keyOf=${(/** @type {any} */ alarm) => alarm.id || `${alarm.rule} ${alarm.subject} ${alarm.local_to}`} />` : html`<${EmptyState} title=${t('alarms.none')}>${t('alarms.none.hint')}<//>`}<//>
-    ${data.silences.length > 0 && html`<${Card} title=${t('silences')}><${Table} label=${t('silences')} columns=${silences} rows=${data.silences} keyOf=${(/** @type {any} */ silenced) => `${silenced.rule} ${silenced.subject}`} /><//>`}
+    <${Card}>
+      ${
+        data.alarms.length
+          ? html`<${Table}
+            label=${t('menu.alarms')}
+            columns=${columns}
+            rows=${data.alarms}
+            keyOf=${(/** @type {any} */ alarm) => alarm.id || `${alarm.rule} ${alarm.subject} ${alarm.local_to}`} />`
+          : html`<${EmptyState} title=${t('alarms.none')}>${t('alarms.none.hint')}<//>`
+      }
+    <//>
+    ${
+      data.silences.length > 0 &&
+      html`<${Card} title=${t('silences')}>
+        <${Table}
+          label=${t('silences')}
+          columns=${silences}
+          rows=${data.silences}
+          keyOf=${(/** @type {any} */ silenced) => `${silenced.rule} ${silenced.subject}`} />
+      <//>`
+    }
     <${AlarmTargets} targets=${data.targets} />`
 }

@@ -11,7 +11,21 @@ import { calendarUrl } from '../components/schedule.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
 
 /** Audit actions are named after CLI commands, such as `job cancel`. The filter selects by the first word. */
-const ACTION_GROUPS = ['job', 'apply', 'schedule', 'group', 'gate', 'calendar', 'tasktracker', 'feedback', 'alarm', 'auth', 'cluster', 'node', 'snapshot']
+const ACTION_GROUPS = [
+  'job',
+  'apply',
+  'schedule',
+  'group',
+  'gate',
+  'calendar',
+  'tasktracker',
+  'feedback',
+  'alarm',
+  'auth',
+  'cluster',
+  'node',
+  'snapshot',
+]
 
 /** @param {any} record */
 const actorOf = (record) => (record.token_id ? record.by : enumLabel('audit', record.by))
@@ -21,15 +35,29 @@ function target({ what: action, target, task_id, node_group }) {
   if (action.startsWith('gate ')) return html`<a href=${gateUrl(node_group, target)}>${target}</a>`
   if (action.startsWith('calendar ')) return html`<a href=${calendarUrl(target)}>${target}</a>`
   const job = action.startsWith('job ') && target.split('/')[0]
-  return html`${job ? html`<a href=${`/jobs/${job}`}>${task_id || target}</a>` : target} ${job && task_id && html`<span class="muted id">${target}</span>`}`
+  return html`${
+    job ? html`<a href=${`/jobs/${job}`}>${task_id || target}</a>` : target
+  } ${job && task_id && html`<span class="muted id">${target}</span>`}`
 }
 
 export default function Audit() {
-  const query = { by: queryParam('by'), what: queryParam('what'), node_group: queryParam('group'), target: queryParam('target'), 'time.from_time': toTimestamp(queryParam('from')), 'time.to_time': toTimestamp(queryParam('to')), page_token: queryParam('page') }
+  const query = {
+    by: queryParam('by'),
+    what: queryParam('what'),
+    node_group: queryParam('group'),
+    target: queryParam('target'),
+    'time.from_time': toTimestamp(queryParam('from')),
+    'time.to_time': toTimestamp(queryParam('to')),
+    page_token: queryParam('page'),
+  }
   const { data, error } = usePolling((signal) => read('/v1/audit', query, signal), [JSON.stringify(query)], 5000)
   const columns = [
     { label: t('time'), class: 'time', cell: (/** @type {any} */ record) => html`<${Time} at=${record.time} />` },
-    { label: t('actor'), cell: (/** @type {any} */ record) => html`<b>${actorOf(record)}</b> <span class="muted">${record.signed} ${record.address}</span>` },
+    {
+      label: t('actor'),
+      cell: (/** @type {any} */ record) =>
+        html`<b>${actorOf(record)}</b> <span class="muted">${record.signed} ${record.address}</span>`,
+    },
     { label: t('audit.action'), cell: (/** @type {any} */ record) => record.what },
     { label: t('audit.target'), class: 'main-cell', cell: target },
     { label: t('group'), class: 'secondary', cell: (/** @type {any} */ record) => record.node_group },
@@ -45,6 +73,19 @@ export default function Audit() {
       <${TimeRange} /><${TimePresets} />
     </form>
     <${LoadError} error=${error} stale=${Boolean(data)} />
-    ${data && html`<${Card}>${data.records.length ? html`<${Table} label=${t('menu.audit')} columns=${columns} rows=${data.records} keyOf=${(/** @type {any} */ record) => record.number} />` : html`<${EmptyState} title=${t('audit.none')} />`}<//>
-      <${Pager} next=${data.next_page_token} rows=${data.records.length} />`}`
+    ${
+      data &&
+      html`<${Card}>
+        ${
+          data.records.length
+            ? html`<${Table}
+              label=${t('menu.audit')}
+              columns=${columns}
+              rows=${data.records}
+              keyOf=${(/** @type {any} */ record) => record.number} />`
+            : html`<${EmptyState} title=${t('audit.none')} />`
+        }
+      <//>
+        <${Pager} next=${data.next_page_token} rows=${data.records.length} />`
+    }`
 }

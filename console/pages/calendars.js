@@ -10,15 +10,53 @@ import { Button } from '../components/permissions.js'
 import { calendarUrl } from '../components/schedule.js'
 
 export default function Calendars() {
-  const { data, error } = usePolling(async (signal) => (await read('/v1/calendars', {}, signal)).calendars ?? [], [], 5000)
+  const { data, error } = usePolling(
+    async (signal) => (await read('/v1/calendars', {}, signal)).calendars ?? [],
+    [],
+    5000,
+  )
   const columns = [
-    { label: t('calendar'), class: 'main-cell', by: (/** @type {any} */ row) => row.name, cell: (/** @type {any} */ row) => html`<a class="row" href=${calendarUrl(row.name)}>${row.name}</a>` },
+    {
+      label: t('calendar'),
+      class: 'main-cell',
+      by: (/** @type {any} */ row) => row.name,
+      cell: (/** @type {any} */ row) => html`<a class="row" href=${calendarUrl(row.name)}>${row.name}</a>`,
+    },
     { label: t('calendar.weekend'), cell: weekendText },
-    { label: t('calendar.covered'), class: 'time', by: (/** @type {any} */ row) => Date.parse(row.covered_until) || Infinity, cell: (/** @type {any} */ row) => html`<${Coverage} calendar=${row} />` },
-    .../** @type {const} */ (['holidays', 'workdays', 'jobs']).map((field) => ({ label: t(`calendar.${field}`), class: 'number', by: (/** @type {any} */ row) => row[field] ?? 0, cell: (/** @type {any} */ row) => number(row[field] ?? 0) })),
-    { label: t('calendar.updated'), class: 'time secondary', cell: (/** @type {any} */ row) => html`<${Time} at=${row.update_time} />` },
+    {
+      label: t('calendar.covered'),
+      class: 'time',
+      by: (/** @type {any} */ row) => Date.parse(row.covered_until) || Infinity,
+      cell: (/** @type {any} */ row) => html`<${Coverage} calendar=${row} />`,
+    },
+    .../** @type {const} */ (['holidays', 'workdays', 'jobs']).map((field) => ({
+      label: t(`calendar.${field}`),
+      class: 'number',
+      by: (/** @type {any} */ row) => row[field] ?? 0,
+      cell: (/** @type {any} */ row) => number(row[field] ?? 0),
+    })),
+    {
+      label: t('calendar.updated'),
+      class: 'time secondary',
+      cell: (/** @type {any} */ row) => html`<${Time} at=${row.update_time} />`,
+    },
   ]
-  return html`<${Heading} title=${t('menu.calendars')} about=${t('calendars.about')}><${Button} needs="OPERATE" clusterWide=${true} class="primary" onClick=${createCalendar}>${t('calendar.new')}<//><//>
+  return html`<${Heading} title=${t('menu.calendars')} about=${t('calendars.about')}>
+    <${Button} needs="OPERATE" clusterWide=${true} class="primary" onClick=${createCalendar}>${t('calendar.new')}<//>
+  <//>
     <${LoadError} error=${error} stale=${Boolean(data)} />
-    ${data && html`<${Card}>${data.length ? html`<${Table} label=${t('menu.calendars')} columns=${columns} rows=${data} keyOf=${(/** @type {any} */ row) => row.name} />` : html`<${EmptyState} title=${t('calendars.none')}>${t('calendars.none.hint')}<//>`}<//>`}`
+    ${
+      data &&
+      html`<${Card}>
+        ${
+          data.length
+            ? html`<${Table}
+              label=${t('menu.calendars')}
+              columns=${columns}
+              rows=${data}
+              keyOf=${(/** @type {any} */ row) => row.name} />`
+            : html`<${EmptyState} title=${t('calendars.none')}>${t('calendars.none.hint')}<//>`
+        }
+      <//>`
+    }`
 }

@@ -21,46 +21,151 @@ export default function Cluster() {
   const canFinishUpgrade = Math.min(...levels) > (data.feature_level ?? 0)
   const transfer = async (/** @type {any} */ node) => {
     const name = node?.name ?? ''
-    const confirmed = await confirm({ title: t('transfer.title', { name: name || t('best.candidate') }), text: t('transfer.text'), action: t('transfer') })
-    if (confirmed) perform(t('transfer'), () => write('/v1/cluster/transfer-leader', { node: name, term: data.term }), (result) => ({ tone: 'good', text: t('leader', { name: result.leader?.name, term: result.term }) }))
+    const confirmed = await confirm({
+      title: t('transfer.title', { name: name || t('best.candidate') }),
+      text: t('transfer.text'),
+      action: t('transfer'),
+    })
+    if (confirmed)
+      perform(
+        t('transfer'),
+        () => write('/v1/cluster/transfer-leader', { node: name, term: data.term }),
+        (result) => ({ tone: 'good', text: t('leader', { name: result.leader?.name, term: result.term }) }),
+      )
   }
   const change = async (/** @type {'promote' | 'remove'} */ action, /** @type {any} */ node) => {
     // Removing the wrong node costs the cluster a voter, so the user must type its name.
-    const name = { name: 'name', label: t('confirm.name', { name: node.name }), required: true, pattern: node.name.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&') }
-    const confirmed = await confirm({ title: t('confirm.one', { action: t(action), name: node.name }), text: t(`${action}.text`), fields: action === 'remove' ? [name] : [], action: t(action), destructive: action === 'remove' })
+    const name = {
+      name: 'name',
+      label: t('confirm.name', { name: node.name }),
+      required: true,
+      pattern: node.name.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&'),
+    }
+    const confirmed = await confirm({
+      title: t('confirm.one', { action: t(action), name: node.name }),
+      text: t(`${action}.text`),
+      fields: action === 'remove' ? [name] : [],
+      action: t(action),
+      destructive: action === 'remove',
+    })
     const path = `/v1/cluster/nodes/${encodeSegment(node.node_id)}`
-    if (confirmed) perform(`${t(action)} ${node.name}`, () => (action === 'remove' ? write(path, undefined, 'DELETE') : write(`${path}/promote`)), (result) => ({ tone: 'good', text: t('voters.changed', { count: result.voters.length }) }))
+    if (confirmed)
+      perform(
+        `${t(action)} ${node.name}`,
+        () => (action === 'remove' ? write(path, undefined, 'DELETE') : write(`${path}/promote`)),
+        (result) => ({ tone: 'good', text: t('voters.changed', { count: result.voters.length }) }),
+      )
   }
   const add = async () => {
-    const confirmed = await confirm({ title: t('add.title'), text: t('add.text'), fields: [{ name: 'peer_address', label: t('peer.address'), hint: 'n4:5871', required: true }], action: t('add') })
-    if (confirmed) perform(t('add'), () => write('/v1/cluster/nodes', confirmed), (result) => ({ tone: 'good', text: t('added', { name: result.node?.name }) }))
+    const confirmed = await confirm({
+      title: t('add.title'),
+      text: t('add.text'),
+      fields: [{ name: 'peer_address', label: t('peer.address'), hint: 'n4:5871', required: true }],
+      action: t('add'),
+    })
+    if (confirmed)
+      perform(
+        t('add'),
+        () => write('/v1/cluster/nodes', confirmed),
+        (result) => ({ tone: 'good', text: t('added', { name: result.node?.name }) }),
+      )
   }
   const finish = async () => {
-    const confirmed = await confirm({ title: t('upgrade.finish.title'), text: t('upgrade.finish.text'), action: t('upgrade.finish') })
-    if (confirmed) perform(t('upgrade.finish'), () => write('/v1/cluster/finish-upgrade'), (result) => ({ tone: 'good', text: t('upgrade.finished', { level: result.feature_level }) }))
+    const confirmed = await confirm({
+      title: t('upgrade.finish.title'),
+      text: t('upgrade.finish.text'),
+      action: t('upgrade.finish'),
+    })
+    if (confirmed)
+      perform(
+        t('upgrade.finish'),
+        () => write('/v1/cluster/finish-upgrade'),
+        (result) => ({ tone: 'good', text: t('upgrade.finished', { level: result.feature_level }) }),
+      )
   }
   const columns = [
-    { label: t('name'), class: 'main-cell', cell: (/** @type {any} */ node) => html`<b>${node.name}</b>${node.node_id === data.node_id && html` <span class="muted">${t('this.node')}</span>`}` },
+    {
+      label: t('name'),
+      class: 'main-cell',
+      cell: (/** @type {any} */ node) =>
+        html`<b>${node.name}</b>${node.node_id === data.node_id && html` <span class="muted">${t('this.node')}</span>`}`,
+    },
     { label: t('role'), cell: (/** @type {any} */ node) => html`<${StateBadge} state=${node.role} />` },
-    { label: t('state'), cell: (/** @type {any} */ node) => html`<${StateBadge} state=${node.health === 'WAITING' ? 'OUTSIDER' : node.health === 'UP' ? 'ONLINE' : 'OFFLINE'} note=${node.note} />` },
-    { label: t('lag'), class: 'number', cell: (/** @type {any} */ node) => (node.health === 'UP' ? html`<span class=${node.lag > 1000 ? 'bad' : ''}>${number(node.lag ?? 0)}</span>` : '–') },
-    { label: t('applied'), class: 'number secondary', cell: (/** @type {any} */ node) => number(node.applied_index ?? 0) },
-    { label: t('snapshot'), class: 'number secondary', cell: (/** @type {any} */ node) => number(node.snapshot_index ?? 0) },
-    { label: t('address'), class: 'secondary', cell: (/** @type {any} */ node) => html`<a href=${`${location.protocol}//${node.client_address}/cluster`}>${node.client_address}</a>` },
+    {
+      label: t('state'),
+      cell: (/** @type {any} */ node) =>
+        html`<${StateBadge}
+          state=${node.health === 'WAITING' ? 'OUTSIDER' : node.health === 'UP' ? 'ONLINE' : 'OFFLINE'}
+          note=${node.note} />`,
+    },
+    {
+      label: t('lag'),
+      class: 'number',
+      cell: (/** @type {any} */ node) =>
+        node.health === 'UP' ? html`<span class=${node.lag > 1000 ? 'bad' : ''}>${number(node.lag ?? 0)}</span>` : '–',
+    },
+    {
+      label: t('applied'),
+      class: 'number secondary',
+      cell: (/** @type {any} */ node) => number(node.applied_index ?? 0),
+    },
+    {
+      label: t('snapshot'),
+      class: 'number secondary',
+      cell: (/** @type {any} */ node) => number(node.snapshot_index ?? 0),
+    },
+    {
+      label: t('address'),
+      class: 'secondary',
+      cell: (/** @type {any} */ node) =>
+        html`<a href=${`${location.protocol}//${node.client_address}/cluster`}>${node.client_address}</a>`,
+    },
     { label: t('version'), class: 'secondary', cell: (/** @type {any} */ node) => node.version },
-    { label: t('uptime'), class: 'time', cell: (/** @type {any} */ node) => (node.uptime ? duration(parseDuration(node.uptime)) : '–') },
-    { label: '', class: 'end', cell: (/** @type {any} */ node) =>
+    {
+      label: t('uptime'),
+      class: 'time',
+      cell: (/** @type {any} */ node) => (node.uptime ? duration(parseDuration(node.uptime)) : '–'),
+    },
+    {
+      label: '',
+      class: 'end',
+      cell: (/** @type {any} */ node) =>
         node.role === 'FOLLOWER' && node.health === 'UP'
-          ? html`<${Button} needs="ADMINISTER" onClick=${() => transfer(node)} aria-label=${`${t('make.leader')} ${node.name}`}>${t('make.leader')}<//>`
-          : node.role === 'LEARNER' && html`<${Button} needs="ADMINISTER" onClick=${() => change('promote', node)}>${t('promote')}<//>` },
+          ? html`<${Button} needs="ADMINISTER" onClick=${() => transfer(node)} aria-label=${`${t('make.leader')} ${node.name}`}>
+            ${t('make.leader')}
+          <//>`
+          : node.role === 'LEARNER' &&
+            html`<${Button} needs="ADMINISTER" onClick=${() => change('promote', node)}>${t('promote')}<//>`,
+    },
   ]
-  return html`<${Heading} title=${t('menu.cluster')} about=${t(voters.length === 1 ? 'cluster.single' : spare > 0 ? 'cluster.tolerant' : spare === 0 ? 'cluster.at.risk' : 'cluster.no.quorum', { up, voters: voters.length, spare })}>
-      ${canFinishUpgrade && html`<${Button} needs="ADMINISTER" onClick=${finish}>${t('upgrade.finish')}<//>`}
-      <${Button} needs="ADMINISTER" onClick=${add}>${t('add')}<//>
-      ${voters.length > 1 && html`<${Button} needs="ADMINISTER" onClick=${() => transfer(null)}>${t('transfer')}<//>`}<//>
+  return html`<${Heading}
+    title=${t('menu.cluster')}
+    about=${t(
+      voters.length === 1
+        ? 'cluster.single'
+        : spare > 0
+          ? 'cluster.tolerant'
+          : spare === 0
+            ? 'cluster.at.risk'
+            : 'cluster.no.quorum',
+      { up, voters: voters.length, spare },
+    )}>
+    ${canFinishUpgrade && html`<${Button} needs="ADMINISTER" onClick=${finish}>${t('upgrade.finish')}<//>`}
+    <${Button} needs="ADMINISTER" onClick=${add}>${t('add')}<//>
+    ${voters.length > 1 && html`<${Button} needs="ADMINISTER" onClick=${() => transfer(null)}>${t('transfer')}<//>`}<//>
     <${LoadError} error=${error} stale=${true} />
-    ${data.nodes.filter((/** @type {any} */ node) => node.note).map((/** @type {any} */ node) => html`<p class="banner warn"><b>${node.name}</b> ${node.note}</p>`)}
-    <${Card}><${Table} label=${t('jobtrackers')} columns=${columns} rows=${data.nodes} keyOf=${(/** @type {any} */ node) => node.node_id || node.name} renderDetails=${(/** @type {any} */ node) => html`<${Process} node=${node} onRemove=${() => change('remove', node)} />`} /><//>
+    ${data.nodes
+      .filter((/** @type {any} */ node) => node.note)
+      .map((/** @type {any} */ node) => html`<p class="banner warn"><b>${node.name}</b> ${node.note}</p>`)}
+    <${Card}>
+      <${Table}
+        label=${t('jobtrackers')}
+        columns=${columns}
+        rows=${data.nodes}
+        keyOf=${(/** @type {any} */ node) => node.node_id || node.name}
+        renderDetails=${(/** @type {any} */ node) =>
+          html`<${Process} node=${node} onRemove=${() => change('remove', node)} />`} />
+    <//>
     <${Limits} />`
 }
 
@@ -73,8 +178,15 @@ function Process({ node, onRemove }) {
       ['ID', node.node_id],
       [t('host'), process.host],
       ['PID', process.pid],
-      [t('memory'), process.memory_bytes && `${bytes(process.memory_bytes)} / ${bytes(process.machine_memory_bytes ?? 0)}`],
-      [t('cpu'), process.cpu_cores !== undefined && t('cpu.of', { used: Number(process.cpu_cores).toFixed(2), all: process.machine_processors })],
+      [
+        t('memory'),
+        process.memory_bytes && `${bytes(process.memory_bytes)} / ${bytes(process.machine_memory_bytes ?? 0)}`,
+      ],
+      [
+        t('cpu'),
+        process.cpu_cores !== undefined &&
+          t('cpu.of', { used: Number(process.cpu_cores).toFixed(2), all: process.machine_processors }),
+      ],
       [t('load'), process.machine_load?.map((/** @type {number} */ load) => load.toFixed(2)).join(' ')],
       [t('threads'), process.threads],
       [t('files'), process.open_files && `${number(process.open_files)} / ${number(process.open_files_max ?? 0)}`],
@@ -82,8 +194,10 @@ function Process({ node, onRemove }) {
       [t('last.log.index'), number(node.last_log_index ?? 0)],
       [t('committed'), number(node.commit_index ?? 0)],
     ]} />
-    <p class="actions"><a class="button" href=${`/monitor?of=JOBTRACKER&name=${encodeURIComponent(node.name)}`}>${t('menu.monitor')}</a>
-      ${MEMBERS.has(node.role) && html`<${Button} needs="ADMINISTER" class="danger-text" onClick=${onRemove}>${t('remove')}<//>`}</p>`
+    <p class="actions">
+      <a class="button" href=${`/monitor?of=JOBTRACKER&name=${encodeURIComponent(node.name)}`}>${t('menu.monitor')}</a>
+      ${MEMBERS.has(node.role) && html`<${Button} needs="ADMINISTER" class="danger-text" onClick=${onRemove}>${t('remove')}<//>`}
+    </p>`
 }
 
 /** The API names retention limits `X_kept`. The CLI, the manual and the console call them `X_retention`. @param {any} limit */
@@ -93,8 +207,20 @@ function Limits() {
   const { data, error } = usePolling((signal) => read('/v1/limits', {}, signal), [], 10_000)
   const edit = (/** @type {any} */ limit) => {
     const { name, unit } = limit
-    const example = t(unit === 'MILLISECONDS' ? 'limit.example.duration' : unit === 'BYTES' ? 'limit.example.size' : 'limit.example.count')
-    const field = { name: 'text', label: enumLabel('unit', unit), value: editableAmount(limit.value, unit), required: true, hint: `${example}\n${t('default', { value: editableAmount(limit.default_value, unit) })}` }
+    const example = t(
+      unit === 'MILLISECONDS'
+        ? 'limit.example.duration'
+        : unit === 'BYTES'
+          ? 'limit.example.size'
+          : 'limit.example.count',
+    )
+    const field = {
+      name: 'text',
+      label: enumLabel('unit', unit),
+      value: editableAmount(limit.value, unit),
+      required: true,
+      hint: `${example}\n${t('default', { value: editableAmount(limit.default_value, unit) })}`,
+    }
     const save = async (/** @type {Record<string, string>} */ { text }) => {
       const value = parseAmount(text, unit)
       if (value === undefined) throw new Error(`${t('limit.invalid', { text })} ${example}`)
@@ -104,11 +230,43 @@ function Limits() {
     return confirm({ title: limitName(limit), text: limitDescription(limit), fields: [field], action: t('save'), save })
   }
   const columns = [
-    { label: t('name'), class: 'main-cell', cell: (/** @type {any} */ limit) => html`<code>${limitName(limit)}</code>` },
-    { label: t('value'), class: 'number', cell: (/** @type {any} */ limit) => html`<span class=${limit.value !== limit.default_value ? 'strong' : ''} title=${t('default', { value: inUnit(limit.default_value, limit.unit) })}>${limit.unit === 'COUNT' ? number(limit.value) : inUnit(limit.value, limit.unit)}</span>` },
+    {
+      label: t('name'),
+      class: 'main-cell',
+      cell: (/** @type {any} */ limit) => html`<code>${limitName(limit)}</code>`,
+    },
+    {
+      label: t('value'),
+      class: 'number',
+      cell: (/** @type {any} */ limit) =>
+        html`<span
+          class=${limit.value !== limit.default_value ? 'strong' : ''}
+          title=${t('default', { value: inUnit(limit.default_value, limit.unit) })}>
+          ${limit.unit === 'COUNT' ? number(limit.value) : inUnit(limit.value, limit.unit)}
+        </span>`,
+    },
     { label: t('description'), class: 'prose', cell: limitDescription },
-    { label: '', class: 'end', cell: (/** @type {any} */ limit) => html`<${Button} needs="ADMINISTER" class="ghost" aria-label=${`${t('edit')} ${limitName(limit)}`} onClick=${() => edit(limit)}>${t('edit')}<//>` },
+    {
+      label: '',
+      class: 'end',
+      cell: (/** @type {any} */ limit) =>
+        html`<${Button}
+          needs="ADMINISTER"
+          class="ghost"
+          aria-label=${`${t('edit')} ${limitName(limit)}`}
+          onClick=${() => edit(limit)}>
+          ${t('edit')}
+        <//>`,
+    },
   ]
   return html`<${Card} title=${t('limits')} note=${t('limits.about')}><${LoadError} error=${error} />
-    ${data && html`<${Table} label=${t('limits')} columns=${columns} rows=${data.limits} keyOf=${(/** @type {any} */ limit) => limit.name} />`}<//>`
+    ${
+      data &&
+      html`<${Table}
+        label=${t('limits')}
+        columns=${columns}
+        rows=${data.limits}
+        keyOf=${(/** @type {any} */ limit) => limit.name} />`
+    }
+  <//>`
 }

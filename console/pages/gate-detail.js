@@ -19,8 +19,13 @@ export default function Gate() {
   const key = queryParam('key') || (queryParam('empty') ? '' : undefined)
   const keys_max = queryParam('more') ? KEYS_MAX : KEYS_SHOWN
   const { data, error } = usePolling((signal) => read(gatePath(group, name), { keys_max }, signal), [keys_max])
-  const crumbs = html`<nav class="crumbs" aria-label=${t('breadcrumb')}><a href="/gates">${t('menu.gates')}</a> / <a href=${`/gates?group=${encodeURIComponent(group)}`}>${group}</a></nav>`
-  if (error?.status === 404) return html`${crumbs}<${Heading} title=${name} /><${Card}><${EmptyState} title=${t('gate.not.found')}><a href="/gates">${t('menu.gates')}</a><//><//>`
+  const crumbs = html`<nav class="crumbs" aria-label=${t('breadcrumb')}>
+    <a href="/gates">${t('menu.gates')}</a> / <a href=${`/gates?group=${encodeURIComponent(group)}`}>${group}</a>
+  </nav>`
+  if (error?.status === 404)
+    return html`${crumbs}
+      <${Heading} title=${name} />
+      <${Card}><${EmptyState} title=${t('gate.not.found')}><a href="/gates">${t('menu.gates')}</a><//><//>`
   if (!data) return html`${crumbs}<${Heading} title=${name} /><${LoadError} error=${error} />`
   const { gate } = data
   const { limits } = gate
@@ -33,13 +38,25 @@ export default function Gate() {
     ${!limits && html`<p class="banner bad">${t('gate.missing.text')}</p>`}
     ${limits?.total_concurrency === 0 && html`<p class="banner warn">${t('gate.paused.text')}</p>`}
     <div class="columns">
-      ${limits && html`<${Card} title=${t('gate.limits')}><${Properties} items=${[
-        [t('gate.mode'), t(`gate.mode.${modeOf(limits)}`)],
-        ...limitItems(limits),
-        [t('gate.source'), t(gate.declared ? 'gate.source.job' : gate.job_set && !gate.overridden ? 'gate.source.set' : 'gate.source.operator')],
-        [t('job.set'), gate.job_set],
-        [t('revision'), gate.revision],
-      ]} /><//>`}
+      ${
+        limits &&
+        html`<${Card} title=${t('gate.limits')}><${Properties} items=${[
+          [t('gate.mode'), t(`gate.mode.${modeOf(limits)}`)],
+          ...limitItems(limits),
+          [
+            t('gate.source'),
+            t(
+              gate.declared
+                ? 'gate.source.job'
+                : gate.job_set && !gate.overridden
+                  ? 'gate.source.set'
+                  : 'gate.source.operator',
+            ),
+          ],
+          [t('job.set'), gate.job_set],
+          [t('revision'), gate.revision],
+        ]} /><//>`
+      }
       <${Card} title=${t('gate.use')}><${Properties} items=${[
         [t('gate.permits'), permits(gate.permits, limits?.total_concurrency)],
         [enumLabel('state', 'READY'), number(gate.ready_runs ?? 0)],
@@ -51,17 +68,31 @@ export default function Gate() {
       ]} /><//>
     </div>
     <${Lookup} key=${JSON.stringify([key])} gate=${gate} name=${key} />
-    ${KEY_LISTS.filter((list) => data[list]?.length).map((list) => html`<${Card} key=${list} title=${t(`gate.${list}`)}
-      note=${data[list].length === keys_max && (keys_max === KEYS_MAX ? t('gate.keys.truncated', { count: number(KEYS_MAX) }) : html`<a href=${urlWith({ more: 1 })}>${t('gate.keys.more')}</a>`)}>
-      <${Keys} label=${t(`gate.${list}`)} gate=${gate} rows=${data[list]} /><//>`)}`
+    ${KEY_LISTS.filter((list) => data[list]?.length).map(
+      (list) => html`<${Card} key=${list} title=${t(`gate.${list}`)}
+        note=${
+          data[list].length === keys_max &&
+          (keys_max === KEYS_MAX
+            ? t('gate.keys.truncated', { count: number(KEYS_MAX) })
+            : html`<a href=${urlWith({ more: 1 })}>${t('gate.keys.more')}</a>`)
+        }>
+        <${Keys} label=${t(`gate.${list}`)} gate=${gate} rows=${data[list]} /><//>`,
+    )}`
 }
 
 /** @param {number} [used] @param {number} [limit] */
-const permits = (used = 0, limit) => (limit === undefined ? number(used) : html`<${UsageMeter} used=${used} total=${limit} />`)
+const permits = (used = 0, limit) =>
+  limit === undefined ? number(used) : html`<${UsageMeter} used=${used} total=${limit} />`
 
 /** @param {{gate: any, name?: string}} props `name` is the key, or undefined before the first lookup */
 function Lookup({ gate, name }) {
-  const { data, error } = usePolling(async (signal) => (name === undefined ? null : (await read(gatePath(gate.node_group, gate.name), { key: [name], keys_max: 1 }, signal)).key), [name])
+  const { data, error } = usePolling(
+    async (signal) =>
+      name === undefined
+        ? null
+        : (await read(gatePath(gate.node_group, gate.name), { key: [name], keys_max: 1 }, signal)).key,
+    [name],
+  )
   /** @param {any} event */
   const submit = (event) => {
     event.preventDefault()
@@ -69,7 +100,10 @@ function Lookup({ gate, name }) {
   }
   return html`<${Card} title=${t('gate.lookup')}>
     <form class="filters" onSubmit=${submit}>
-      <label class="filter wide"><span>${t('gate.key')}</span><input name="key" defaultValue=${name} maxlength="256" autocomplete="off" spellcheck=${false} /></label>
+      <label class="filter wide">
+        <span>${t('gate.key')}</span>
+        <input name="key" defaultValue=${name} maxlength="256" autocomplete="off" spellcheck=${false} />
+      </label>
       <button type="submit">${t('gate.lookup.action')}</button>
     </form>
     <${LoadError} error=${error} stale=${Boolean(data)} />
@@ -81,20 +115,56 @@ function Keys({ label, gate, rows }) {
   /** @param {any} row */
   const title = ({ key, concurrency, halted_by_run_id, throttled_until_time }) => html`<b><${Key} name=${key} /></b>
     ${concurrency === 0 && html` <span class="state suspended">${t('paused')}</span>`}
-    ${halted_by_run_id && html`<div><span class="state failed">${t('gate.halted.by')}</span> <${RunLinks} ids=${[halted_by_run_id]} /></div>`}
+    ${
+      halted_by_run_id &&
+      html`<div><span class="state failed">${t('gate.halted.by')}</span> <${RunLinks} ids=${[halted_by_run_id]} /></div>`
+    }
     ${throttled_until_time && html`<div class="muted">${t('gate.next.start')} <${Time} at=${throttled_until_time} /></div>`}`
   /** @param {any} row */
   const actions = ({ key = '', halted_by_run_id }) => html`
-    ${halted_by_run_id && html`<${Button} needs="OPERATE" aria-label=${`${t('gate.release')} ${keyName(key)}`} onClick=${() => releaseKey(gate, key)}>${t('gate.release')}<//> `}
-    ${gate.limits && html`<${Button} needs="OPERATE" aria-label=${`${t('gate.override')} ${keyName(key)}`} onClick=${() => overrideKey(gate, key)}>${t('gate.override')}<//>`}`
+    ${
+      halted_by_run_id &&
+      html`<${Button} needs="OPERATE" aria-label=${`${t('gate.release')} ${keyName(key)}`} onClick=${() => releaseKey(gate, key)}>
+        ${t('gate.release')}
+      <//> `
+    }
+    ${
+      gate.limits &&
+      html`<${Button}
+        needs="OPERATE"
+        aria-label=${`${t('gate.override')} ${keyName(key)}`}
+        onClick=${() => overrideKey(gate, key)}>
+        ${t('gate.override')}
+      <//>`
+    }`
   const columns = [
     { label: t('gate.key'), class: 'main-cell', cell: title },
     { label: t('gate.permits'), cell: (/** @type {any} */ row) => permits(row.permits, row.concurrency) },
-    { label: t('gate.holders'), class: 'wrapping', cell: (/** @type {any} */ row) => html`<${RunLinks} ids=${row.holder_run_ids} />` },
-    { label: enumLabel('state', 'READY'), class: 'number', cell: (/** @type {any} */ row) => number(row.ready_runs ?? 0) },
-    { label: t('gate.oldest.due'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.oldest_due_time} />` },
-    { label: t('gate.key.limits'), class: 'wrapping', cell: (/** @type {any} */ row) => row.limits && describeLimits(row.limits) },
+    {
+      label: t('gate.holders'),
+      class: 'wrapping',
+      cell: (/** @type {any} */ row) => html`<${RunLinks} ids=${row.holder_run_ids} />`,
+    },
+    {
+      label: enumLabel('state', 'READY'),
+      class: 'number',
+      cell: (/** @type {any} */ row) => number(row.ready_runs ?? 0),
+    },
+    {
+      label: t('gate.oldest.due'),
+      class: 'time',
+      cell: (/** @type {any} */ row) => html`<${Time} at=${row.oldest_due_time} />`,
+    },
+    {
+      label: t('gate.key.limits'),
+      class: 'wrapping',
+      cell: (/** @type {any} */ row) => row.limits && describeLimits(row.limits),
+    },
     { label: '', class: 'end', cell: actions },
   ]
-  return html`<${Table} label=${label} columns=${columns} rows=${rows} keyOf=${(/** @type {any} */ row) => `key ${row.key ?? ''}`} />`
+  return html`<${Table}
+    label=${label}
+    columns=${columns}
+    rows=${rows}
+    keyOf=${(/** @type {any} */ row) => `key ${row.key ?? ''}`} />`
 }

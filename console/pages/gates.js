@@ -12,30 +12,58 @@ import { Button } from '../components/permissions.js'
 
 /** @param {any} gate */
 const title = ({ node_group, name, limits }) => html`<a class="row" href=${gateUrl(node_group, name)}>${name}</a>
-  ${!limits && html` <span class="state failed">${t('gate.missing')}</span>`}${limits?.total_concurrency === 0 && html` <span class="state suspended">${t('paused')}</span>`}`
+  ${!limits && html` <span class="state failed">${t('gate.missing')}</span>`}
+  ${limits?.total_concurrency === 0 && html` <span class="state suspended">${t('paused')}</span>`}`
 
 /** @param {string} label @param {string} field */
 const countColumn = (label, field) => ({
   label,
   class: 'number',
   by: (/** @type {any} */ gate) => gate[field] ?? 0,
-  cell: (/** @type {any} */ gate) => html`<span class=${field === 'halted_keys' && gate[field] ? 'bad' : ''}>${number(gate[field] ?? 0)}</span>`,
+  cell: (/** @type {any} */ gate) =>
+    html`<span class=${field === 'halted_keys' && gate[field] ? 'bad' : ''}>${number(gate[field] ?? 0)}</span>`,
 })
 
 export default function Gates() {
   const node_group = queryParam('group')
-  const { data, error } = usePolling(async (signal) => (await read('/v1/gates', { node_group }, signal)).gates ?? [], [node_group])
+  const { data, error } = usePolling(
+    async (signal) => (await read('/v1/gates', { node_group }, signal)).gates ?? [],
+    [node_group],
+  )
   const columns = [
     { label: t('gate'), class: 'main-cell', by: (/** @type {any} */ gate) => gate.name, cell: title },
-    { label: t('group'), by: (/** @type {any} */ gate) => gate.node_group, cell: (/** @type {any} */ gate) => gate.node_group },
-    { label: t('gate.limits'), class: 'wrapping', cell: (/** @type {any} */ gate) => gate.limits && describeLimits(gate.limits) },
+    {
+      label: t('group'),
+      by: (/** @type {any} */ gate) => gate.node_group,
+      cell: (/** @type {any} */ gate) => gate.node_group,
+    },
+    {
+      label: t('gate.limits'),
+      class: 'wrapping',
+      cell: (/** @type {any} */ gate) => gate.limits && describeLimits(gate.limits),
+    },
     countColumn(t('gate.permits'), 'permits'),
     countColumn(enumLabel('state', 'READY'), 'ready_runs'),
     countColumn(t('gate.active.keys'), 'active_keys'),
     countColumn(t('gate.halted_keys'), 'halted_keys'),
   ]
-  return html`<${Heading} title=${t('menu.gates')} about=${t('gates.about')}><${Button} needs="OPERATE" class="primary" onClick=${createGate}>${t('gate.new')}<//><//>
+  return html`<${Heading} title=${t('menu.gates')} about=${t('gates.about')}>
+    <${Button} needs="OPERATE" class="primary" onClick=${createGate}>${t('gate.new')}<//>
+  <//>
     <${OptionalGroupFilter} />
     <${LoadError} error=${error} stale=${Boolean(data)} />
-    ${data && html`<${Card}>${data.length ? html`<${Table} label=${t('menu.gates')} columns=${columns} rows=${data} keyOf=${(/** @type {any} */ gate) => gateUrl(gate.node_group, gate.name)} />` : html`<${EmptyState} title=${t('gates.none')}>${t('gates.none.hint')}<//>`}<//>`}`
+    ${
+      data &&
+      html`<${Card}>
+        ${
+          data.length
+            ? html`<${Table}
+              label=${t('menu.gates')}
+              columns=${columns}
+              rows=${data}
+              keyOf=${(/** @type {any} */ gate) => gateUrl(gate.node_group, gate.name)} />`
+            : html`<${EmptyState} title=${t('gates.none')}>${t('gates.none.hint')}<//>`
+        }
+      <//>`
+    }`
 }

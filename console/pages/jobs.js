@@ -7,7 +7,24 @@ import { usePolling } from '../app/live.js'
 import { isRestricted, queryParam, setQuery, urlWith } from '../app/route.js'
 import { number, toTimestamp } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
-import { Card, ChildTag, DisplayOption, EmptyState, Filter, GroupFilter, Heading, Icon, LoadError, MoreFilters, Pager, StateBadge, Table, Tabs, Time, useGroups } from '../components/common.js'
+import {
+  Card,
+  ChildTag,
+  DisplayOption,
+  EmptyState,
+  Filter,
+  GroupFilter,
+  Heading,
+  Icon,
+  LoadError,
+  MoreFilters,
+  Pager,
+  StateBadge,
+  Table,
+  Tabs,
+  Time,
+  useGroups,
+} from '../components/common.js'
 import { SelectionBar, selectMatching } from '../components/bulk-actions.js'
 import { RowActions, suspendOrResume, wouldOverlap } from '../components/job-actions.js'
 import { countJobs, formatCount } from '../components/job-counts.js'
@@ -33,19 +50,26 @@ const PAGE_SIZES = [50, 100, 200, 500]
 const hasOrder = (queue) => !RUN_QUEUES.has(queue) || queue === 'EXECUTING'
 
 /** Whether a tab shows this filter. A filter that is not shown does not apply. @param {string} queue @param {string} name */
-const hasFilter = (queue, name) => (name === 'state' ? !queue || queue === 'FINISHED' : name !== 'type' || (queue !== 'CRON' && queue !== 'REPEAT'))
+const hasFilter = (queue, name) =>
+  name === 'state' ? !queue || queue === 'FINISHED' : name !== 'type' || (queue !== 'CRON' && queue !== 'REPEAT')
 /** @param {string} queue @param {string} name */
 const filterValue = (queue, name) => (hasFilter(queue, name) ? queryParam(name) : '')
 
 /** Whether the lists include the children of workflows. */
 const showsChildren = () => Boolean(queryParam('children'))
 
-/** The bulk actions of a tab. Tabs of runs have no Delete, which would remove the whole job. @param {string} queue @returns {import('../components/job-actions.js').ActionName[]} */
+/**
+ * The bulk actions of a tab. Tabs of runs have no Delete, which would remove the whole job.
+ * @param {string} queue
+ * @returns {import('../components/job-actions.js').ActionName[]}
+ */
 function actionsOf(queue) {
   if (queue === 'DEAD') return ['retry', 'dismiss']
   if (queue === 'FINISHED') return ['retry', 'trigger']
   if (queue === 'EXECUTING') return ['terminate', 'suspend', 'cancel']
-  return RUN_QUEUES.has(queue) ? ['suspend', 'resume', 'trigger', 'cancel'] : ['suspend', 'resume', 'trigger', 'cancel', 'delete']
+  return RUN_QUEUES.has(queue)
+    ? ['suspend', 'resume', 'trigger', 'cancel']
+    : ['suspend', 'resume', 'trigger', 'cancel', 'delete']
 }
 
 /** The actions of one row. @param {string} queue @param {any} row @returns {import('../components/job-actions.js').ActionName[]} */
@@ -76,7 +100,12 @@ function useSelection(view, loaded) {
 }
 
 function filter(queue = queryParam('queue')) {
-  const timeField = queue === 'FINISHED' || queue === 'DEAD' ? 'end_time' : queue === 'WAITING' || queue === 'READY' ? 'due_time' : 'create_time'
+  const timeField =
+    queue === 'FINISHED' || queue === 'DEAD'
+      ? 'end_time'
+      : queue === 'WAITING' || queue === 'READY'
+        ? 'due_time'
+        : 'create_time'
   const suspended = queue === 'SUSPENDED'
   const type = filterValue(queue, 'type')
   return {
@@ -101,26 +130,42 @@ export default function Jobs() {
   const [found, setFound] = useState(0)
   const queue = queryParam('queue')
   const byError = queue === 'DEAD' && queryParam('by') === 'error'
-  const query = { ...filter(), page_size: byError ? GROUPED_MAX : Number(queryParam('rows')) || PAGE_SIZES[0], page_token: byError ? '' : queryParam('page') }
+  const query = {
+    ...filter(),
+    page_size: byError ? GROUPED_MAX : Number(queryParam('rows')) || PAGE_SIZES[0],
+    page_token: byError ? '' : queryParam('page'),
+  }
   const view = JSON.stringify(query)
-  const { data: latest, error } = usePolling(async (signal) => ({ ...(await read('/v1/jobs', query, signal)), tab: queue, view }), [view], byError ? 10_000 : 2000)
+  const { data: latest, error } = usePolling(
+    async (signal) => ({ ...(await read('/v1/jobs', query, signal)), tab: queue, view }),
+    [view],
+    byError ? 10_000 : 2000,
+  )
   // While a filter is typed the previous rows stay. Those of another tab do not.
   const data = latest?.tab === queue ? latest : undefined
   const [selected, setSelected] = useSelection(view, data?.view)
   const groups = useGroups(5000)
-  const counts = usePolling(async (signal) => {
-    // Debounce: further typing aborts this request before it is sent.
-    await new Promise((resolve) => setTimeout(resolve, 120))
-    signal.throwIfAborted()
-    return Object.fromEntries(await Promise.all(QUEUES.map(async (item) => [item, await countJobs(filter(item), signal)])))
-  }, [JSON.stringify(filter(''))], 5000).data
+  const counts = usePolling(
+    async (signal) => {
+      // Debounce: further typing aborts this request before it is sent.
+      await new Promise((resolve) => setTimeout(resolve, 120))
+      signal.throwIfAborted()
+      return Object.fromEntries(
+        await Promise.all(QUEUES.map(async (item) => [item, await countJobs(filter(item), signal)])),
+      )
+    },
+    [JSON.stringify(filter(''))],
+    5000,
+  ).data
   /** @param {any} row */
   const keyOf = (row) => (RUN_QUEUES.has(queue) && row.run ? row.run.run_id : row.job_id)
   const rows = data?.jobs ?? []
   const more = Boolean(data?.next_page_token) || Boolean(queryParam('page'))
   const filtered = FILTERS.some((name) => filterValue(queue, name) && !(name === 'group' && isRestricted()))
   // The node groups' counters apply only if no other filter is set.
-  const countedGroups = FILTERS.some((name) => name !== 'group' && queryParam(name)) ? [] : groups.filter((group) => !queryParam('group') || group.name === queryParam('group'))
+  const countedGroups = FILTERS.some((name) => name !== 'group' && queryParam(name))
+    ? []
+    : groups.filter((group) => !queryParam('group') || group.name === queryParam('group'))
   /** The counter of waiting runs includes children. @param {string} tab */
   const countedGroupsOf = (tab) => (tab === 'WAITING' && !showsChildren() ? [] : countedGroups)
 
@@ -129,60 +174,193 @@ export default function Jobs() {
     await task().catch((error) => notify('bad', errorDetails(error)))
     setFound(0)
   }
-  const selectAll = () => withProgress(async () => {
-    const { ids, more } = await selectMatching(filter())
-    setSelected(new Set(ids))
-    if (more) notify('warn', t('select.truncated', { count: number(ids.length) }))
-  })
-  const continueSearch = () => withProgress(() => findNextMatch('/v1/jobs', query, data?.next_page_token, (page) => page.jobs, setFound))
+  const selectAll = () =>
+    withProgress(async () => {
+      const { ids, more } = await selectMatching(filter())
+      setSelected(new Set(ids))
+      if (more) notify('warn', t('select.truncated', { count: number(ids.length) }))
+    })
+  const continueSearch = () =>
+    withProgress(() => findNextMatch('/v1/jobs', query, data?.next_page_token, (page) => page.jobs, setFound))
   const exportRows = () => withProgress(() => download(filter(), setFound))
   const ended = queue === 'FINISHED' || queue === 'DEAD'
 
   const columns = [
-    { label: t('task.id'), class: 'main-cell', cell: (/** @type {any} */ row) => html`<a class="row" href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>${row.spec.task_id}</a> <${ChildTag} job=${row} /><span class="muted id">${keyOf(row)}</span><${Ownership} spec=${row.spec} />` },
-    { label: t('state'), cell: (/** @type {any} */ row) => html`<${StateBadge} state=${!RUN_QUEUES.has(queue) && isFailing(row) ? 'FAILING' : row.state} note=${waitReason(row)} />${ended && html` <${Resolution} run=${row.run} />`}` },
-    { label: t('group'), cell: (/** @type {any} */ row) => html`<a href=${urlWith({ group: row.spec.node_group, page: undefined })}>${row.spec.node_group}</a>` },
+    {
+      label: t('task.id'),
+      class: 'main-cell',
+      cell: (/** @type {any} */ row) =>
+        html`<a
+          class="row"
+          href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>
+          ${row.spec.task_id}
+        </a> <${ChildTag} job=${row} />
+          <span class="muted id">${keyOf(row)}</span>
+          <${Ownership} spec=${row.spec} />`,
+    },
+    {
+      label: t('state'),
+      cell: (/** @type {any} */ row) =>
+        html`<${StateBadge} state=${!RUN_QUEUES.has(queue) && isFailing(row) ? 'FAILING' : row.state} note=${waitReason(row)} />
+          ${ended && html` <${Resolution} run=${row.run} />`}`,
+    },
+    {
+      label: t('group'),
+      cell: (/** @type {any} */ row) =>
+        html`<a href=${urlWith({ group: row.spec.node_group, page: undefined })}>${row.spec.node_group}</a>`,
+    },
     { label: t('kind'), class: 'secondary', cell: (/** @type {any} */ row) => row.spec.kind },
     { label: t('schedule'), cell: (/** @type {any} */ row) => html`<${Schedule} spec=${row.spec} />` },
-    !ended && queue !== 'EXECUTING' && { label: t('next.run'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.state === 'WAITING' || row.run?.state === 'READY' ? row.run.due_time : row.next_time} />` },
-    queue === 'EXECUTING' && { label: t('started'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.attempts?.at(-1)?.dispatch_time} />` },
-    queue !== 'WAITING' && queue !== 'READY' && { label: t('tasktracker'), class: 'secondary', cell: (/** @type {any} */ row) => row.run?.attempts?.at(-1)?.tasktracker ?? '' },
-    (ended || !queue) && { label: t('finished.at'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.end_time ?? row.end_time} />` },
-    ended && { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => row.run?.error && html`<span title=${errorOf(row)}>${errorOf(row).slice(0, 120)}</span>` },
-    { label: '', class: 'end row-actions', cell: (/** @type {any} */ row) => html`<${RowActions} names=${rowActionsOf(queue, row)} id=${keyOf(row)} label=${row.parent ? `${row.spec.task_id} · ${row.parent.step}` : row.spec.task_id} overlaps=${wouldOverlap(row)} />` },
+    !ended &&
+      queue !== 'EXECUTING' && {
+        label: t('next.run'),
+        class: 'time',
+        cell: (/** @type {any} */ row) =>
+          html`<${Time} at=${row.run?.state === 'WAITING' || row.run?.state === 'READY' ? row.run.due_time : row.next_time} />`,
+      },
+    queue === 'EXECUTING' && {
+      label: t('started'),
+      class: 'time',
+      cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.attempts?.at(-1)?.dispatch_time} />`,
+    },
+    queue !== 'WAITING' &&
+      queue !== 'READY' && {
+        label: t('tasktracker'),
+        class: 'secondary',
+        cell: (/** @type {any} */ row) => row.run?.attempts?.at(-1)?.tasktracker ?? '',
+      },
+    (ended || !queue) && {
+      label: t('finished.at'),
+      class: 'time',
+      cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.end_time ?? row.end_time} />`,
+    },
+    ended && {
+      label: t('error'),
+      class: 'error',
+      cell: (/** @type {any} */ row) =>
+        row.run?.error && html`<span title=${errorOf(row)}>${errorOf(row).slice(0, 120)}</span>`,
+    },
+    {
+      label: '',
+      class: 'end row-actions',
+      cell: (/** @type {any} */ row) =>
+        html`<${RowActions}
+          names=${rowActionsOf(queue, row)}
+          id=${keyOf(row)}
+          label=${row.parent ? `${row.spec.task_id} · ${row.parent.step}` : row.spec.task_id}
+          overlaps=${wouldOverlap(row)} />`,
+    },
   ]
   return html`
-    <${Heading} title=${t('menu.jobs')}>${rows.length > 0 && html`<button type="button" disabled=${found > 0} onClick=${exportRows}>${found ? t('found', { count: number(found) }) : t('export')}</button>`}<a class="button primary" href="/jobs/new"><${Icon} name="plus" />${t('menu.new')}</a><//>
+    <${Heading} title=${t('menu.jobs')}>
+      ${
+        rows.length > 0 &&
+        html`<button type="button" disabled=${found > 0} onClick=${exportRows}>
+          ${found ? t('found', { count: number(found) }) : t('export')}
+        </button>`
+      }
+      <a class="button primary" href="/jobs/new"><${Icon} name="plus" />${t('menu.new')}</a>
+    <//>
     <${Tabs} label=${t('queues')} name="queue" items=${[
       { value: '', text: t('all') },
-      ...QUEUES.map((value) => ({ value, text: enumLabel('queue', value), count: counts?.[value].rows ? formatCount(counts[value], countedGroupsOf(value), value) : undefined })),
+      ...QUEUES.map((value) => ({
+        value,
+        text: enumLabel('queue', value),
+        count: counts?.[value].rows ? formatCount(counts[value], countedGroupsOf(value), value) : undefined,
+      })),
     ]} />
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
       <${Filter} name="task" label=${t('search.jobs')} placeholder=${t('search.jobs.hint')} />
       <${GroupFilter} groups=${groups.map((group) => group.name)} />
       <${Filter} name="kind" label=${t('kind')} />
-      ${hasFilter(queue, 'state') && html`<${Filter} name="state" label=${t('state')} options=${STATES.map((state) => [state, enumLabel('state', state)])} />`}
-      ${hasFilter(queue, 'type') && html`<${Filter} name="type" label=${t('type')} options=${TYPES.map((type) => [type, enumLabel('type', type)])} />`}
+      ${
+        hasFilter(queue, 'state') &&
+        html`<${Filter} name="state" label=${t('state')} options=${STATES.map((state) => [state, enumLabel('state', state)])} />`
+      }
+      ${
+        hasFilter(queue, 'type') &&
+        html`<${Filter} name="type" label=${t('type')} options=${TYPES.map((type) => [type, enumLabel('type', type)])} />`
+      }
       ${queue !== 'WAITING' && html`<${TimePresets} />`}
-      <label class="check"><input type="checkbox" checked=${showsChildren()} onChange=${(/** @type {any} */ event) => setQuery({ children: event.target.checked ? 1 : undefined, page: undefined })} /> ${t('jobs.children')}</label>
+      <label class="check">
+        <input
+          type="checkbox"
+          checked=${showsChildren()}
+          onChange=${(/** @type {any} */ event) =>
+            setQuery({ children: event.target.checked ? 1 : undefined, page: undefined })} /> ${t('jobs.children')}
+      </label>
       <${MoreFilters} filters=${['owner', 'tag', 'tasktracker', 'from', 'to']} options=${['order', 'rows']}>
         <${Filter} name="owner" label=${t('owner')} />
         <${Filter} name="tag" label=${t('tag')} />
         <${Filter} name="tasktracker" label=${t('tasktracker')} />
         <${TimeRange} />
-        ${hasOrder(queue) && html`<${DisplayOption} name="order" label=${t('order')} options=${[['', t('order.newest')], ['oldest', t('order.oldest')]]} />`}
-        <${DisplayOption} name="rows" label=${t('page.size')} options=${PAGE_SIZES.map((rows, at) => [at ? String(rows) : '', String(rows)])} />
+        ${
+          hasOrder(queue) &&
+          html`<${DisplayOption}
+            name="order"
+            label=${t('order')}
+            options=${[['', t('order.newest')], ['oldest', t('order.oldest')]]} />`
+        }
+        <${DisplayOption}
+          name="rows"
+          label=${t('page.size')}
+          options=${PAGE_SIZES.map((rows, at) => [at ? String(rows) : '', String(rows)])} />
       <//>
-      ${filtered && html`<a href=${urlWith({ ...Object.fromEntries(FILTERS.map((name) => [name, undefined])), page: undefined })}>${t('clear')}</a>`}
-      ${queue === 'DEAD' && html`<a href=${urlWith({ by: byError ? undefined : 'error', page: undefined })}>${t(byError ? 'by.run' : 'by.error')}</a>`}
+      ${
+        filtered &&
+        html`<a href=${urlWith({ ...Object.fromEntries(FILTERS.map((name) => [name, undefined])), page: undefined })}>
+          ${t('clear')}
+        </a>`
+      }
+      ${
+        queue === 'DEAD' &&
+        html`<a href=${urlWith({ by: byError ? undefined : 'error', page: undefined })}>${t(byError ? 'by.run' : 'by.error')}</a>`
+      }
     </form>
     <${LoadError} error=${error} stale=${Boolean(data)} />
-    ${selected.size > 0 && html`<${SelectionBar} selected=${selected} names=${actionsOf(queue)} onClear=${() => setSelected(new Set())}>
-      ${more && rows.every((/** @type {any} */ row) => selected.has(keyOf(row))) && html`<button type="button" onClick=${selectAll}>${found ? t('found', { count: number(found) }) : t('select.matching', { count: data?.total ? number(data.total) : '' })}</button>`}<//>`}
-    ${data && !rows.length && html`<${Card}><${EmptyState} title=${t(data.next_page_token ? 'no.results.yet' : filtered || more ? 'no.results' : 'jobs.none')}>
-      ${data.next_page_token && html`<button type="button" class="primary" disabled=${found > 0} onClick=${continueSearch}>${t(found ? 'searching' : 'search.continue')}</button>`}
-      ${!queue && !filtered && !more && html`<a class="button primary" href="/jobs/new">${t('menu.new')}</a>`}<//><//>`}
-    ${rows.length > 0 && (byError ? html`<${ErrorGroups} rows=${rows} selected=${selected} onSelect=${setSelected} />` : html`<${Card}><${Table} label=${t('menu.jobs')} columns=${columns} rows=${rows} keyOf=${keyOf} selected=${selected} onSelect=${setSelected} /><//>`)}
+    ${
+      selected.size > 0 &&
+      html`<${SelectionBar} selected=${selected} names=${actionsOf(queue)} onClear=${() => setSelected(new Set())}>
+        ${
+          more &&
+          rows.every((/** @type {any} */ row) => selected.has(keyOf(row))) &&
+          html`<button type="button" onClick=${selectAll}>
+            ${
+              found
+                ? t('found', { count: number(found) })
+                : t('select.matching', { count: data?.total ? number(data.total) : '' })
+            }
+          </button>`
+        }
+      <//>`
+    }
+    ${
+      data &&
+      !rows.length &&
+      html`<${Card}>
+        <${EmptyState} title=${t(data.next_page_token ? 'no.results.yet' : filtered || more ? 'no.results' : 'jobs.none')}>
+          ${
+            data.next_page_token &&
+            html`<button type="button" class="primary" disabled=${found > 0} onClick=${continueSearch}>
+              ${t(found ? 'searching' : 'search.continue')}
+            </button>`
+          }
+          ${!queue && !filtered && !more && html`<a class="button primary" href="/jobs/new">${t('menu.new')}</a>`}<//><//>`
+    }
+    ${
+      rows.length > 0 &&
+      (byError
+        ? html`<${ErrorGroups} rows=${rows} selected=${selected} onSelect=${setSelected} />`
+        : html`<${Card}>
+          <${Table}
+            label=${t('menu.jobs')}
+            columns=${columns}
+            rows=${rows}
+            keyOf=${keyOf}
+            selected=${selected}
+            onSelect=${setSelected} />
+        <//>`)
+    }
     ${data && !byError && html`<${Pager} next=${data.next_page_token} total=${data.total} rows=${rows.length} />`}`
 }
 
@@ -195,7 +373,14 @@ function ErrorGroups({ rows, selected, onSelect }) {
   for (const row of rows) {
     const error = errorOf(row).split('\n')[0]
     const key = `${row.spec.kind}\n${error.replace(/[0-9a-f]{8,}|\d+/gi, '#')}`
-    const group = byMessage.get(key) ?? { key, error, kind: row.spec.kind, runs: [], last: row.run?.end_time, first: '' }
+    const group = byMessage.get(key) ?? {
+      key,
+      error,
+      kind: row.spec.kind,
+      runs: [],
+      last: row.run?.end_time,
+      first: '',
+    }
     group.runs.push(row.run.run_id)
     group.first = row.run?.end_time
     byMessage.set(key, group)
@@ -207,7 +392,15 @@ function ErrorGroups({ rows, selected, onSelect }) {
     { label: t('kind'), cell: (/** @type {any} */ row) => row.kind },
     { label: t('first.seen'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.first} />` },
     { label: t('last.seen'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.last} />` },
-    { label: '', cell: (/** @type {any} */ row) => html`<button type="button" onClick=${() => onSelect(new Set([...selected, ...row.runs]))}>${t('select')}</button>` },
+    {
+      label: '',
+      cell: (/** @type {any} */ row) =>
+        html`<button type="button" onClick=${() => onSelect(new Set([...selected, ...row.runs]))}>${t('select')}</button>`,
+    },
   ]
-  return html`<${Card} title=${t('by.error')} note=${rows.length === GROUPED_MAX ? t('newest', { count: number(GROUPED_MAX) }) : ''}><${Table} label=${t('by.error')} columns=${columns} rows=${sorted} keyOf=${(/** @type {any} */ row) => row.key} /><//>`
+  return html`<${Card}
+    title=${t('by.error')}
+    note=${rows.length === GROUPED_MAX ? t('newest', { count: number(GROUPED_MAX) }) : ''}>
+    <${Table} label=${t('by.error')} columns=${columns} rows=${sorted} keyOf=${(/** @type {any} */ row) => row.key} />
+  <//>`
 }

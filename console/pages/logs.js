@@ -6,14 +6,40 @@ import { usePolling } from '../app/live.js'
 import { queryParam, urlWith } from '../app/route.js'
 import { toTimestamp } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
-import { Card, EmptyState, Filter, GroupFilter, Heading, LoadError, MoreFilters, useGroups } from '../components/common.js'
+import {
+  Card,
+  EmptyState,
+  Filter,
+  GroupFilter,
+  Heading,
+  LoadError,
+  MoreFilters,
+  useGroups,
+} from '../components/common.js'
 import { findNextMatch } from '../components/continue-search.js'
 import { LogDownload } from '../components/log-download.js'
 import { LogPage, LogTail } from '../components/log-tail.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
 
-const TYPES = ['RECEIVE', 'SENT', 'FINISHED', 'BIZ', 'FIXED_DEAD', 'RETURNED', 'RETRY', 'DEAD', 'SKIPPED', 'UPDATE', 'SUSPEND', 'RESUME', 'TRIGGER', 'TERMINATE', 'CANCEL', 'RESEND']
+const TYPES = [
+  'RECEIVE',
+  'SENT',
+  'FINISHED',
+  'BIZ',
+  'FIXED_DEAD',
+  'RETURNED',
+  'RETRY',
+  'DEAD',
+  'SKIPPED',
+  'UPDATE',
+  'SUSPEND',
+  'RESUME',
+  'TRIGGER',
+  'TERMINATE',
+  'CANCEL',
+  'RESEND',
+]
 
 const PAGE_SIZE = 200
 
@@ -31,25 +57,38 @@ export default function Logs() {
     'filter.tasktracker': queryParam('tasktracker'),
     'filter.text': queryParam('text'),
   }
-  const range = { ...filter, 'time.from_time': toTimestamp(queryParam('from')), 'time.to_time': toTimestamp(queryParam('to')) }
+  const range = {
+    ...filter,
+    'time.from_time': toTimestamp(queryParam('from')),
+    'time.to_time': toTimestamp(queryParam('to')),
+  }
   // The log of a job, a run or a time range opens at its beginning. Any other search opens at the latest entries and pages backwards.
   const backwards = queryParam('start') ? queryParam('start') === 'latest' : !['job', 'run', 'from'].some(queryParam)
   const query = { ...range, newest_first: backwards, page_size: PAGE_SIZE, page_token: queryParam('page') }
   const view = JSON.stringify(query)
-  const { data, error } = usePolling(async (signal) => {
-    if (following) return null
-    const page = await read('/v1/logs', query, signal)
-    return { ...page, entries: backwards ? page.entries.reverse() : page.entries, view, backwards }
-  }, [following, view], 5000)
+  const { data, error } = usePolling(
+    async (signal) => {
+      if (following) return null
+      const page = await read('/v1/logs', query, signal)
+      return { ...page, entries: backwards ? page.entries.reverse() : page.entries, view, backwards }
+    },
+    [following, view],
+    5000,
+  )
   const groups = useGroups(10_000)
   const [pagesSearched, setPagesSearched] = useState(0)
   const continueSearch = async () => {
-    await findNextMatch('/v1/logs', query, data?.next_page_token, (page) => page.entries, setPagesSearched).catch((error) => notify('bad', errorDetails(error)))
+    await findNextMatch('/v1/logs', query, data?.next_page_token, (page) => page.entries, setPagesSearched).catch(
+      (error) => notify('bad', errorDetails(error)),
+    )
     setPagesSearched(0)
   }
   return html`<${Heading} title=${t('menu.logs')} about=${t('logs.about')}>
-      ${!following && html`<${LogDownload} filter=${range} name=${queryParam('run') || queryParam('job')} />`}
-      <a class="button ${following ? '' : 'primary'}" href=${urlWith({ follow: following ? undefined : 1, page: undefined })}>${t(following ? 'follow.stop' : 'follow')}</a><//>
+    ${!following && html`<${LogDownload} filter=${range} name=${queryParam('run') || queryParam('job')} />`}
+    <a class="button ${following ? '' : 'primary'}" href=${urlWith({ follow: following ? undefined : 1, page: undefined })}>
+      ${t(following ? 'follow.stop' : 'follow')}
+    </a>
+  <//>
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
       <${GroupFilter} groups=${groups.map((group) => group.name)} />
       <${Filter} name="text" label=${t('text')} />
@@ -69,12 +108,41 @@ export default function Logs() {
     <${Card} class="tall">${
       following
         ? html`<${LogTail} filter=${filter} stream=${`/v1/logs/tail${queryString(filter)}`} showTask=${true} />`
-        : data && (data.entries.length ? html`<${LogPage} key=${data.view} lines=${data.entries} label=${t('log.entries')} atEnd=${data.backwards} showTask=${true} />` : html`<${EmptyState} title=${t(data.next_page_token ? 'no.results.yet' : 'log.none')}>
-          ${data.next_page_token && html`<button type="button" class="primary" disabled=${pagesSearched > 0} onClick=${continueSearch}>${t(pagesSearched ? 'searching' : 'search.continue')}</button>`}<//>`)
+        : data &&
+          (
+            data.entries.length
+              ? html`<${LogPage}
+                key=${data.view}
+                lines=${data.entries}
+                label=${t('log.entries')}
+                atEnd=${data.backwards}
+                showTask=${true} />`
+              : html`<${EmptyState} title=${t(data.next_page_token ? 'no.results.yet' : 'log.none')}>
+                ${
+                  data.next_page_token &&
+                  html`<button type="button" class="primary" disabled=${pagesSearched > 0} onClick=${continueSearch}>
+                    ${t(pagesSearched ? 'searching' : 'search.continue')}
+                  </button>`
+                }
+              <//>`
+          )
     }<//>
-    ${!following && data && html`<nav class="pager" aria-label=${t('pagination')}>
-      <span class="muted">${t('rows', { rows: data.entries.length })}</span>
-      ${data.next_page_token && data.view === view && html`<a href=${urlWith({ page: data.next_page_token })}>${t(backwards ? 'log.older' : 'log.newer')}</a>`}
-      ${(data.next_page_token || queryParam('page')) && /** @type {const} */ (['oldest', 'latest']).map((start) => html`<a href=${urlWith({ start, page: undefined })}>${t(`log.start.${start}`)}</a>`)}
-    </nav>`}`
+    ${
+      !following &&
+      data &&
+      html`<nav class="pager" aria-label=${t('pagination')}>
+        <span class="muted">${t('rows', { rows: data.entries.length })}</span>
+        ${
+          data.next_page_token &&
+          data.view === view &&
+          html`<a href=${urlWith({ page: data.next_page_token })}>${t(backwards ? 'log.older' : 'log.newer')}</a>`
+        }
+        ${
+          (data.next_page_token || queryParam('page')) &&
+          /** @type {const} */ (['oldest', 'latest']).map(
+            (start) => html`<a href=${urlWith({ start, page: undefined })}>${t(`log.start.${start}`)}</a>`,
+          )
+        }
+      </nav>`
+    }`
 }

@@ -5,7 +5,17 @@ import { usePolling } from '../app/live.js'
 import { queryParam } from '../app/route.js'
 import { duration, number, parseDuration } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
-import { Card, EmptyState, Heading, LoadError, OptionalGroupFilter, Properties, Table, Time, UsageMeter } from '../components/common.js'
+import {
+  Card,
+  EmptyState,
+  Heading,
+  LoadError,
+  OptionalGroupFilter,
+  Properties,
+  Table,
+  Time,
+  UsageMeter,
+} from '../components/common.js'
 import { Button } from '../components/permissions.js'
 import { confirm, nameField, perform, reasonField } from '../components/notifications.js'
 
@@ -14,54 +24,168 @@ function PauseButton({ group }) {
   const { name, paused } = group
   const path = `/v1/groups/${encodeSegment(name)}`
   const pause = async () => {
-    const confirmed = await confirm({ title: t('pause.title', { name }), text: t('pause.text'), fields: [reasonField(), nameField()], action: t('pause') })
-    if (confirmed) perform(`${t('pause')} ${name}`, () => write(`${path}/pause`, confirmed), (result) => ({ tone: result.changed ? 'good' : 'warn', text: t(result.changed ? 'group.paused' : 'group.already.paused', { name }) }))
+    const confirmed = await confirm({
+      title: t('pause.title', { name }),
+      text: t('pause.text'),
+      fields: [reasonField(), nameField()],
+      action: t('pause'),
+    })
+    if (confirmed)
+      perform(
+        `${t('pause')} ${name}`,
+        () => write(`${path}/pause`, confirmed),
+        (result) => ({
+          tone: result.changed ? 'good' : 'warn',
+          text: t(result.changed ? 'group.paused' : 'group.already.paused', { name }),
+        }),
+      )
   }
-  const resume = () => perform(`${t('resume')} ${name}`, () => write(`${path}/resume`), () => ({ tone: 'good', text: t('group.resumed', { name }) }))
-  return html`<${Button} needs="OPERATE" class=${paused ? 'primary' : ''} onClick=${paused ? resume : pause} aria-label=${`${t(paused ? 'resume' : 'pause')} ${name}`}>${t(paused ? 'resume' : 'pause')}<//>`
+  const resume = () =>
+    perform(
+      `${t('resume')} ${name}`,
+      () => write(`${path}/resume`),
+      () => ({ tone: 'good', text: t('group.resumed', { name }) }),
+    )
+  return html`<${Button}
+    needs="OPERATE"
+    class=${paused ? 'primary' : ''}
+    onClick=${paused ? resume : pause}
+    aria-label=${`${t(paused ? 'resume' : 'pause')} ${name}`}>
+    ${t(paused ? 'resume' : 'pause')}
+  <//>`
 }
 
 /** @param {{quantiles?: any}} props */
-const Median = ({ quantiles }) => (quantiles?.count ? html`<span title=${t('quantiles', { p90: quantiles.p90, p99: quantiles.p99, count: quantiles.count })}>${duration(parseDuration(quantiles.p50))}</span>` : html`<span class="muted">–</span>`)
+const Median = ({ quantiles }) =>
+  quantiles?.count
+    ? html`<span title=${t('quantiles', { p90: quantiles.p90, p99: quantiles.p99, count: quantiles.count })}>
+      ${duration(parseDuration(quantiles.p50))}
+    </span>`
+    : html`<span class="muted">–</span>`
 
 export default function NodeGroups() {
   const node_group = queryParam('group')
-  const { data, error } = usePolling(async (signal) => {
-    const [groups, stats] = await Promise.all([read('/v1/groups', { node_group }, signal), read('/v1/stats', { node_group }, signal)])
-    const statsByGroup = new Map(stats.groups.map((/** @type {any} */ item) => [item.node_group, item]))
-    return groups.node_groups.map((/** @type {any} */ group) => ({ ...group, stats: statsByGroup.get(group.name) ?? {} }))
-  }, [node_group])
+  const { data, error } = usePolling(
+    async (signal) => {
+      const [groups, stats] = await Promise.all([
+        read('/v1/groups', { node_group }, signal),
+        read('/v1/stats', { node_group }, signal),
+      ])
+      const statsByGroup = new Map(stats.groups.map((/** @type {any} */ item) => [item.node_group, item]))
+      return groups.node_groups.map((/** @type {any} */ group) => ({
+        ...group,
+        stats: statsByGroup.get(group.name) ?? {},
+      }))
+    },
+    [node_group],
+  )
   /** @param {string} queue @param {(group: any) => number} count */
-  const countLink = (queue, count) => (/** @type {any} */ group) => html`<a href=${`/jobs?queue=${queue}&children=1&group=${encodeURIComponent(group.name)}`}>${number(count(group))}</a>`
+  const countLink = (queue, count) => (/** @type {any} */ group) =>
+    html`<a href=${`/jobs?queue=${queue}&children=1&group=${encodeURIComponent(group.name)}`}>${number(count(group))}</a>`
   const columns = [
-    { label: t('group'), class: 'main-cell', by: (/** @type {any} */ group) => group.name, cell: (/** @type {any} */ group) => html`<a class="row" href=${`/jobs?group=${encodeURIComponent(group.name)}`}>${group.name}</a>${group.paused && html` <span class="state suspended" title=${group.paused.reason}>${t('paused')}</span>`}` },
-    { label: t('tasktrackers'), cell: (/** @type {any} */ group) => html`<a href=${`/tasktrackers?group=${encodeURIComponent(group.name)}`}>${group.tasktrackers_online}</a>${group.tasktrackers_offline > 0 && html` <span class="muted">${t('offline.count', { count: group.tasktrackers_offline })}</span>`}` },
-    { label: t('slots'), by: (/** @type {any} */ group) => group.counts.executing / (group.slots || 1), cell: (/** @type {any} */ group) => html`<${UsageMeter} used=${group.counts.executing} total=${group.slots} />` },
-    { label: enumLabel('state', 'READY'), class: 'number', by: (/** @type {any} */ group) => group.counts.ready, cell: countLink('READY', (group) => group.counts.ready) },
-    { label: enumLabel('state', 'WAITING'), class: 'number', by: (/** @type {any} */ group) => group.counts.waiting, cell: countLink('WAITING', (group) => group.counts.waiting) },
-    { label: t('oldest.ready'), class: 'number', by: (/** @type {any} */ group) => parseDuration(group.stats.oldest_ready), cell: (/** @type {any} */ group) => (group.stats.oldest_ready ? duration(parseDuration(group.stats.oldest_ready)) : html`<span class="muted">–</span>`) },
-    { label: t('wait.p50'), class: 'number', cell: (/** @type {any} */ group) => html`<${Median} quantiles=${group.stats.wait} />` },
-    { label: t('duration.p50'), class: 'number', cell: (/** @type {any} */ group) => html`<${Median} quantiles=${group.stats.run} />` },
+    {
+      label: t('group'),
+      class: 'main-cell',
+      by: (/** @type {any} */ group) => group.name,
+      cell: (/** @type {any} */ group) =>
+        html`<a class="row" href=${`/jobs?group=${encodeURIComponent(group.name)}`}>${group.name}</a>
+          ${group.paused && html` <span class="state suspended" title=${group.paused.reason}>${t('paused')}</span>`}`,
+    },
+    {
+      label: t('tasktrackers'),
+      cell: (/** @type {any} */ group) =>
+        html`<a href=${`/tasktrackers?group=${encodeURIComponent(group.name)}`}>${group.tasktrackers_online}</a>
+          ${
+            group.tasktrackers_offline > 0 &&
+            html` <span class="muted">${t('offline.count', { count: group.tasktrackers_offline })}</span>`
+          }`,
+    },
+    {
+      label: t('slots'),
+      by: (/** @type {any} */ group) => group.counts.executing / (group.slots || 1),
+      cell: (/** @type {any} */ group) => html`<${UsageMeter} used=${group.counts.executing} total=${group.slots} />`,
+    },
+    {
+      label: enumLabel('state', 'READY'),
+      class: 'number',
+      by: (/** @type {any} */ group) => group.counts.ready,
+      cell: countLink('READY', (group) => group.counts.ready),
+    },
+    {
+      label: enumLabel('state', 'WAITING'),
+      class: 'number',
+      by: (/** @type {any} */ group) => group.counts.waiting,
+      cell: countLink('WAITING', (group) => group.counts.waiting),
+    },
+    {
+      label: t('oldest.ready'),
+      class: 'number',
+      by: (/** @type {any} */ group) => parseDuration(group.stats.oldest_ready),
+      cell: (/** @type {any} */ group) =>
+        group.stats.oldest_ready
+          ? duration(parseDuration(group.stats.oldest_ready))
+          : html`<span class="muted">–</span>`,
+    },
+    {
+      label: t('wait.p50'),
+      class: 'number',
+      cell: (/** @type {any} */ group) => html`<${Median} quantiles=${group.stats.wait} />`,
+    },
+    {
+      label: t('duration.p50'),
+      class: 'number',
+      cell: (/** @type {any} */ group) => html`<${Median} quantiles=${group.stats.run} />`,
+    },
     { label: '', class: 'end', cell: (/** @type {any} */ group) => html`<${PauseButton} group=${group} />` },
   ]
   return html`<${Heading} title=${t('menu.groups')} about=${t('groups.about')} />
     <${OptionalGroupFilter} />
     <${LoadError} error=${error} stale=${Boolean(data)} />
-    ${data && (data.length ? html`<${Card}><${Table} label=${t('menu.groups')} columns=${columns} rows=${data} keyOf=${(/** @type {any} */ group) => group.name} renderDetails=${(/** @type {any} */ group) => html`<${GroupDetails} group=${group} />`} /><//>` : html`<${Card}><${EmptyState} title=${t('groups.none')}>${t('groups.none.hint')}<//><//>`)}`
+    ${
+      data &&
+      (data.length
+        ? html`<${Card}>
+          <${Table}
+            label=${t('menu.groups')}
+            columns=${columns}
+            rows=${data}
+            keyOf=${(/** @type {any} */ group) => group.name}
+            renderDetails=${(/** @type {any} */ group) => html`<${GroupDetails} group=${group} />`} />
+        <//>`
+        : html`<${Card}><${EmptyState} title=${t('groups.none')}>${t('groups.none.hint')}<//><//>`)
+    }`
 }
 
 /** @param {{group: any}} props */
 function GroupDetails({ group }) {
   const { counts, stats, paused, name } = group
   const remove = async () => {
-    const confirmed = await confirm({ title: t('group.delete.title', { name }), text: t('group.delete.text'), action: t('group.delete'), destructive: true })
-    if (confirmed) perform(`${t('group.delete')} ${name}`, () => write(`/v1/groups/${encodeSegment(name)}`, undefined, 'DELETE'), () => ({ tone: 'good', text: t('group.deleted', { name }) }))
+    const confirmed = await confirm({
+      title: t('group.delete.title', { name }),
+      text: t('group.delete.text'),
+      action: t('group.delete'),
+      destructive: true,
+    })
+    if (confirmed)
+      perform(
+        `${t('group.delete')} ${name}`,
+        () => write(`/v1/groups/${encodeSegment(name)}`, undefined, 'DELETE'),
+        () => ({ tone: 'good', text: t('group.deleted', { name }) }),
+      )
   }
   return html`<${Properties} items=${[
-      [t('paused'), paused && html`<${Time} at=${paused.since_time} /> ${paused.by} ${paused.reason}`],
-      ...['submitted', 'dispatched', 'succeeded', 'failed', 'dead', 'cancelled', 'skipped', 'retried', 'reclaimed'].map((key) => [enumLabel('counter', key), number(counts[key])]),
-      [enumLabel('counter', 'later'), stats.exe_later && number(stats.exe_later)],
-      [enumLabel('counter', 'exception'), stats.exe_exception && number(stats.exe_exception)],
-    ]} />
-    <p class="actions"><a class="button" href=${`/monitor?name=${encodeURIComponent(name)}`}>${t('menu.monitor')}</a> <${Button} needs="OPERATE" class="danger-text" onClick=${remove}>${t('group.delete')}<//></p>`
+    [t('paused'), paused && html`<${Time} at=${paused.since_time} /> ${paused.by} ${paused.reason}`],
+    ...['submitted', 'dispatched', 'succeeded', 'failed', 'dead', 'cancelled', 'skipped', 'retried', 'reclaimed'].map(
+      (key) => [enumLabel('counter', key), number(counts[key])],
+    ),
+    [enumLabel('counter', 'later'), stats.exe_later && number(stats.exe_later)],
+    [enumLabel('counter', 'exception'), stats.exe_exception && number(stats.exe_exception)],
+  ]} />
+    <p class="actions">
+      <a class="button" href=${`/monitor?name=${encodeURIComponent(name)}`}>
+        ${t('menu.monitor')}
+      </a> <${Button} needs="OPERATE" class="danger-text" onClick=${remove}>
+        ${t('group.delete')}
+      <//>
+    </p>`
 }
