@@ -80,7 +80,7 @@ const WINDOW_BYTES: u32 = 4 << 20;
 /// # Errors
 /// If the listener fails.
 pub fn serve(tracker: JobTracker, port: ClientPort) -> BoxFuture<(), tonic::transport::Error> {
-    // Without the box, every calling crate would compile all services again; see docs/decisions/build.md.
+    // Without the box, every calling crate would compile all services again; see docs/decisions/code.md.
     Box::pin(serve_port(tracker, port))
 }
 

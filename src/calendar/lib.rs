@@ -13,7 +13,7 @@
 //! expressions are parsed unchanged.
 //!
 //! Misfires and repeat jobs are handled in `machine`, and the planning horizon in `jobtracker::dispatch::planner`. See
-//! `docs/decisions/cron-dialects.md` for the rationale.
+//! `docs/decisions/schedules.md` for the rationale.
 
 mod cron_crates;
 mod description;

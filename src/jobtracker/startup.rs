@@ -32,7 +32,7 @@ impl JobTracker {
     /// Fails if a port is in use, the data directory cannot be used, or Raft cannot start.
     #[cfg(feature = "server")]
     pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<(JobTracker, ClientPort), NodeError>> {
-        // Without the box, every calling crate would compile the whole node again; see docs/decisions/build.md.
+        // Without the box, every calling crate would compile the whole node again; see docs/decisions/code.md.
         Box::pin(JobTracker::bind_and_start(options))
     }
 

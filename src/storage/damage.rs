@@ -1,4 +1,4 @@
-//! Detects damaged files in a data directory. `docs/decisions/disk-damage.md` has the design.
+//! Detects damaged files in a data directory. `docs/decisions/storage.md` has the design.
 //!
 //! Startup verifies the log, the state and the snapshot completely. Corruption that is found while the node runs
 //! aborts the process, and the next startup handles it. This module only detects damage; `startup_repair` decides how

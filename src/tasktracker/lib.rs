@@ -354,7 +354,7 @@ impl TaskTrackerBuilder {
     ///
     /// The endpoint serves `/livez`, `/readyz`, `/status`, `/info`, `/jobs`, `/metrics` and LTS's commands. Any local caller may
     /// terminate jobs; remote callers must present this TaskTracker's token, if it has one. See
-    /// docs/reference/lts-http-commands.md.
+    /// docs/reference/http-api.md.
     pub fn http(mut self, address: impl Into<String>) -> TaskTrackerBuilder {
         self.http = Some(address.into());
         self

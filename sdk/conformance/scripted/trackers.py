@@ -1,4 +1,4 @@
-"""The mock cluster's TaskTracker calls, which follow docs/guides/tasktracker-stopped-http.md."""
+"""The mock cluster's TaskTracker calls, which follow docs/guides/tasktracker-over-http.md."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 //! The sessions of people who logged in through single sign-on.
 //!
 //! A session is an expiring API token whose id marks it as a session. It is therefore replicated, forwarded, audited
-//! and revoked like any other token; see `docs/decisions/single-sign-on.md`.
+//! and revoked like any other token; see `docs/decisions/access.md`.
 
 use std::net::IpAddr;
 use std::time::Duration;

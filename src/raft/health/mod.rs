@@ -1,7 +1,7 @@
 //! Judges whether this node is fit to lead, from its disk and from its connections to the other voters.
 //!
 //! openraft's main loop waits for the disk whenever it saves a vote or the log's queue is full, so nothing here calls into it.
-//! These judgements only decide when an election starts, and cannot affect safety. See `docs/decisions/partial-failures.md`.
+//! These judgements only decide when an election starts, and cannot affect safety. See `docs/decisions/consensus.md`.
 
 mod candidacy;
 mod disk;

@@ -1,4 +1,4 @@
-//! Keeps a node with damaged files out of every quorum until a leader has restored it. `docs/decisions/disk-damage.md` explains
+//! Keeps a node with damaged files out of every quorum until a leader has restored it. `docs/decisions/storage.md` explains
 //! why this is safe.
 //!
 //! The node runs with an empty log and rejects votes, pre-votes, appends, heartbeats and leadership

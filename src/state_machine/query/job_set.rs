@@ -1,5 +1,5 @@
 //! Decides what applying a job definition does. Dry runs and `apply` use the same rules, which
-//! docs/decisions/job-sets.md explains.
+//! docs/decisions/schedules.md explains.
 
 mod gates;
 mod work_hash;

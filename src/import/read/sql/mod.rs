@@ -1,7 +1,7 @@
 //! Reads SQL dumps: the rows of `INSERT` and `COPY` statements, each with its own column list.
 //!
 //! A job table is either read completely, or the file is rejected with the line and the cause. Other tables
-//! and statements are skipped. `docs/decisions/sql-dumps.md` explains why this does not use the `sqlparser`
+//! and statements are skipped. `docs/decisions/schedules.md` explains why this does not use the `sqlparser`
 //! crate.
 
 mod scanner;

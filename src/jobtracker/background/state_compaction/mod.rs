@@ -1,5 +1,5 @@
 //! Returns the disk space of purged history when no writes do so: on an idle node, and on a node whose disk is
-//! so low that submits are rejected. `docs/decisions/disk-space.md` has the design.
+//! so low that submits are rejected. `docs/decisions/retention.md` has the design.
 
 mod policy;
 
