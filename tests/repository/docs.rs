@@ -15,13 +15,16 @@ fn every_guarantee_names_existing_tests() {
     let is_test_name = |name: &&str| {
         name.contains('_') && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
     };
-    let mut untested: BTreeSet<char> = ('1'..='9').collect();
+    let guarantees = read("docs/reference/guarantees.md");
+    let mut untested: BTreeSet<u32> =
+        guarantees.lines().filter_map(|line| line.split_once(". **")?.0.parse().ok()).collect();
+    assert!(untested.len() >= 11, "only these guarantees were found: {untested:?}");
     for cells in table_rows(section) {
         let named: Vec<&str> = code_spans(cells[1]).filter(is_test_name).collect();
         let missing: Vec<&&str> = named.iter().filter(|name| !known.contains(**name)).collect();
         assert!(missing.is_empty(), "docs/internals/testing.md names tests that do not exist: {missing:?}");
         if !named.is_empty() {
-            untested.retain(|guarantee| !cells[0].starts_with(*guarantee));
+            untested.retain(|number| !cells[0].starts_with(&format!("{number} ")));
         }
     }
     assert!(untested.is_empty(), "guarantees without a test: {untested:?}");

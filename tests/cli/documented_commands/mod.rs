@@ -2,9 +2,10 @@
 //! README and the manual.
 //!
 //! Commands run in order and as written, except that ports, paths and ids are replaced. Each one must succeed
-//! and print the output that its page shows.
+//! and print the output that its page shows. Commands and paths in running text only have to exist.
 
 mod examples;
+mod inline;
 mod pages;
 mod rules;
 mod sandbox;
