@@ -76,6 +76,7 @@ fix: setup proto ## format, apply clippy's fixes, and update generated code and 
 	cargo clippy --fix --allow-dirty --allow-staged --all-targets
 	cargo fmt --all
 	cargo fmt --manifest-path proto/generator/Cargo.toml
+	scripts/lint/lint-console.sh --fix
 	UPDATE_EXPECT=1 cargo test
 
 # It checks the prerequisites before it builds, and installs no system packages.

@@ -2,8 +2,8 @@
 // sequences and control characters are dropped.
 
 /** Matches a control sequence, a control string such as a window title, any other escape sequence, or a single control character. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern exists to find control characters
 const ESCAPE =
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern exists to find control characters
   /(?:\x1b\[|\x9b)([0-?]*)[ -/]*([@-~]?)|\x1b[\]PX^_][^\x07\x1b\x9c\n]*|\x1b[ -/]*[0-~]?|[\x00-\x08\x0b-\x1f\x7f-\x9f]/g
 
 /** The eight basic colours. The style sheet gives each a readable value in both themes, so bright variants share them. */

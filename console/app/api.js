@@ -9,19 +9,20 @@ export const PREFIX = new URL('../../..', import.meta.url).pathname.slice(0, -1)
 
 /** A request that was rejected or got no response. `status` is 0 if there was no response. */
 export class ApiError extends Error {
-  /** @param {number} status @param {any} body */
+  /** @param {number} status @param {{error: Partial<Api<'Error'>['error']>} | null} body */
   constructor(status, body) {
     const error = body?.error ?? {}
     super(error.message || `HTTP ${status}`)
     const details = error.details ?? []
     this.status = status
     /** @type {string} */
-    this.reason = details.find((/** @type {any} */ d) => d.reason)?.reason ?? (status ? '' : 'UNREACHABLE')
-    this.retryable = !status || details.some((/** @type {any} */ d) => d.metadata?.retryable === 'true')
-    /** @type {{field: string, description: string}[]} */
-    this.violations = details.flatMap((/** @type {any} */ d) => d.field_violations ?? [])
+    this.reason = details.find((d) => d.reason)?.reason ?? (status ? '' : 'UNREACHABLE')
+    this.retryable = !status || details.some((d) => d.metadata?.retryable === 'true')
+    this.violations = details.flatMap((d) => d.field_violations ?? [])
   }
 }
+
+/** @typedef {Error & Partial<ApiError>} Failure an error that may be an `ApiError` */
 
 /** How far the browser's clock is behind the JobTracker's clock, in milliseconds. */
 export const clockOffset = signal(0)
@@ -49,8 +50,8 @@ const RETRY_TIMEOUT_MS = 45_000
 
 /** @typedef {Record<string, string | number | boolean | string[] | null | undefined>} Query */
 
-/** @param {Query} query */
-export function queryString(query) {
+/** @param {Query} [query] */
+export function queryString(query = {}) {
   const text = new URLSearchParams()
   for (const [name, value] of Object.entries(query)) {
     if (Array.isArray(value)) for (const item of value) text.append(name, item)
@@ -59,15 +60,18 @@ export function queryString(query) {
   return String(text) && `?${text}`
 }
 
-/** Encodes one segment of a URL path. @param {string} text */
-export const encodeSegment = (text) => encodeURIComponent(text)
+/** Encodes one segment of a URL path. Its type is a placeholder by which a path selects its route. @param {string} text */
+export const encodeSegment = (text) => /** @type {'{}'} */ (encodeURIComponent(text))
 
 /** Returns the API path of a job (`42.0`), a run (`42.0/3`) or a child below a run (`42.0/3/deploy[0]`). @param {string} id */
 export function jobPath(id) {
   const [job, ...rest] = id.split('/')
   const run = rest.join('/')
-  return `/v1/jobs/${encodeSegment(job)}${run ? `/runs/${encodeSegment(run)}` : ''}`
+  return /** @type {'/v1/jobs/{}'} */ (`/v1/jobs/${encodeSegment(job)}${run ? `/runs/${encodeSegment(run)}` : ''}`)
 }
+
+/** `jobPath` for the routes that only runs have. @param {string} runId */
+export const runPath = (runId) => /** @type {'/v1/jobs/{}/runs/{}'} */ (/** @type {string} */ (jobPath(runId)))
 
 /**
  * @param {string} method @param {string} url @param {unknown} [body]
@@ -125,21 +129,28 @@ function updateClockOffset(date) {
   if (Math.abs(rounded - clockOffset.peek()) > 1000) clockOffset.value = rounded
 }
 
-/** @param {string} path @param {Query} [query] @param {AbortSignal} [signal] @returns {Promise<any>} */
-export const get = async (path, query = {}, signal) =>
+/**
+ * @template {ApiPath} Path
+ * @param {Path} path @param {ApiQuery<Path>} [query] @param {AbortSignal} [signal]
+ * @returns {Promise<ApiResponse<Path>>}
+ */
+export const get = async (path, query, signal) =>
   JSON.parse(await send('GET', path + queryString(query), undefined, { signal }))
 
 /**
  * Reads from the leader. While there is no leader, falls back to a stale read from this JobTracker.
- * @param {string} path @param {Query} [query] @param {AbortSignal} [signal]
+ * @template {ApiPath} Path
+ * @param {Path} path @param {ApiQuery<Path>} [query] @param {AbortSignal} [signal]
+ * @returns {Promise<ApiResponse<Path>>}
  */
 export const read = async (path, query, signal) => JSON.parse(await readText(path, query, signal))
 
 /**
  * Like `read`, but returns the JSON text, because parsing would round large numbers in payloads.
- * @param {string} path @param {Query} [query] @param {AbortSignal} [signal]
+ * @template {ApiPath} Path
+ * @param {Path} path @param {ApiQuery<Path>} [query] @param {AbortSignal} [signal]
  */
-export async function readText(path, query = {}, signal) {
+export async function readText(path, query, signal) {
   const stale = { ...query, consistency: 'STALE' }
   if (!hasLeader.peek()) return send('GET', path + queryString(stale), undefined, { signal })
   try {
@@ -156,9 +167,12 @@ export const newIdempotencyKey = () =>
 /**
  * Sends a write request. After a retryable error, such as a missing leader, it is retried with the same idempotency key, so it is applied
  * at most once.
- * @param {string} path @param {unknown} [body] @param {string} [method] @param {string} [key] @returns {Promise<any>}
+ * @template {ApiPath<Method>} Path
+ * @template {'POST' | 'DELETE'} [Method='POST']
+ * @param {Path} path @param {unknown} [body] @param {Method} [method] @param {string} [key]
+ * @returns {Promise<ApiResponse<Path, Method>>}
  */
-export async function write(path, body = {}, method = 'POST', key = newIdempotencyKey()) {
+export async function write(path, body = {}, method = /** @type {Method} */ ('POST'), key = newIdempotencyKey()) {
   const deadline = Date.now() + RETRY_TIMEOUT_MS
   for (let delay = 200; ; delay = Math.min(delay * 2, 2000)) {
     try {

@@ -5,7 +5,8 @@ import { PREFIX } from './api.js'
 
 /**
  * Adds the proxy prefix to root-relative links, so that they also work in a new tab.
- * @param {any} type @param {any} props @param {any[]} children
+ * @param {string} type a tag name; components pass through unchanged
+ * @param {{href?: string} | null} props @param {Content[]} children
  */
 const element = (type, props, ...children) =>
   h(type, type === 'a' && props?.href?.startsWith('/') ? { ...props, href: PREFIX + props.href } : props, ...children)

@@ -38,7 +38,7 @@ function setLeadership(state, details = {}) {
   hasLeader.value = state !== 'leaderless'
 }
 
-/** The last message of the open leadership stream. @type {any} */
+/** The last message of the open leadership stream. @type {Api<'SubscribeResponse'> | null} */
 let lastMessage = null
 const applyLastMessage = () => {
   if (lastMessage?.available) setLeadership('has-leader', lastMessage.available)
@@ -52,7 +52,7 @@ effect(() => {
 // A browser allows six connections per host across all tabs, so a hidden tab closes its stream.
 effect(() => {
   if (!visible.value || loginRequired.value) return
-  /** @param {any} message */
+  /** @param {Api<'SubscribeResponse'>} message */
   const onMessage = (message) => {
     lastMessage = message
     if (lastMessage.jobtrackers?.length) jobtrackers.value = lastMessage.jobtrackers
@@ -70,7 +70,8 @@ effect(() => {
 /**
  * Receives Server-Sent Events until the returned function is called. A browser reconnects by itself after a network error, but not
  * after an HTTP error such as a proxy's 502.
- * @param {string} url @param {(message: any) => void} onMessage @param {() => void} [onError]
+ * @template Message
+ * @param {string} url @param {(message: Message) => void} onMessage @param {() => void} [onError]
  */
 function subscribe(url, onMessage, onError) {
   /** @type {EventSource} */
@@ -99,10 +100,10 @@ function subscribe(url, onMessage, onError) {
  * @param {(signal: AbortSignal) => Promise<T>} load
  * @param {unknown[]} inputs
  * @param {number} [interval] the polling interval in milliseconds; 0 disables polling
- * @returns {{data?: T, error?: any, reload: () => void}}
+ * @returns {{data?: T, error?: import('./api.js').Failure, reload: () => void}}
  */
 export function usePolling(load, inputs, interval = 2000) {
-  const [state, setState] = useState(/** @type {{data?: T, error?: any}} */ ({}))
+  const [state, setState] = useState(/** @type {{data?: T, error?: import('./api.js').Failure}} */ ({}))
   const reload = useRef(() => {})
   useEffect(() => {
     /** @type {number | undefined} */
@@ -118,7 +119,7 @@ export function usePolling(load, inputs, interval = 2000) {
         const data = await load(controller.signal)
         if (controller === current) setState({ data })
       } catch (error) {
-        if (controller === current) setState((old) => ({ data: old.data, error }))
+        if (controller === current) setState((old) => ({ data: old.data, error: /** @type {Error} */ (error) }))
       }
       if (controller === current && interval && !refreshSuspended.peek()) timer = setTimeout(poll, interval)
     }
@@ -146,8 +147,9 @@ export function usePolling(load, inputs, interval = 2000) {
 
 /**
  * Subscribes to Server-Sent Events while the tab is visible and refresh is not paused.
+ * @template Message
  * @param {string} url an empty string disables the subscription
- * @param {(message: any) => void} onMessage
+ * @param {(message: Message) => void} onMessage
  */
 export function useStream(url, onMessage) {
   const latest = useRef(onMessage)
@@ -156,7 +158,7 @@ export function useStream(url, onMessage) {
     if (!url) return
     return effect(() => {
       if (refreshSuspended.value) return
-      return subscribe(url, (message) => latest.current(message))
+      return subscribe(url, (/** @type {Message} */ message) => latest.current(message))
     })
   }, [url])
 }

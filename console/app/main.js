@@ -14,7 +14,10 @@ import { allowedGroups, currentUrl, isGroupAllowed, navigate, path, queryParam, 
 import { duration, timeZone } from './format.js'
 import { initLanguage, language, LANGUAGES, setLanguage, t } from './i18n.js'
 
-/** @type {[string, () => Promise<{default: any}>, string?][]} the path prefix, module loader and menu entry of each page */
+/**
+ * @type {[string, () => Promise<{default: import('preact').FunctionComponent}>, string?][]} the path prefix, module
+ *   loader and menu entry of each page
+ */
 const PAGES = [
   ['/jobs/new', () => import('../pages/job-form.js'), '/jobs/new'],
   ['/jobs/', () => import('../pages/job-detail.js'), '/jobs'],
@@ -81,13 +84,15 @@ const menuOpen = signal(false)
 const paletteOpenings = signal(0)
 /**
  * The progress bar of bulk actions. It is loaded lazily, so that it does not delay the first page.
- * @type {import('@preact/signals').Signal<() => any>}
+ * @type {import('@preact/signals').Signal<() => Content>}
  */
 const bulkProgress = signal(() => null)
 
 function Page() {
   const page = pageOf(path.value)
-  const [loaded, setLoaded] = useState(/** @type {{page?: any, content?: any, failed?: boolean}} */ ({}))
+  const [loaded, setLoaded] = useState(
+    /** @type {{page?: (typeof PAGES)[number], content?: import('preact').FunctionComponent, failed?: boolean}} */ ({}),
+  )
   const main = useRef(/** @type {HTMLElement | null} */ (null))
   const first = useRef(true)
   useEffect(() => {
@@ -258,7 +263,7 @@ function Palette() {
         aria-activedescendant=${`palette-option-${selected}`}
         autocomplete="off"
         spellcheck=${false}
-        onInput=${(/** @type {any} */ e) => setInput({ text: e.target.value, selected: 0 })}
+        onInput=${(/** @type {ControlEvent} */ e) => setInput({ text: e.target.value, selected: 0 })}
         onKeyDown=${move} />
       <ul id="palette-options" role="listbox" aria-label=${t('palette')}>${entries.map(
         ({ url, icon, label }, index) =>
@@ -316,11 +321,11 @@ function Menu() {
       <a href="/docs">${t('menu.docs')}</a>
       <label>
         <span class="visually-hidden">${t('language')}</span>
-        <select value=${language()} onChange=${(/** @type {any} */ e) => setLanguage(e.target.value)}>
+        <select value=${language()} onChange=${(/** @type {ControlEvent} */ e) => setLanguage(e.target.value)}>
           ${Object.entries(LANGUAGES).map(([value, name]) => html`<option value=${value}>${name}</option>`)}</select></label>
       <label>
         <span class="visually-hidden">${t('theme')}</span>
-        <select value=${theme.value} onChange=${(/** @type {any} */ e) => setTheme(e.target.value)}>
+        <select value=${theme.value} onChange=${(/** @type {ControlEvent} */ e) => setTheme(e.target.value)}>
           ${
             /** @type {const} */ (['auto', 'light', 'dark']).map(
               (value) => html`<option value=${value}>${t(`theme.${value}`)}</option>`,

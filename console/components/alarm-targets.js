@@ -11,7 +11,7 @@ const FORMATS = ['WEBHOOK', 'SLACK', 'PAGERDUTY', 'DINGTALK', 'FEISHU', 'WECOM',
 const FORMATS_WITH_SECRET = new Set(['WEBHOOK', 'PAGERDUTY', 'DINGTALK', 'FEISHU'])
 const ROUTE_LISTS = /** @type {const} */ (['node_groups', 'owners', 'tags', 'rules'])
 
-const targetPath = (/** @type {string} */ name) => `/v1/alarms/targets/${encodeSegment(name)}`
+const targetPath = (/** @type {string} */ name) => /** @type {const} */ (`/v1/alarms/targets/${encodeSegment(name)}`)
 const linesOf = (text = '') =>
   text
     .split('\n')
@@ -20,7 +20,7 @@ const linesOf = (text = '') =>
 
 /**
  * Returns the form's fields, which depend on the chosen format.
- * @param {any} target the target that is being edited, if any @param {Record<string, string>} values
+ * @param {Api<'AlarmTarget'> | undefined} target the target that is being edited, if any @param {Record<string, string>} values
  * @returns {import('./notifications.js').Field[]}
  */
 function fieldsOf(target, values) {
@@ -76,7 +76,7 @@ function fieldsOf(target, values) {
   return fields.filter((field) => field !== false)
 }
 
-/** Opens the form for a new or an existing target. @param {any[]} targets @param {any} [target] */
+/** Opens the form for a new or an existing target. @param {Api<'AlarmTarget'>[]} targets @param {Api<'AlarmTarget'>} [target] */
 function edit(targets, target) {
   /** @param {Record<string, string>} values */
   const save = async (values) => {
@@ -132,21 +132,21 @@ const test = (name) =>
     }),
   )
 
-/** @param {any} target */
-function routeOf({ route = {}, configured }) {
-  const lists = ROUTE_LISTS.filter((name) => route[name]?.length)
+/** @param {Api<'AlarmTarget'>} target */
+function routeOf({ route, configured }) {
+  const lists = ROUTE_LISTS.filter((name) => route?.[name]?.length)
   return lists.length
     ? lists.map((name) => html`<div><span class="muted">${t(`route.${name}`)}</span> ${route[name].join(', ')}</div>`)
     : t(configured ? 'route.all' : 'route.default')
 }
 
-/** @param {{targets: any[]}} props */
+/** @param {{targets: Api<'AlarmTarget'>[]}} props */
 export function AlarmTargets({ targets }) {
   const columns = [
     {
       label: t('name'),
       class: 'main-cell',
-      cell: (/** @type {any} */ target) =>
+      cell: (/** @type {Api<'AlarmTarget'>} */ target) =>
         html`<b>
           ${target.name}
         </b> <span class="muted">
@@ -156,20 +156,24 @@ export function AlarmTargets({ targets }) {
     },
     {
       label: t('target.destination'),
-      cell: (/** @type {any} */ target) =>
+      cell: (/** @type {Api<'AlarmTarget'>} */ target) =>
         html`${target.host || target.recipients?.join(', ')} ${
           target.has_secret && html`<span class="muted">${t('target.has.secret')}</span>`
         }`,
     },
     { label: t('route'), cell: routeOf },
-    { label: t('sent'), class: 'number', cell: (/** @type {any} */ target) => number(target.sent ?? 0) },
-    { label: t('failed'), class: 'number', cell: (/** @type {any} */ target) => number(target.failed ?? 0) },
-    { label: t('error'), class: 'error', cell: (/** @type {any} */ target) => target.error },
+    { label: t('sent'), class: 'number', cell: (/** @type {Api<'AlarmTarget'>} */ target) => number(target.sent ?? 0) },
+    {
+      label: t('failed'),
+      class: 'number',
+      cell: (/** @type {Api<'AlarmTarget'>} */ target) => number(target.failed ?? 0),
+    },
+    { label: t('error'), class: 'error', cell: (/** @type {Api<'AlarmTarget'>} */ target) => target.error },
     {
       label: '',
       class: 'end',
       cell: (
-        /** @type {any} */ target,
+        /** @type {Api<'AlarmTarget'>} */ target,
       ) => html`<${Button} needs="OPERATE" onClick=${() => test(target.name)}>${t('test')}<//>${' '}
         ${
           !target.configured &&
@@ -190,7 +194,7 @@ export function AlarmTargets({ targets }) {
           label=${t('targets')}
           columns=${columns}
           rows=${targets}
-          keyOf=${(/** @type {any} */ target) => target.name} />`
+          keyOf=${(/** @type {Api<'AlarmTarget'>} */ target) => target.name} />`
         : html`<${EmptyState} title=${t('targets.none')}>${t('targets.hint')}<//>`
     }
   <//>`

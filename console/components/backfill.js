@@ -19,14 +19,14 @@ const requestOf = ({ from, to, parallel, missing }) => ({
   missing: Boolean(missing),
 })
 
-/** Describes a rejected request with the dialog's labels instead of the API's field names, and in local time. @param {any} error */
+/** Describes a rejected request with the dialog's labels instead of the API's field names, and in local time. @param {Error} error */
 function describeError(error) {
   /** @type {Record<string, string>} */
   const labels = { from_time: t('from'), to_time: t('to'), parallel: t('backfill.parallel') }
   return localTimes(errorDetails(error)).replace(/\b(from_time|to_time|parallel(?=:))\b/g, (field) => labels[field])
 }
 
-/** @param {{path: string, request: ReturnType<typeof requestOf>}} props */
+/** @param {{path: '/v1/jobs/{}/backfill', request: ReturnType<typeof requestOf>}} props */
 function Preview({ path, request }) {
   const key = JSON.stringify(request)
   const { data } = usePolling(
@@ -50,7 +50,7 @@ function Preview({ path, request }) {
   return html`<p class="banner ${'failed' in current ? 'bad' : ''}" role="status">${current.text}</p>`
 }
 
-/** @param {any} response */
+/** @param {ApiInput<'BackfillResponse'>} response */
 function describe({ planned_times: { count = 0, first_time = '', last_time = '' } = {}, already_succeeded = 0 }) {
   const times = count
     ? t('backfill.preview', { count: number(count), first: dateTime(first_time), last: dateTime(last_time) })
@@ -58,9 +58,9 @@ function describe({ planned_times: { count = 0, first_time = '', last_time = '' 
   return already_succeeded ? `${times} ${t('backfill.succeeded', { count: number(already_succeeded) })}` : times
 }
 
-/** @param {{job: any}} props */
+/** @param {{job: Api<'StoredJob'>}} props */
 export function BackfillButton({ job }) {
-  const path = `${jobPath(job.job_id)}/backfill`
+  const path = /** @type {const} */ (`${jobPath(job.job_id)}/backfill`)
   const open = async () => {
     const minuteOf = (/** @type {number} */ at) => toLocalInput(at).slice(0, 16)
     const initial = { from: minuteOf(now.peek() - DEFAULT_RANGE_MS), to: minuteOf(now.peek()), parallel: '1' }

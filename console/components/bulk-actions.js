@@ -40,14 +40,14 @@ let running = false
 
 /**
  * Returns the IDs that currently match a filter. `more` is true if the matches exceed the selection limit.
- * @param {Record<string, any>} filter @returns {Promise<{ids: string[], more?: boolean}>}
+ * @param {import('../app/api.js').Query} filter @returns {Promise<{ids: string[], more?: boolean}>}
  */
 export const selectMatching = (filter) => {
-  const nested = /** @type {Record<string, any>} */ ({})
+  const nested = /** @type {Record<string, unknown>} */ ({})
   for (const [name, value] of Object.entries(filter)) {
     const [field, subfield] = name.split('.')
     if (value === undefined || value === '') continue
-    if (subfield) nested[field] = { ...nested[field], [subfield]: value }
+    if (subfield) nested[field] = { .../** @type {object | undefined} */ (nested[field]), [subfield]: value }
     else nested[field] = value
   }
   return write('/v1/jobs/select', nested)
@@ -153,7 +153,7 @@ const summary = (progress) =>
 
 /**
  * The toolbar with the actions for the selected rows.
- * @param {{selected: Set<string>, names: ActionName[], onClear: () => void, children?: any}} props
+ * @param {{selected: Set<string>, names: ActionName[], onClear: () => void, children?: Content}} props
  */
 export const SelectionBar = ({
   selected,

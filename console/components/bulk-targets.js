@@ -11,7 +11,7 @@ import { Schedule } from './schedule.js'
 /** The dialog lists this many targets, which keeps the lookup to one short URL. The ids of all can be copied. */
 const LISTED_MAX = 50
 
-/** @param {{ids: string[], describe: (id: string) => any}} props `describe` returns the content that precedes an id */
+/** @param {{ids: string[], describe: (id: string) => Content}} props `describe` returns the content that precedes an id */
 export const Targets = ({ ids, describe }) => html`<div class="targets">
   <ul tabindex="0" aria-label=${t('bulk.targets')}>
     ${ids.slice(0, LISTED_MAX).map((id) => html`<li key=${id}>${describe(id)} <span class="muted id">${id}</span></li>`)}
@@ -36,7 +36,7 @@ export function JobTargets({ ids }) {
   )
   /** @param {string} id */
   const describe = (id) => {
-    const job = data?.jobs.find((/** @type {any} */ { job_id }) => job_id === jobOf(id))
+    const job = data?.jobs.find(({ job_id }) => job_id === jobOf(id))
     const spec = job?.spec
     return (
       spec &&

@@ -14,7 +14,7 @@ const DAY_MS = 86_400_000
 const EXPIRY_WARNING_MS = 30 * DAY_MS
 
 /** @param {string} name */
-export const calendarPath = (name) => `/v1/calendars/${encodeSegment(name)}`
+export const calendarPath = (name) => /** @type {const} */ (`/v1/calendars/${encodeSegment(name)}`)
 
 /** 1 January 2024 was a Monday. @param {number} day */
 export const weekdayName = (day) =>
@@ -23,7 +23,7 @@ export const weekdayName = (day) =>
 /** @param {{weekend?: number[]}} calendar */
 export const weekendText = ({ weekend = [] }) => weekend.map(weekdayName).join(' · ') || t('none')
 
-/** The last date for which the holidays are known, with a warning if it is near or past. @param {{calendar: any}} props */
+/** The last date for which the holidays are known, with a warning if it is near or past. @param {{calendar: Api<'Calendar'>}} props */
 export function Coverage({ calendar: { covered_until } }) {
   if (!covered_until) return t('calendar.no.end')
   const left = Date.parse(covered_until) + DAY_MS - now.value
@@ -36,11 +36,11 @@ export function Coverage({ calendar: { covered_until } }) {
     }`
 }
 
-/** Replaces a calendar, unless someone has changed it since it was read. @param {any} calendar */
+/** Replaces a calendar, unless someone has changed it since it was read. @param {ApiInput<'Calendar'> & {name: string}} calendar */
 const save = ({ name, weekend = [], days = [], covered_until, revision = 0 }) =>
   write(calendarPath(name), { weekend, no_weekend: !weekend.length, days, covered_until, expected_revision: revision })
 
-/** @param {any} calendar @returns {import('./notifications.js').Field[]} */
+/** @param {ApiInput<'Calendar'>} calendar @returns {import('./notifications.js').Field[]} */
 const ruleFields = ({ weekend = [], covered_until }) => [
   {
     name: 'covered_until',
@@ -74,7 +74,7 @@ export async function createCalendar() {
   if (created) navigate(calendarUrl(created.name.trim()))
 }
 
-/** @param {any} calendar */
+/** @param {Api<'Calendar'>} calendar */
 export async function editCalendar(calendar) {
   const { name } = calendar
   const saved = await confirm({
@@ -86,7 +86,7 @@ export async function editCalendar(calendar) {
   if (saved) notify('good', t('calendar.saved', { name }))
 }
 
-/** @param {any} calendar */
+/** @param {Api<'Calendar'>} calendar */
 export async function deleteCalendar({ name }) {
   if (
     !(await confirm({
@@ -105,7 +105,7 @@ export async function deleteCalendar({ name }) {
   if (deleted) navigate('/calendars')
 }
 
-/** Lists a date as a holiday or a working day, or removes its entry. @param {any} calendar @param {any} monthDay */
+/** Lists a date as a holiday or a working day, or removes its entry. @param {Api<'Calendar'>} calendar @param {Api<'MonthDay'>} monthDay */
 export async function markDay({ name, covered_until }, { day, listed }) {
   const { date } = day
   const initial = Boolean(day.working) === Boolean(listed) ? 'working' : 'holiday'
@@ -126,7 +126,7 @@ export async function markDay({ name, covered_until }, { day, listed }) {
     save: async (values) => {
       // The API replaces all days, so they are read again to keep what others have changed meanwhile.
       const { calendar } = await read(calendarPath(name))
-      const days = (calendar.days ?? []).filter((/** @type {any} */ other) => other.date !== date)
+      const days = (calendar.days ?? []).filter((other) => other.date !== date)
       if (values.type !== 'regular') days.push({ date, working: values.type === 'working', name: values.name.trim() })
       return save({ ...calendar, days })
     },

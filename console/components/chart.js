@@ -133,14 +133,16 @@ export function Chart({ label, lines, from, to, step, bars = false, unit, height
 
 /**
  * Converts a `/v1/series` response to chart lines.
- * @param {any} response @param {Record<string, [label: string, colour: string]>} styles @returns {Line[]}
+ * @param {Api<'QuerySeriesResponse'> | null | undefined} response
+ * @param {Record<string, [label: string, colour: string]>} styles
+ * @returns {Line[]}
  */
 export const linesOf = (response, styles) =>
   Object.entries(styles).map(([name, [label, colour]]) => {
-    const series = response?.series?.find((/** @type {any} */ item) => item.name === name)
+    const series = response?.series?.find((item) => item.name === name)
     return {
       label,
       colour,
-      points: (series?.points ?? []).map((/** @type {any} */ point) => [Date.parse(point.time), point.value]),
+      points: (series?.points ?? []).map((point) => [Date.parse(point.time), point.value]),
     }
   })

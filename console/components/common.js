@@ -49,7 +49,7 @@ export function Time({ at, live = true }) {
   return html`<time datetime=${at} title=${`${dateTime(at)}\n${at}`}>${text}</time>`
 }
 
-/** @param {{title: string, about?: any, children?: any}} props */
+/** @param {{title: string, about?: Content, children?: Content}} props */
 export function Heading({ title, about, children }) {
   useEffect(() => {
     document.title = `${title} · Raftsman`
@@ -60,7 +60,7 @@ export function Heading({ title, about, children }) {
   </header>`
 }
 
-/** @param {{title?: string, note?: any, class?: string, children?: any}} props */
+/** @param {{title?: string, note?: Content, class?: string, children?: Content}} props */
 export const Card = ({
   title,
   note,
@@ -71,11 +71,14 @@ export const Card = ({
   ${children}
 </section>`
 
-/** An empty state, with an optional hint or next step. @param {{title: string, children?: any}} props */
+/** An empty state, with an optional hint or next step. @param {{title: string, children?: Content}} props */
 export const EmptyState = ({ title, children }) =>
   html`<div class="empty"><p><strong>${title}</strong></p>${children && html`<div>${children}</div>`}</div>`
 
-/** The error of a failed read. With `stale`, it adds that the data below is out of date. @param {{error: any, stale?: boolean}} props */
+/**
+ * The error of a failed read. With `stale`, it adds that the data below is out of date.
+ * @param {{error: import('../app/api.js').Failure, stale?: boolean}} props
+ */
 export const LoadError = ({ error, stale }) =>
   error
     ? html`<p class="error-text" role="alert">
@@ -84,11 +87,11 @@ export const LoadError = ({ error, stale }) =>
     </p>`
     : null
 
-/** Formats a value in the unit of an alarm. @param {any} alarm @param {number} [value] */
+/** Formats a value in the unit of an alarm. @param {Api<'Alarm'>} alarm @param {number} [value] */
 export const alarmValue = ({ unit }, value = 0) =>
   unit === 'percent' ? `${value}%` : unit === 'runs' ? number(value) : inUnit(value, unit)
 
-/** Returns an alarm's message in the user's language. @param {any} alarm */
+/** Returns an alarm's message in the user's language. @param {Api<'Alarm'>} alarm */
 export function alarmText(alarm) {
   const { rule, subject, text } = alarm
   // Three rules each cover a second condition that needs its own message.
@@ -134,18 +137,20 @@ export function Copy({ text }) {
 }
 
 /**
- * @typedef {{label: string, cell: (row: any) => any, class?: string, by?: (row: any) => string | number}} Column `by`
+ * @template Row
+ * @typedef {{label: string, cell: (row: Row) => Content, class?: string, by?: (row: Row) => string | number}} Column `by`
  *   is the sort key, for tables without pagination
  */
 
 /**
- * @param {{label: string, columns: (Column | false)[], rows: any[], keyOf: (row: any) => string,
- *   selected?: Set<string>, onSelect?: (keys: Set<string>) => void, renderDetails?: (row: any) => any, plain?: boolean}} props
+ * @template Row
+ * @param {{label: string, columns: (Column<Row> | false)[], rows: Row[], keyOf: (row: Row) => string,
+ *   selected?: Set<string>, onSelect?: (keys: Set<string>) => void, renderDetails?: (row: Row) => Content, plain?: boolean}} props
  * A `plain` table has no focusable content, so the table itself is focusable for keyboard scrolling.
  */
 export function Table({ label, columns, rows, keyOf, selected, onSelect, renderDetails, plain }) {
   const open = queryParam('open')
-  const visible = /** @type {Column[]} */ (columns.filter(Boolean))
+  const visible = /** @type {Column<Row>[]} */ (columns.filter(Boolean))
   const sort = Number(queryParam('sort') || 0)
   const by = visible[Math.abs(sort) - 1]?.by
   if (by) rows = rows.toSorted((a, b) => (by(a) < by(b) ? -1 : by(a) > by(b) ? 1 : 0) * Math.sign(sort))
@@ -166,7 +171,7 @@ export function Table({ label, columns, rows, keyOf, selected, onSelect, renderD
                 type="checkbox"
                 aria-label=${t('select.page')}
                 checked=${all}
-                onChange=${(/** @type {any} */ e) => setSelected(rows.map(keyOf), e.target.checked)} />
+                onChange=${(/** @type {ControlEvent} */ e) => setSelected(rows.map(keyOf), e.target.checked)} />
             </th>`
           }
           ${renderDetails && html`<th class="control-cell"><span class="visually-hidden">${t('details')}</span></th>`}
@@ -190,7 +195,7 @@ export function Table({ label, columns, rows, keyOf, selected, onSelect, renderD
                 type="checkbox"
                 aria-label=${t('select.one', { name: key })}
                 checked=${selected.has(key)}
-                onChange=${(/** @type {any} */ e) => setSelected([key], e.target.checked)} />
+                onChange=${(/** @type {ControlEvent} */ e) => setSelected([key], e.target.checked)} />
             </td>`
           }
           ${
@@ -244,7 +249,7 @@ export const Tabs = ({ label, name = 'tab', items }) =>
  */
 export function Filter({ name, label, type = 'search', options, suggest, placeholder, required }) {
   const value = queryParam(name)
-  /** @param {any} event */
+  /** @param {ControlEvent} event */
   const change = (event) => {
     setQuery({ [name]: event.target.value, page: undefined, open: undefined }, !options)
     // Clearing a required filter restores its default value.
@@ -282,7 +287,7 @@ export function Filter({ name, label, type = 'search', options, suggest, placeho
 
 /**
  * Less common filters. They are expanded while any is set, and the summary counts those that are.
- * @param {{filters: string[], options?: string[], children?: any}} props
+ * @param {{filters: string[], options?: string[], children?: Content}} props
  */
 export function MoreFilters({ filters, options = [], children }) {
   const active = filters.filter(queryParam).length
@@ -298,7 +303,7 @@ export function MoreFilters({ filters, options = [], children }) {
  */
 export const DisplayOption = ({ name, label, options }) => html`<label class="filter">
   <span>${label}</span>
-  <select onChange=${(/** @type {any} */ event) => setQuery({ [name]: event.target.value, page: undefined })}>
+  <select onChange=${(/** @type {ControlEvent} */ event) => setQuery({ [name]: event.target.value, page: undefined })}>
     ${options.map(([value, text]) => html`<option value=${value} selected=${queryParam(name) === value}>${text}</option>`)}
   </select>
 </label>`
@@ -308,7 +313,7 @@ export function useGroups(interval) {
   const node_group = isRestricted() ? queryParam('group') : ''
   const load = async (/** @type {AbortSignal} */ signal) =>
     isRestricted() && !node_group ? [] : (await read('/v1/groups', { node_group }, signal)).node_groups
-  return /** @type {any[]} */ (usePolling(load, [node_group], interval).data ?? [])
+  return usePolling(load, [node_group], interval).data ?? []
 }
 
 /**
@@ -346,11 +351,11 @@ export const Labels = ({ labels = {} }) =>
     </span>`
     : null
 
-/** Names the step of a child, whose task ID is that of its workflow. Other jobs have no tag. @param {{job: any}} props */
+/** Names the step of a child, whose task ID is that of its workflow. Other jobs have no tag. @param {{job: Api<'StoredJob'>}} props */
 export const ChildTag = ({ job: { parent } }) =>
   parent && html`<span class="tag">${parent.step}[${parent.index ?? 0}]</span> `
 
-/** A list of labels and values. Empty values are omitted. @param {{items: [string, any][]}} props */
+/** A list of labels and values. Empty values are omitted. @param {{items: [string, Content][]}} props */
 export const Properties = ({ items }) =>
   html`<dl class="properties">${items
     .filter(([, value]) => value !== undefined && value !== '' && value !== null && value !== false)

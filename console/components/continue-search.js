@@ -6,8 +6,10 @@ import { notify } from './notifications.js'
 
 /**
  * Requests pages until one has a match, and opens that page.
- * @param {string} path @param {import('../app/api.js').Query} query @param {string | undefined} token the page token to start from
- * @param {(response: any) => unknown[]} rowsOf @param {(looked: number) => void} onProgress receives the number of pages requested
+ * @template {'/v1/jobs' | '/v1/logs' | '/v1/schedules'} Path
+ * @param {Path} path @param {ApiQuery<Path>} query @param {string | undefined} token the page token to start from
+ * @param {(response: ApiResponse<Path>) => unknown[]} rowsOf
+ * @param {(looked: number) => void} onProgress receives the number of pages requested
  */
 export async function findNextMatch(path, query, token, rowsOf, onProgress) {
   const view = location.search
@@ -15,7 +17,7 @@ export async function findNextMatch(path, query, token, rowsOf, onProgress) {
     onProgress(pages)
     const page = await read(path, { ...query, page_token: token })
     if (rowsOf(page).length) break
-    token = page.next_page_token
+    token = /** @type {{next_page_token?: string}} */ (page).next_page_token
   }
   if (location.search !== view) return
   if (token) setQuery({ page: token })

@@ -79,7 +79,7 @@ export function CronBuilder({ expression, onChange }) {
   const form = parseExpression(expression)
   /** @param {Partial<CronForm>} change */
   const choose = (change) => onChange(buildExpression({ ...(form ?? DEFAULT_FORM), ...change }))
-  /** @param {string} label @param {any} input */
+  /** @param {string} label @param {Content} input */
   const field = (label, input) => html`<label class="filter"><span>${label}</span>${input}</label>`
   /**
    * @param {string | number} value
@@ -88,7 +88,7 @@ export function CronBuilder({ expression, onChange }) {
    * @param {(value: string | number) => string} [text]
    */
   const select = (value, values, onSelect, text = String) =>
-    html`<select onChange=${(/** @type {any} */ e) => onSelect(e.target.value)}>
+    html`<select onChange=${(/** @type {ControlEvent} */ e) => onSelect(e.target.value)}>
       ${values.map((item) => html`<option value=${item} selected=${item === value}>${text(item)}</option>`)}
     </select>`
   // 1 January 2024 was a Monday.
@@ -97,7 +97,10 @@ export function CronBuilder({ expression, onChange }) {
   return html`<div class="filters builder" role="group" aria-label=${t('builder')}>
     ${field(
       t('frequency'),
-      html`<select onChange=${(/** @type {any} */ e) => e.target.value && choose({ frequency: e.target.value })}>
+      html`<select
+        onChange=${(/** @type {ControlEvent} */ e) =>
+          e.target.value &&
+          choose({ frequency: /** @type {NonNullable<typeof form>['frequency']} */ (e.target.value) })}>
         ${!form && html`<option value="" selected>${t('frequency.custom')}</option>`}
         ${FREQUENCIES.map(
           (frequency) =>
@@ -144,7 +147,7 @@ export function CronBuilder({ expression, onChange }) {
           type="time"
           required
           value=${form.time}
-          onChange=${(/** @type {any} */ e) => e.target.value && choose({ time: e.target.value })} />`,
+          onChange=${(/** @type {ControlEvent} */ e) => e.target.value && choose({ time: e.target.value })} />`,
       )
     }
     ${

@@ -30,7 +30,7 @@ export function useExplanation(id, { state, isActive, step }) {
 export const withCommands = (text) =>
   text.split('`').map((part, at) => (at % 2 ? html`<code>${part}</code>` : localTimes(part)))
 
-/** The server's sentences are English. Other languages add a translation of the cause's code. @param {{causes: any[]}} props */
+/** The server's sentences are English. Other languages add a translation of the cause's code. @param {{causes: Api<'Cause'>[]}} props */
 export const Causes = ({ causes }) =>
   html`<ul class="causes">${causes.map(({ code, step, description, remedy, related_run_id }) => {
     const title = [step && t('step.named', { name: step }), serverText(`cause.${code}`, '')].filter(Boolean).join(' · ')
@@ -55,9 +55,7 @@ export function Explanation({ id, state, isActive }) {
 
 /** Warns an approver if the job's work has changed since its workflow started. @param {{id: string}} props a workflow or its child */
 export function OlderRevision({ id }) {
-  const cause = useExplanation(id, { state: '', isActive: true })?.causes.find(
-    (/** @type {any} */ { code }) => code === 'older_revision',
-  )
+  const cause = useExplanation(id, { state: '', isActive: true })?.causes.find(({ code }) => code === 'older_revision')
   return (
     cause &&
     html`<p class="banner warn"><b>${t('step.older.revision')}</b> <span lang="en">${cause.description}</span></p>`

@@ -17,11 +17,11 @@ import { confirm, notify, perform } from './notifications.js'
 
 /** @typedef {import('./notifications.js').Field} Field */
 
-/** @param {any} limits @param {readonly import('./gate.js').Limit[]} names @returns {Field[]} */
+/** @param {import('./gate.js').Limits} limits @param {readonly import('./gate.js').Limit[]} names @returns {Field[]} */
 const limitFields = (limits, names) =>
   names.map((name) => ({ name, value: String(limits[name] ?? ''), ...limitInput(name) }))
 
-/** @param {any} limits @param {string} [mode] the mode that the user has selected @returns {Field[]} */
+/** @param {import('./gate.js').Limits} limits @param {string} [mode] the mode that the user has selected @returns {Field[]} */
 const gateFields = (limits, mode = modeOf(limits)) => [
   { name: 'mode', label: t('gate.mode'), value: mode, options: modeOptions() },
   ...limitFields(limits, limitsOfMode(mode)),
@@ -29,7 +29,7 @@ const gateFields = (limits, mode = modeOf(limits)) => [
 
 /**
  * The revision keeps the dialog from overwriting a change that its user has not seen.
- * @param {string} path
+ * @param {ReturnType<typeof gatePath>} path
  * @param {Record<string, string>} values
  * @param {number} revision
  */
@@ -59,7 +59,7 @@ export async function createGate() {
   if (created) navigate(gateUrl(created.group.trim(), created.name.trim()))
 }
 
-/** @param {any} gate */
+/** @param {Omit<Api<'Gate'>, 'limits'> & {limits?: import('./gate.js').Limits}} gate */
 export async function editGate({ node_group, name, limits = {}, revision = 0, declared, job_set }) {
   const saved = await confirm({
     title: t('gate.edit.title', { name }),
@@ -74,7 +74,7 @@ export async function editGate({ node_group, name, limits = {}, revision = 0, de
   if (saved) notify('good', t('gate.saved', { name }))
 }
 
-/** @param {any} gate */
+/** @param {Api<'Gate'>} gate */
 export async function deleteGate({ node_group, name }) {
   if (
     !(await confirm({
@@ -96,7 +96,7 @@ export async function deleteGate({ node_group, name }) {
 /** @param {string} key */
 export const keyName = (key) => key || t('gate.key.empty')
 
-/** @param {any} gate @param {string} key */
+/** @param {Api<'Gate'>} gate @param {string} key */
 export async function overrideKey({ node_group, name }, key) {
   const path = gatePath(node_group, name)
   // Saving replaces the whole override, so the dialog starts from the current one, even if the page's refresh is paused.
@@ -116,7 +116,7 @@ export async function overrideKey({ node_group, name }, key) {
   if (saved) notify('good', t('gate.override.saved', { key: keyName(key) }))
 }
 
-/** @param {any} gate @param {string} key */
+/** @param {Api<'Gate'>} gate @param {string} key */
 export async function releaseKey({ node_group, name }, key) {
   const values = { key: keyName(key) }
   if (

@@ -7,7 +7,8 @@ import { t } from '../app/i18n.js'
 /** @param {string} group @param {string} name */
 export const gateUrl = (group, name) => `/gates/${encodeSegment(group)}/${encodeSegment(name)}`
 /** @param {string} group @param {string} name */
-export const gatePath = (group, name) => `/v1/groups/${encodeSegment(group)}/gates/${encodeSegment(name)}`
+export const gatePath = (group, name) =>
+  /** @type {const} */ (`/v1/groups/${encodeSegment(group)}/gates/${encodeSegment(name)}`)
 /** The query parameters that look up a key. URLs omit empty values, so the empty key needs its own parameter. @param {string} key */
 export const keyQuery = (key) => ({ key, empty: key ? undefined : 1 })
 
@@ -34,8 +35,9 @@ const MODES = {
   halting: { ordered: true, halt_on_failure: true },
 }
 /** @typedef {keyof typeof MODES} Mode */
+/** @typedef {ApiInput<'GateLimits'> & ApiInput<'KeyLimits'>} Limits the limits of a gate or of one key */
 
-/** @param {any} limits @returns {Mode} */
+/** @param {Limits} limits @returns {Mode} */
 export const modeOf = (limits) =>
   limits.halt_on_failure ? 'halting' : limits.ordered ? 'ordered' : limits.hold === 'RUN' ? 'run' : 'execution'
 /** @returns {[string, string][]} */
@@ -75,13 +77,13 @@ export const parseGateLimits = (mode, text) => ({
   ...MODES[/** @type {Mode} */ (mode)],
 })
 
-/** The labels and values of the limits that are set. @param {any} limits @returns {[string, any][]} */
+/** The labels and values of the limits that are set. @param {Limits} limits @returns {[string, Content][]} */
 export const limitItems = (limits = {}) =>
   /** @type {Limit[]} */ ([...LIMITS, 'weight'])
     .filter((name) => (limits[name] ?? '') !== '')
     .map((name) => [t(`gate.${name}`), limits[name]])
 
-/** Describes the limits of a gate or a key in one line. @param {any} limits */
+/** Describes the limits of a gate or a key in one line. @param {Limits} limits */
 export function describeLimits(limits) {
   const mode = modeOf(limits)
   return (

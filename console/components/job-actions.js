@@ -1,6 +1,6 @@
 // Actions on jobs and runs: the requests, the outcome messages, and the button for a single job or run.
 import { useRef } from 'preact/hooks'
-import { jobPath, write } from '../app/api.js'
+import { jobPath, write, queryString, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Icon } from './common.js'
@@ -28,16 +28,15 @@ export const DESTRUCTIVE_ACTIONS = new Set(['dismiss', 'terminate', 'cancel', 'd
 /** The label that closes an action's dialog. "Cancel" would be ambiguous beside "Cancel job". @param {ActionName} name */
 export const cancelLabel = (name) => t(name === 'cancel' ? 'back' : 'cancel')
 
-/** @param {ActionName} name @param {string} id the ID of a job or a run @param {string} [reason] */
+/** @param {ActionName} name @param {string} id the ID of a job or a run @param {string} [reason] @returns {Promise<{outcome: string}>} */
 export function sendAction(name, id, reason) {
   const path = jobPath(RUN_ACTIONS.has(name) ? id : id.split('/')[0])
   const body = reason ? { reason } : {}
-  return name === 'delete'
-    ? write(path + (reason ? `?reason=${encodeURIComponent(reason)}` : ''), undefined, 'DELETE')
-    : write(`${path}/${name}`, body)
+  if (name === 'delete') return write(/** @type {typeof path} */ (path + queryString(body)), undefined, 'DELETE')
+  return name === 'terminate' ? write(`${runPath(id)}/terminate`, body) : write(`${path}/${name}`, body)
 }
 
-/** @param {ActionName} name @param {any} response */
+/** @param {ActionName} name @param {{outcome: string}} response */
 export const describeOutcome = (name, response) => {
   const applied =
     APPLIED_OUTCOMES.has(response.outcome) && !(name === 'suspend' && response.outcome === 'CANCEL_REQUESTED')
@@ -56,7 +55,7 @@ export const rejectionText = (name, { outcome, message }) => {
 /**
  * Whether a trigger would start a run beside one that is executing. A one-shot job never has two active runs, and those of an
  * on-demand job are meant to overlap.
- * @param {any} job
+ * @param {Api<'StoredJob'>} job
  */
 export const wouldOverlap = (job) =>
   !job.spec.on_demand &&
@@ -66,7 +65,7 @@ export const wouldOverlap = (job) =>
 /**
  * A button that applies an action to one job or run. It confirms destructive actions and reports the outcome.
  * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, overlaps?: boolean,
- *   onDone?: (response: any) => void}} props
+ *   onDone?: (response: {outcome: string}) => void}} props
  * With `inRow`, the button's accessible name includes the label, because every row has the same buttons. With `overlaps`, a trigger is
  * confirmed first.
  */
@@ -121,7 +120,7 @@ export function ActionButton({ name, id, label = id, primary, inRow, overlaps, o
   <//>`
 }
 
-/** @param {any} job @returns {ActionName} */
+/** @param {Api<'StoredJob'>} job @returns {ActionName} */
 export const suspendOrResume = (job) => (job.state === 'SUSPENDED' || job.suspend_time ? 'resume' : 'suspend')
 
 /** The actions of one table row. @param {{names: ActionName[], id: string, label: string, overlaps?: boolean}} props */

@@ -5,7 +5,7 @@ import { compact } from '../app/format.js'
 /** The maximum number of rows to fetch and count when the API reports no total. Counts are refreshed every few seconds. */
 const COUNTED_MAX = 100
 
-/** For each queue, the node group counter that is a lower bound of its length. @type {Record<string, string>} */
+/** For each queue, the node group counter that is a lower bound of its length. @type {Record<string, keyof Api<'JobCounts'>>} */
 const LOWER_BOUNDS = { WAITING: 'waiting', CRON: 'cron', REPEAT: 'repeat' }
 
 /** @typedef {{rows: number, more: boolean}} Count if `more` is true, `rows` is a lower bound */
@@ -23,7 +23,7 @@ export async function countJobs(query, signal) {
 
 /**
  * Formats a count, with a `+` if it is a lower bound.
- * @param {Count} count @param {{counts: any}[]} groups the node groups that the list covers completely @param {string} queue
+ * @param {Count} count @param {{counts: Api<'JobCounts'>}[]} groups the node groups that the list covers completely @param {string} queue
  */
 export function formatCount({ rows, more }, groups, queue) {
   if (!more) return compact(rows)

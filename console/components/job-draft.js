@@ -8,7 +8,7 @@ import { editableAmount } from '../app/units.js'
 import { modeOf, parseGateLimits } from './gate.js'
 import { parseParamLines } from './job-payload.js'
 
-/** @typedef {{spec: any, payload: string | undefined}} Stored an existing job's spec, and its payload if that is text */
+/** @typedef {{spec: Api<'Job'>, payload: string | undefined}} Stored an existing job's spec, and its payload if that is text */
 /**
  * @typedef {{task_id: string, node_group: string, kind: string, payload: string, params: string, content_type: string,
  *   when: 'now' | 'at' | 'delay' | 'cron' | 'repeat' | 'on_demand', at: string, delay: string,
@@ -79,9 +79,9 @@ export const emptyDraft = () => ({
   ...gateDraft(),
 })
 
-/** @param {any} [gate] the gate of a job */
+/** @param {ApiInput<'JobGate'>} [gate] the gate of a job */
 function gateDraft({ name = '', key = '', limits } = {}) {
-  const text = (/** @type {string} */ limit) => String(limits?.[limit] ?? '')
+  const text = (/** @type {keyof Api<'GateLimits'>} */ limit) => String(limits?.[limit] ?? '')
   return {
     gate: name,
     gate_key: key,
@@ -101,19 +101,23 @@ const editableDuration = (text) => (text ? editableAmount(parseDuration(text), '
 
 const LINE_BREAK = /[\r\n]/
 
-/** Formats parameters as `name=value` lines. A multi-line value is written as a JSON string. @param {any} spec */
+/**
+ * Formats parameters as `name=value` lines. A multi-line value is written as a JSON string.
+ * @param {Pick<ApiInput<'Job'>, 'params'>} spec
+ */
 const formatParams = (spec) =>
   Object.entries(spec.params ?? {})
     .map(([name, value]) => `${name}=${LINE_BREAK.test(value) ? JSON.stringify(value) : value}`)
     .join('\n')
 
-/** Removes the repeat schedule that the API reports for an on-demand job. @param {any} spec */
+/** Removes the repeat schedule that the API reports for an on-demand job. @param {Api<'Job'>} spec */
 const withoutPlaceholder = (spec) => (spec.on_demand ? { ...spec, repeat: undefined } : spec)
 
 /** Returns the draft for editing or cloning a job. @param {Stored} stored @returns {Draft} */
 export function draftOf(stored) {
   const { payload } = stored
   const spec = withoutPlaceholder(stored.spec)
+  /** @type {Pick<ApiInput<'Job'>, 'retry' | 'notify'>} */
   const { retry = {}, notify = {} } = spec
   return {
     ...emptyDraft(),
@@ -167,7 +171,7 @@ export function draftOf(stored) {
     sticky_key: spec.sticky_key ?? '',
     on_failure: notify.on_failure !== false,
     on_recovery: notify.on_recovery !== false,
-    failures_in_a_row: notify.failures_in_a_row > 1 ? String(notify.failures_in_a_row) : '',
+    failures_in_a_row: (notify.failures_in_a_row ?? 0) > 1 ? String(notify.failures_in_a_row) : '',
     running_longer_than: editableDuration(notify.running_longer_than),
     no_success_for: editableDuration(notify.no_success_for),
     calendar: spec.cron?.calendar ?? '',
@@ -225,7 +229,7 @@ const gateOf = (draft) => ({
 /** Converts the form's fields to an API job. Empty fields are omitted. @param {Draft} draft */
 function formFields(draft) {
   const periodic = draft.when === 'cron' || draft.when === 'repeat'
-  /** @type {Record<string, any>} */
+  /** @type {ApiInput<'Job'>} */
   const job = { task_id: draft.task_id.trim(), node_group: draft.node_group.trim(), kind: draft.kind.trim() }
   if (draft.payload) job.payload = draft.payload
   if (draft.content_type) job.content_type = draft.content_type
@@ -237,7 +241,7 @@ function formFields(draft) {
     job.cron = {
       expression: draft.expression.trim(),
       time_zone: draft.time_zone.trim(),
-      ...(draft.dst && { dst: draft.dst }),
+      ...(draft.dst && { dst: /** @type {Api<'DstRule'>} */ (draft.dst) }),
     }
   if (draft.when === 'repeat')
     job.repeat = {
@@ -276,7 +280,8 @@ function formFields(draft) {
       .split('\n')
       .map((tag) => tag.trim())
       .filter(Boolean)
-  if (draft.sharding) job[draft.sharding] = draft.sharding === 'shards' ? Number(draft.shards) : true
+  if (draft.sharding === 'shards') job.shards = Number(draft.shards)
+  else if (draft.sharding) job[/** @type {'auto_shards' | 'broadcast'} */ (draft.sharding)] = true
   if (draft.sharding && draft.parallel) job.parallel = Number(draft.parallel)
   if (draft.sharding && Number(draft.tolerate)) job.tolerate = Number(draft.tolerate)
   if (draft.labels.trim()) job.labels = parseParamLines(draft.labels, (value) => value.trim())
@@ -289,7 +294,7 @@ function formFields(draft) {
 /** The UTF-8 byte order mark in base64. Decoding a payload as text would drop it. */
 const BOM_BASE64 = '77u/'
 
-/** Returns the fields of a stored job that can be submitted again. @param {Stored} stored */
+/** Returns the fields of a stored job that can be submitted again. @param {Stored} stored @returns {ApiInput<'Job'>} */
 function storedFields({ spec, payload }) {
   // `real_time` is the default and would conflict with another schedule. The trace belongs to the original submission.
   const {
@@ -304,7 +309,9 @@ function storedFields({ spec, payload }) {
   return { ...job, ...(isText ? { payload } : bytes && { payload_base64: bytes }) }
 }
 
-/** Returns the names of the fields that differ. @param {any} a @param {any} b */
+/** @typedef {Record<string, unknown>} Fields */
+
+/** Returns the names of the fields that differ. @param {Fields} a @param {Fields} b */
 const differingFields = (a, b) =>
   [...new Set([...Object.keys(a), ...Object.keys(b)])].filter(
     (name) => JSON.stringify(a[name]) !== JSON.stringify(b[name]),
@@ -312,17 +319,20 @@ const differingFields = (a, b) =>
 
 /**
  * A three-way merge: applies the differences between `initial` and `edited` to `stored`.
- * @param {any} stored @param {any} initial @param {any} edited
+ * @template {Fields} T
+ * @param {T} stored @param {T} initial @param {T} edited @returns {T}
  */
 function merge(stored, initial, edited) {
+  /** @type {Fields} */
   const all = { ...stored }
   for (const name of differingFields(initial, edited)) {
-    if ([stored, initial, edited].every((side) => typeof side[name] === 'object' && !Array.isArray(side[name])))
-      all[name] = merge(stored[name], initial[name], edited[name])
+    const values = [stored[name], initial[name], edited[name]]
+    if (values.every((value) => typeof value === 'object' && !Array.isArray(value)))
+      all[name] = merge(.../** @type {[Fields, Fields, Fields]} */ (values))
     else if (name in edited) all[name] = edited[name]
     else delete all[name]
   }
-  return all
+  return /** @type {T} */ (all)
 }
 
 /** Returns the job to send to the API. @param {Draft} draft */
@@ -341,7 +351,7 @@ export function changesOf(before, after) {
   const [old, job] = [jobOf(before), jobOf(after)]
   const names = differingFields(old, job)
   return {
-    job: Object.fromEntries(names.filter((name) => name in job).map((name) => [name, job[name]])),
+    job: Object.fromEntries(Object.entries(job).filter(([name]) => names.includes(name))),
     names: [...new Set(names.map((name) => name.replace(/_base64$/, '')))],
   }
 }

@@ -13,7 +13,11 @@ const PARALLEL_READS = 4
 /** Each progress report renders the page again. A multiple of PARALLEL_READS. */
 const PROGRESS_ROWS = 200
 
-/** Saves the rows that match a filter, with their payloads. @param {Record<string, any>} filter @param {(rows: number) => void} progress */
+/**
+ * Saves the rows that match a filter, with their payloads.
+ * @param {import('../app/api.js').Query} filter
+ * @param {(rows: number) => void} progress
+ */
 export async function download(filter, progress) {
   /** One per page, so that the browser can move large payloads out of memory. @type {Blob[]} */
   const parts = []
@@ -21,6 +25,7 @@ export async function download(filter, progress) {
   let token
   // Listing one row more than the limit shows that the export is incomplete.
   do {
+    /** @type {string} */
     const text = await readText('/v1/jobs', { ...filter, page_size: PAGE_SIZE, page_token: token })
     const rows = objects(rawField(text, ['jobs']) ?? '')
     const lines = await withPayloads(rows.slice(0, ROWS_MAX - listed), (done) => progress(listed + done))

@@ -40,7 +40,7 @@ export function displayedPayload(text, fields) {
   return payload === undefined ? raw : raw.startsWith('"') ? payload : prettyJson(raw)
 }
 
-/** @param {{job: any}} props */
+/** @param {{job: Api<'StoredJob'>}} props */
 function LargePayload({ job }) {
   const [requested, setRequested] = useState(false)
   const load = async (/** @type {AbortSignal} */ signal) =>
@@ -56,7 +56,7 @@ function LargePayload({ job }) {
     }`
 }
 
-/** @param {{job: any, text: string}} props `text` is the JSON text of the response that holds the job */
+/** @param {{job: Api<'StoredJob'>, text: string}} props `text` is the JSON text of the response that holds the job */
 export function JobInput({ job, text }) {
   const payload = displayedPayload(text, ['job', 'spec'])
   const params = [
@@ -76,7 +76,7 @@ export function JobInput({ job, text }) {
     ${params.length > 0 && html`<h3>${t('params')}</h3><${Properties} items=${params} />`}`
 }
 
-/** @param {{job: any, text: string}} props */
+/** @param {{job: Api<'StoredJob'>, text: string}} props */
 export const PayloadCard = ({ job, text }) =>
   html`<${Card} title=${t('payload')}><${JobInput} job=${job} text=${text} /><//>`
 
@@ -92,7 +92,7 @@ export const parseParamLines = (text, decode = String) =>
       }),
   )
 
-/** Runs a job now with another payload or further parameters. @param {{job: any}} props */
+/** Runs a job now with another payload or further parameters. @param {{job: Api<'StoredJob'>}} props */
 export function OverrideButton({ job }) {
   const name = job.spec.task_id
   /** @param {Record<string, string>} values */

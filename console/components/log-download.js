@@ -9,7 +9,7 @@ import { saveFile } from './save-file.js'
 
 const PAGE_SIZE = 1000
 
-/** The text is kept as the job wrote it, including escape sequences. @param {any} entry */
+/** The text is kept as the job wrote it, including escape sequences. @param {Api<'JobLogEntry'>} entry */
 const lineOf = ({ time, type, level = 'INFO', task_id, run_id, job_id, text, tasktracker = '' }) =>
   `${[time, type === 'BIZ' ? level : type, task_id, run_id ?? job_id].filter(Boolean).join(' ')} ${text ?? tasktracker}\n`
 
@@ -32,6 +32,7 @@ export function LogDownload({ filter, name }) {
       let page_token
       do {
         setLoaded(count)
+        /** @type {Api<'SearchLogsResponse'>} */
         const page = await read('/v1/logs', { ...filter, page_size: PAGE_SIZE, page_token }, signal)
         parts.push(new Blob(page.entries.map(lineOf)))
         count += page.entries.length

@@ -9,15 +9,18 @@ import { displayMessage, enumLabel, serverText, t } from '../app/i18n.js'
 import { errorDetails } from './notifications.js'
 
 const LINES_MAX = 1000
-const NO_LINES = { loaded: /** @type {any[] | null} */ (null), streamed: /** @type {any[]} */ ([]) }
+const NO_LINES = {
+  loaded: /** @type {Api<'JobLogEntry'>[] | null} */ (null),
+  streamed: /** @type {Api<'JobLogEntry'>[]} */ ([]),
+}
 
-/** Returns a string that identifies a line by its content and origin. @param {any} line */
+/** Returns a string that identifies a line by its content and origin. @param {Api<'JobLogEntry'>} line */
 const contentKey = (line) =>
   `${line.time} ${line.type} ${line.run_id ?? line.job_id} ${line.execution ?? ''} ${line.line_number} ${line.text ?? ''}`
 
 /**
  * Maps unique keys to lines. A key includes an occurrence count, because a job can log the same text twice in one millisecond.
- * @param {any[]} lines @returns {Map<string, any>}
+ * @param {Api<'JobLogEntry'>[]} lines @returns {Map<string, Api<'JobLogEntry'>>}
  */
 function byKey(lines) {
   const counts = new Map()
@@ -33,7 +36,7 @@ function byKey(lines) {
 /**
  * Merges two overlapping parts of a log. A repeated line appears as often as in the part that has more copies. Both parts must be in order,
  * and `later` must not end before `earlier`.
- * @param {any[]} earlier @param {any[]} later
+ * @param {Api<'JobLogEntry'>[]} earlier @param {Api<'JobLogEntry'>[]} later
  */
 function mergeLines(earlier, later) {
   const laterByKey = byKey(later)
@@ -41,7 +44,8 @@ function mergeLines(earlier, later) {
   const all = new Map()
   for (const [key, line] of byKey(earlier)) {
     // Lines that precede this one in either part are added first.
-    while (laterByKey.has(key) && !all.has(key)) all.set(.../** @type {[string, any]} */ (rest.next().value))
+    while (laterByKey.has(key) && !all.has(key))
+      all.set(.../** @type {[string, Api<'JobLogEntry'>]} */ (rest.next().value))
     all.set(key, line)
   }
   for (const [key, line] of rest) all.set(key, line)
@@ -51,7 +55,7 @@ function mergeLines(earlier, later) {
 
 /**
  * Shows the latest lines that match a filter, and appends new ones.
- * @param {{filter: Record<string, any>, stream: string, showTask?: boolean}} props `stream` is the URL of the event stream
+ * @param {{filter: import('../app/api.js').Query, stream: string, showTask?: boolean}} props `stream` is the URL of the event stream
  */
 export function LogTail({ filter, stream, showTask = false }) {
   // Streamed lines are stored apart from loaded ones. Only the full streamed sequence shows which of several equal lines are new.
@@ -102,7 +106,7 @@ export function LogTail({ filter, stream, showTask = false }) {
     role="log"
     aria-label=${t('menu.logs')}
     tabindex="0"
-    onScroll=${(/** @type {any} */ e) => (atEnd.current = isAtEnd(e.target))}>
+    onScroll=${(/** @type {ControlEvent} */ e) => (atEnd.current = isAtEnd(e.target))}>
     ${failure && html`<p class="error-text">${failure}</p>`}
     ${lines && !lines.length && html`<p class="none">${t('log.none')}</p>`}
     ${lines && [...byKey(lines)].map(([key, line]) => html`<${LogLine} key=${key} line=${line} showTask=${showTask} />`)}
@@ -111,7 +115,7 @@ export function LogTail({ filter, stream, showTask = false }) {
 
 /**
  * One page of the log. With `atEnd`, it opens at its last line.
- * @param {{lines: any[], label: string, atEnd: boolean, showTask?: boolean}} props
+ * @param {{lines: Api<'JobLogEntry'>[], label: string, atEnd: boolean, showTask?: boolean}} props
  */
 export function LogPage({ lines, label, atEnd, showTask }) {
   const box = useRef(/** @type {HTMLElement | null} */ (null))
@@ -125,7 +129,7 @@ export function LogPage({ lines, label, atEnd, showTask }) {
     role="region"
     aria-label=${label}
     tabindex="0"
-    onScroll=${(/** @type {any} */ e) => (following.current = atEnd && isAtEnd(e.target))}>
+    onScroll=${(/** @type {ControlEvent} */ e) => (following.current = atEnd && isAtEnd(e.target))}>
     ${lines.map((line) => html`<${LogLine} line=${line} showTask=${showTask} />`)}</div>`
 }
 
@@ -136,7 +140,7 @@ const isAtEnd = (box) => box.scrollHeight - box.scrollTop - box.clientHeight < 4
 const coloured = (output) =>
   styledPieces(output).map(({ text, classes }) => (classes ? html`<span class=${classes}>${text}</span>` : text))
 
-/** Returns a line's text. Server messages are translated; job output is unchanged. @param {any} line */
+/** Returns a line's text. Server messages are translated; job output is unchanged. @param {Api<'JobLogEntry'>} line */
 function textOf({ type, text = '', tasktracker }) {
   if (!text) return tasktracker ? `→ ${tasktracker}` : ''
   if (type === 'BIZ') return text
@@ -144,7 +148,7 @@ function textOf({ type, text = '', tasktracker }) {
   return [serverText(`line.${head}`, head), ...rest].join(': ')
 }
 
-/** @param {{line: any, showTask?: boolean}} props */
+/** @param {{line: Api<'JobLogEntry'>, showTask?: boolean}} props */
 const LogLine = ({
   line,
   showTask,

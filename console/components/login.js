@@ -163,7 +163,7 @@ function SessionAccount({ session: { name, method, role, available_roles = [] } 
   return html`${
     available_roles.length > 1 &&
     html`<label class="account"><span class="visually-hidden">${t('role.switch')}</span>
-      <select value=${role} onChange=${(/** @type {any} */ e) => switchTo(e.target.value)}>
+      <select value=${role} onChange=${(/** @type {ControlEvent} */ e) => switchTo(e.target.value)}>
         ${available_roles.map((value) => html`<option value=${value}>${t('role.as', { role: value.toLowerCase() })}</option>`)}
       </select>
     </label>`

@@ -6,27 +6,28 @@ import { writeCount } from '../app/live.js'
 import { errorText, t, violationText } from '../app/i18n.js'
 import { Icon } from './common.js'
 
-/** @typedef {{id: number, tone: 'good' | 'bad' | 'warn' | 'busy', text: any}} Toast */
+/** @typedef {{id: number, tone: 'good' | 'bad' | 'warn' | 'busy', text: Content}} Toast */
 
 /** @type {import('@preact/signals').Signal<Toast[]>} */
 const toasts = signal([])
 let lastId = 0
 const VISIBLE_MS = { good: 5000, warn: 9000, bad: 0, busy: 0 }
 
-/** @param {Toast['tone']} tone @param {any} text @param {number} [id] the toast to replace */
+/** @param {Toast['tone']} tone @param {Content} text @param {number} [id] the toast to replace */
 export function notify(tone, text, id = ++lastId) {
   toasts.value = [...toasts.value.filter((toast) => toast.id !== id), { id, tone, text }].slice(-5)
   if (VISIBLE_MS[tone]) setTimeout(() => dismiss(id, text), VISIBLE_MS[tone])
   return id
 }
 
-/** @param {number} id @param {any} [text] */
+/** @param {number} id @param {Content} [text] */
 const dismiss = (id, text) => {
   toasts.value = toasts.value.filter((toast) => toast.id !== id || (text !== undefined && toast.text !== text))
 }
 
-/** Returns an error's text, followed by one line for each invalid field that the text does not describe. @param {any} error */
-export function errorDetails(error) {
+/** Returns an error's text, followed by one line for each invalid field that the text does not describe. @param {unknown} thrown */
+export function errorDetails(thrown) {
+  const error = /** @type {import('../app/api.js').Failure} */ (thrown)
   const text = error.reason === 'UNREACHABLE' ? t('no.response') : errorText(error)
   /** @type {import('../app/i18n.js').Violation[]} */
   const violations = error.violations ?? []
@@ -42,7 +43,7 @@ export function errorDetails(error) {
  * Runs a request and reports its result in a toast. Returns `false` if the request failed.
  * @template T
  * @param {string} label such as `Pause trade` @param {() => Promise<T>} request
- * @param {(response: T) => {tone: Toast['tone'], text: any} | null} describe returns null if the page itself shows the result
+ * @param {(response: T) => {tone: Toast['tone'], text: Content} | null} describe returns null if the page itself shows the result
  * @returns {Promise<T | false>}
  */
 export async function perform(label, request, describe) {
@@ -81,8 +82,9 @@ export const Toasts = () =>
  * @typedef {{name: string, label: string, value?: string, type?: string, hint?: string, required?: boolean, pattern?:
  *   string, lengthMax?: number,
  *   options?: [string, string][], checked?: boolean}} Field `type` is the type of an input, or `textarea`
- * @typedef {{title: string, text?: any, body?: any, fields?: Field[] | ((values: Record<string, string>) => Field[]), action: string,
- *   cancelLabel?: string, destructive?: boolean, preview?: (values: Record<string, string>) => any,
+ * @typedef {{title: string, text?: Content, body?: Content, fields?: Field[] | ((values: Record<string, string>) =>
+ *   Field[]), action: string,
+ *   cancelLabel?: string, destructive?: boolean, preview?: (values: Record<string, string>) => Content,
  *   save?: (values: Record<string, string>) => Promise<unknown>}} Dialog
  * `fields` and `preview` can depend on the values entered so far. If `save` throws, the dialog shows the error and keeps the input.
  */

@@ -40,7 +40,7 @@ export function missingClusterAccess() {
  * A button that requires a permission. Without it, the button stays visible and focusable, and explains why it is disabled on hover, tap or
  * key press. A `clusterWide` button also requires an unrestricted token.
  * @param {{needs: Permission, clusterWide?: boolean, type?: 'button' | 'submit', onClick?: () => unknown, children?:
- *   any, [attribute: string]: any}} props
+ *   any, [attribute: string]: unknown}} props
  */
 export function Button({ needs, clusterWide, type = 'button', onClick, children, ...rest }) {
   const reason = missingPermission(needs) || (clusterWide ? missingClusterAccess() : '')

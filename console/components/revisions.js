@@ -10,10 +10,10 @@ import { Button } from './permissions.js'
 /** The number of revisions that are visible before the rest is expanded. */
 const RECENT = 3
 
-/** Reads a job's retained revisions, newest first. @param {string} id @param {AbortSignal} [signal] @returns {Promise<any[]>} */
+/** Reads a job's retained revisions, newest first. @param {string} id @param {AbortSignal} [signal] */
 export const readRevisions = async (id, signal) => (await read(`${jobPath(id)}/revisions`, {}, signal)).revisions
 
-/** @param {{revisions: any[], action?: (revision: any) => any}} props */
+/** @param {{revisions: Api<'Revision'>[], action?: (revision: Api<'Revision'>) => Content}} props */
 export const RevisionList = ({ revisions, action }) =>
   html`<ol class="revisions">${revisions.map(
     (item) => html`<li key=${item.revision}>
@@ -30,7 +30,7 @@ export const RevisionList = ({ revisions, action }) =>
       ${item.reason && html`<p class="muted">${item.reason}</p>`}
       <dl>
         ${(item.changes ?? []).map(
-          (/** @type {any} */ change) =>
+          (change) =>
             html`<div>
               <dt><code>${change.field}</code></dt>
               <dd><del>${change.before || t('unset')}</del> → <ins>${change.after || t('unset')}</ins></dd>
@@ -40,7 +40,7 @@ export const RevisionList = ({ revisions, action }) =>
     </li>`,
   )}</ol>`
 
-/** @param {any} job @param {number} revision */
+/** @param {Api<'StoredJob'>} job @param {number} revision */
 async function rollBack(job, revision) {
   const action = t('rollback')
   const text = `${t('rollback.text')} ${job.job_set ? t('job.set.warning', { name: job.job_set }) : ''}`
@@ -62,10 +62,10 @@ async function rollBack(job, revision) {
   )
 }
 
-/** @param {{job: any, active: boolean}} props only an active job can be rolled back */
+/** @param {{job: Api<'StoredJob'>, active: boolean}} props only an active job can be rolled back */
 export function RevisionHistory({ job, active }) {
   const { data, error } = usePolling((signal) => readRevisions(job.job_id, signal), [job.job_id, job.revision], 0)
-  /** @param {any} item */
+  /** @param {Api<'Revision'>} item */
   const action = ({ revision }) =>
     active &&
     revision < job.revision &&

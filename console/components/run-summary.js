@@ -9,10 +9,10 @@ import { Time } from './common.js'
 /**
  * One link for each run, oldest first. A failure is taller, so that colour is not the only cue. The links are not tab stops, because a
  * table would have thousands; the job's page lists the same runs.
- * @param {{summary?: any}} props
+ * @param {{summary?: Api<'RunSummary'>}} props
  */
 export const RunStrip = ({ summary }) =>
-  html`<span class="strip">${(summary?.recent_runs ?? []).toReversed().map((/** @type {any} */ run) => {
+  html`<span class="strip">${(summary?.recent_runs ?? []).toReversed().map((run) => {
     const label = [
       enumLabel('state', run.state),
       dateTime(run.end_time),
@@ -32,12 +32,12 @@ export const RunStrip = ({ summary }) =>
 
 const TREND = { width: 56, height: 20, margin: 2 }
 
-/** The durations of the recent runs as a line, followed by the last one. @param {{summary?: any}} props */
+/** The durations of the recent runs as a line, followed by the last one. @param {{summary?: Api<'RunSummary'>}} props */
 export function DurationTrend({ summary }) {
   /** @type {number[]} */
   const durations = (summary?.recent_runs ?? [])
-    .filter((/** @type {any} */ run) => run.duration)
-    .map((/** @type {any} */ run) => parseDuration(run.duration))
+    .filter((run) => run.duration)
+    .map((run) => parseDuration(run.duration))
     .reverse()
   if (!durations.length) return null
   const { width, height, margin } = TREND
@@ -55,7 +55,7 @@ export function DurationTrend({ summary }) {
     ${duration(durations[durations.length - 1])}</span>`
 }
 
-/** When the job last failed and why, with a link to that run. @param {{summary: any}} props */
+/** When the job last failed and why, with a link to that run. @param {{summary: Api<'RunSummary'>}} props */
 export function LastFailure({ summary: { last_failure, last_error, failures_in_a_row } }) {
   const error = plainText(displayMessage(last_error)) || t('error.none')
   return html`<span class="last-failure">
@@ -66,7 +66,7 @@ export function LastFailure({ summary: { last_failure, last_error, failures_in_a
     <span class="reason" title=${error}>${error}</span></span>`
 }
 
-/** A job's owner and tags. @param {{spec: any}} props */
+/** A job's owner and tags. @param {{spec: Api<'Job'>}} props */
 export const Ownership = ({ spec: { owner, tags = [] } }) =>
   (owner || tags.length > 0) &&
   html`<span class="ownership">

@@ -16,7 +16,7 @@ import { LogPage } from './log-tail.js'
 /** An expanded run shows the end of its log. The Job log page has the rest. */
 const RUN_LOG_LINES = 100
 
-/** @param {any} attempt */
+/** @param {Api<'Attempt'>} attempt */
 const outcome = (attempt) =>
   attempt.end === 'COMPLETED'
     ? enumLabel('action', attempt.action)
@@ -24,7 +24,7 @@ const outcome = (attempt) =>
       ? `${enumLabel('end', attempt.end)}: ${enumLabel('reclaim', attempt.reclaim_reason)}`
       : enumLabel('end', attempt.end ?? 'RUNNING')
 
-/** Returns the CSS class that colours an attempt. @param {any} attempt */
+/** Returns the CSS class that colours an attempt. @param {Api<'Attempt'>} attempt */
 const tone = (attempt) =>
   !attempt.end
     ? 'executing'
@@ -39,7 +39,7 @@ const timeOr = (at, fallback) => (at ? Date.parse(at) : fallback)
 
 /**
  * Returns a run's time range, from its scheduled time to its end, and one bar for each attempt.
- * @param {any} run @param {number} currentTime
+ * @param {Api<'Run'>} run @param {number} currentTime
  */
 function timelineOf(run, currentTime) {
   const start = timeOr(run.planned_time, currentTime)
@@ -52,7 +52,7 @@ function timelineOf(run, currentTime) {
   return {
     start,
     end: Math.max(start, end),
-    bars: (run.attempts ?? []).map((/** @type {any} */ attempt) => ({
+    bars: (run.attempts ?? []).map((attempt) => ({
       attempt,
       from: timeOr(attempt.dispatch_time, start),
       to: timeOr(attempt.end_time, currentTime),
@@ -63,13 +63,13 @@ function timelineOf(run, currentTime) {
 /** @param {{state: string}} run a run or a child of a step */
 export const hasEnded = ({ state }) => !['READY', 'EXECUTING', 'WAITING', 'SUSPENDED'].includes(state)
 
-/** Whether a run is in the dead queue. @param {any} run */
+/** Whether a run is in the dead queue. @param {Api<'Run'>} run */
 export const isUnresolved = (run) => run?.state === 'DEAD' && !run.retried_by && !run.dismissed
 
 /** @param {{id: string}} props */
 const RunLink = ({ id }) => html`<a href=${runUrl(id)}>${id}</a>`
 
-/** Shows which run retried this one, or that it was dismissed. @param {{run?: any}} props */
+/** Shows which run retried this one, or that it was dismissed. @param {{run?: Api<'Run'>}} props */
 export const Resolution = ({ run }) =>
   run?.retried_by
     ? html`<span class="muted">${t('retried.by')} <${RunLink} id=${run.retried_by} /></span>`
@@ -77,7 +77,10 @@ export const Resolution = ({ run }) =>
       ? html`<span class="muted">${t('dismissed')}</span>`
       : null
 
-/** @param {{runs: any[], group: string, isChild: boolean, onDemand?: boolean}} props the run of a child is retried through its workflow */
+/**
+ * @param {{runs: Api<'Run'>[], group: string, isChild: boolean, onDemand?: boolean}} props the run of a child is
+ *   retried through its workflow
+ */
 export function RunTimeline({ runs, group, isChild, onDemand }) {
   const currentTime = now.value
   const timelines = new Map(runs.map((run) => [run.run_id, timelineOf(run, currentTime)]))
@@ -90,7 +93,7 @@ export function RunTimeline({ runs, group, isChild, onDemand }) {
       <span>+ ${duration(longest)}</span>
     </div>
     ${runs.map((run) => {
-      const { start, end, bars } = /** @type {any} */ (timelines.get(run.run_id))
+      const { start, end, bars } = /** @type {ReturnType<typeof timelineOf>} */ (timelines.get(run.run_id))
       const percentOf = (/** @type {number} */ time) =>
         `${(Math.min(1, Math.max(0, (time - start) / longest)) * 100).toFixed(2)}%`
       const expanded = open === run.run_id
@@ -117,7 +120,7 @@ export function RunTimeline({ runs, group, isChild, onDemand }) {
                 : html`<svg width="100%" height="14" aria-hidden="true">
                   <rect class="wait" x="0" y="5" height="4" width=${percentOf(end)} rx="2" />
                   ${bars.map(
-                    (/** @type {any} */ bar) =>
+                    (bar) =>
                       html`<rect
                         class=${tone(bar.attempt)}
                         x=${percentOf(bar.from)}
@@ -130,13 +133,7 @@ export function RunTimeline({ runs, group, isChild, onDemand }) {
             }
           </span>
           <span class="duration">
-            ${
-              run.attempts?.length
-                ? duration(
-                    bars.reduce((/** @type {number} */ sum, /** @type {any} */ bar) => sum + bar.to - bar.from, 0),
-                  )
-                : ''
-            }
+            ${run.attempts?.length ? duration(bars.reduce((sum, bar) => sum + bar.to - bar.from, 0)) : ''}
           </span>
         </button>
         ${expanded && html`<${RunDetails} run=${run} group=${group} isChild=${isChild} onDemand=${onDemand} />`}
@@ -151,7 +148,7 @@ function showSteps() {
   first?.focus({ preventScroll: true })
 }
 
-/** @param {{run: any, group: string, isChild: boolean, onDemand?: boolean}} props */
+/** @param {{run: Api<'Run'>, group: string, isChild: boolean, onDemand?: boolean}} props */
 function RunDetails({ run, group, isChild, onDemand }) {
   const { data } = usePolling(
     async (signal) => {
@@ -170,28 +167,28 @@ function RunDetails({ run, group, isChild, onDemand }) {
   const columns = [
     {
       label: t('execution'),
-      cell: (/** @type {any} */ row) =>
+      cell: (/** @type {Api<'Attempt'>} */ row) =>
         html`<code title=${t('fencing.token', { number: row.execution })}>${row.execution_id}</code>`,
     },
     {
       label: t('tasktracker'),
-      cell: (/** @type {any} */ row) =>
+      cell: (/** @type {Api<'Attempt'>} */ row) =>
         html`<a href=${`/tasktrackers${queryString({ group, identity: row.tasktracker })}`}>${row.tasktracker}</a>`,
     },
     {
       label: t('started'),
       class: 'time',
-      cell: (/** @type {any} */ row) =>
+      cell: (/** @type {Api<'Attempt'>} */ row) =>
         html`<time datetime=${row.dispatch_time} title=${dateTime(row.dispatch_time)}>${timeOfDay(row.dispatch_time)}</time>`,
     },
     {
       label: t('duration'),
       class: 'number',
-      cell: (/** @type {any} */ row) =>
+      cell: (/** @type {Api<'Attempt'>} */ row) =>
         duration(timeOr(row.end_time, now.value) - timeOr(row.dispatch_time, now.value)),
     },
-    { label: t('outcome'), cell: (/** @type {any} */ row) => outcome(row) },
-    { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => plainText(row.error) },
+    { label: t('outcome'), cell: (/** @type {Api<'Attempt'>} */ row) => outcome(row) },
+    { label: t('error'), class: 'error', cell: (/** @type {Api<'Attempt'>} */ row) => plainText(row.error) },
   ]
   const final = hasEnded(run)
   return html`<div class="run-details" ref=${details}>
@@ -232,7 +229,7 @@ function RunDetails({ run, group, isChild, onDemand }) {
         label=${t('attempts')}
         columns=${columns}
         rows=${run.attempts}
-        keyOf=${(/** @type {any} */ row) => row.execution} />`
+        keyOf=${(/** @type {Api<'Attempt'>} */ row) => row.execution} />`
     }
     ${run.error && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(run.error))} />`}
     ${
@@ -248,7 +245,7 @@ function RunDetails({ run, group, isChild, onDemand }) {
 
 /**
  * The end of a run's log. It is polled, because a stream would hold one of the browser's few connections.
- * @param {{run: any, final: boolean, onLoad?: () => void}} props `onLoad` is called once, when the log is first shown
+ * @param {{run: Api<'Run'>, final: boolean, onLoad?: () => void}} props `onLoad` is called once, when the log is first shown
  */
 export function RunLog({ run, final, onLoad }) {
   const query = { 'filter.run_id': run.run_id, newest_first: true, page_size: RUN_LOG_LINES }

@@ -8,7 +8,7 @@ import { Time } from './common.js'
 /** @param {string} name */
 export const calendarUrl = (name) => `/calendars/${encodeSegment(name)}`
 
-/** @param {{spec?: any}} props */
+/** @param {{spec?: Partial<Api<'Job'>>}} props */
 export function Schedule({ spec = {} }) {
   if (spec.on_demand) return t('when.on_demand')
   // UTC is named too, because the expression would otherwise look like local time.
@@ -28,17 +28,19 @@ export function Schedule({ spec = {} }) {
 
 /**
  * Fetches the next occurrences and a description of a cron expression. The server computes them with the scheduler's own code.
- * @param {{cron?: any, start_time?: string, end_time?: string}} job @param {AbortSignal} [signal] @param {number} [count]
+ * @param {{cron?: ApiInput<'CronSchedule'>, start_time?: string, end_time?: string}} job
+ * @param {AbortSignal} [signal]
+ * @param {number} [count]
  */
 export const previewCron = ({ cron, start_time, end_time }, signal, count = 6) =>
   get(
     '/v1/crons/preview',
     {
-      'cron.expression': cron.expression,
-      'cron.time_zone': cron.time_zone,
-      'cron.dst': cron.dst,
-      'cron.calendar': cron.calendar,
-      'cron.shift': cron.shift,
+      'cron.expression': cron?.expression,
+      'cron.time_zone': cron?.time_zone,
+      'cron.dst': cron?.dst,
+      'cron.calendar': cron?.calendar,
+      'cron.shift': cron?.shift,
       start_time,
       end_time,
       count,
@@ -47,12 +49,12 @@ export const previewCron = ({ cron, start_time, end_time }, signal, count = 6) =
     signal,
   )
 
-/** @param {{preview: any}} props */
+/** @param {{preview: Api<'PreviewCronResponse'>}} props */
 export const Occurrences = ({ preview }) => html`<div class="occurrences">
   <p class="cron-description">${preview.description}</p>
   <ol>
     ${preview.instants.map(
-      (/** @type {any} */ occurrence) =>
+      (occurrence) =>
         html`<li>
           <time datetime=${occurrence.time}>
             ${occurrence.local_time.replace(/(\d)T(\d)/, '$1 $2')}
@@ -90,7 +92,10 @@ const UTC_TIME = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g
 /** Converts the UTC times in a server's message to the browser's time zone. @param {string} text */
 export const localTimes = (text) => text.replace(UTC_TIME, (at) => dateTime(at))
 
-/** Returns why a job is waiting, in the user's language and time zone. @param {any} job */
+/**
+ * Returns why a job is waiting, in the user's language and time zone.
+ * @param {Omit<Api<'StoredJob'>, 'waiting'> & {waiting?: Partial<Api<'Waiting'>>}} job
+ */
 export function waitReason({ why_waiting = '', waiting = {}, spec }) {
   if (spec.on_demand && waiting.reason === 'NOT_DUE' && !waiting.until_time) return t('on.demand.hint')
   const [since, until] = [waiting.since_time, waiting.until_time].map((at) => at && dateTime(at))

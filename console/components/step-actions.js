@@ -1,7 +1,7 @@
 // The actions on a workflow's steps: retry, rerun and skip, which start a new run, approve and reject, which act on a child, and
 // stopping with cleanup.
 import { useRef } from 'preact/hooks'
-import { jobPath, write } from '../app/api.js'
+import { jobPath, write, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { setQuery } from '../app/route.js'
 import { t } from '../app/i18n.js'
@@ -12,7 +12,7 @@ import { Button } from './permissions.js'
 
 /**
  * A button that asks for confirmation and a reason. It ignores clicks while its request is in flight.
- * @param {{name: 'retry' | 'rerun' | 'skip' | 'approve' | 'reject' | 'stop', subject: string, body?: any, class?:
+ * @param {{name: 'retry' | 'rerun' | 'skip' | 'approve' | 'reject' | 'stop', subject: string, body?: Content, class?:
  *   string, send: (reason: string, action: string) => Promise<unknown>}} props
  */
 function ConfirmedButton({ name, subject, body, class: style, send }) {
@@ -53,7 +53,7 @@ export function RetryButton({ name, runId, step }) {
       },
     )
     // The user may have left the job's page while the request was in flight.
-    if (response?.outcome === 'ACCEPTED' && location.pathname.endsWith(`/${runId.split('/')[0]}`))
+    if (response && response.outcome === 'ACCEPTED' && location.pathname.endsWith(`/${runId.split('/')[0]}`))
       setQuery({ open: response.run_id, after: undefined })
   }
   return html`<${ConfirmedButton}
@@ -69,7 +69,7 @@ export function StopButton({ runId }) {
   const send = (reason, label) =>
     perform(
       label,
-      () => write(`${jobPath(runId)}/terminate`, { reason, cleanup: true }),
+      () => write(`${runPath(runId)}/terminate`, { reason, cleanup: true }),
       (response) => {
         const { tone, text } = describeOutcome('terminate', response)
         return { tone, text: html`<b>${runId}</b> ${text}` }
@@ -78,7 +78,7 @@ export function StopButton({ runId }) {
   return html`<${ConfirmedButton} name="stop" subject=${runId} class="danger-text" send=${send} />`
 }
 
-/** Resuming a child approves it, and cancelling it rejects it. @param {{child: any, label: string}} props */
+/** Resuming a child approves it, and cancelling it rejects it. @param {{child: Api<'Child'>, label: string}} props */
 export function ApprovalButtons({ child, label }) {
   /** @param {'resume' | 'cancel'} operation @returns {(reason: string, action: string) => Promise<unknown>} */
   const send = (operation) => (reason, action) =>

@@ -1,7 +1,7 @@
 // The details of one step: its settings, and either the input, result and log of its only child or the list of its children.
 import { useEffect, useRef } from 'preact/hooks'
 import { plainText } from '../app/ansi.js'
-import { jobPath, queryString, read, readText } from '../app/api.js'
+import { jobPath, queryString, read, readText, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { queryParam, setQuery, urlWith } from '../app/route.js'
@@ -21,20 +21,20 @@ const SKIPPABLE_STATES = new Set(['FAILED', 'BLOCKED', 'CANCELLED'])
 
 /**
  * Returns the URL of a child's run. `via` is the child's path below its workflow, which finds its steps after its job has expired.
- * @param {string} workflow the ID or path of the run that has the step @param {any} step @param {any} child
+ * @param {string} workflow the ID or path of the run that has the step @param {Api<'Step'>} step @param {Api<'Child'>} child
  */
 function childUrl(workflow, step, child) {
   const via = child.has_steps && isNested(step, child) ? `${workflow}/${step.name}[${child.index ?? 0}]` : ''
   return `/jobs/${child.job_id}${queryString({ open: `${child.job_id}/0`, via })}`
 }
 
-/** Returns the beginning of a child's result, which its workflow keeps. @param {any} child */
+/** Returns the beginning of a child's result, which its workflow keeps. @param {Api<'Child'>} child */
 function keptResult({ result, result_base64 }) {
   if (result_base64) return textOf(result_base64) ?? result_base64
   return typeof result === 'string' ? result : JSON.stringify(result)
 }
 
-/** Describes how many children a step or a sharded job has. @param {any} step */
+/** Describes how many children a step or a sharded job has. @param {Partial<Api<'Step'>>} step */
 export function describeFanOut({ items_from, each_item, shards, auto_shards, broadcast, planned_times }) {
   if (items_from) return t('fan.out.items', { name: items_from })
   if (shards) return t('fan.out.shards', { count: number(shards) })
@@ -53,7 +53,7 @@ export function describeFanOut({ items_from, each_item, shards, auto_shards, bro
         : ''
 }
 
-/** @param {any} condition the `only_if` of a step */
+/** @param {Api<'StepCondition'>} condition the `only_if` of a step */
 export function describeCondition({ param, result_of, field, equals, not_equals }) {
   const operand = param
     ? t('condition.param', { name: param })
@@ -61,7 +61,10 @@ export function describeCondition({ param, result_of, field, equals, not_equals 
   return `${operand} ${not_equals === undefined ? '=' : '≠'} ${JSON.stringify(not_equals ?? equals ?? '')}`
 }
 
-/** @param {{runId: string, via?: string, status: any, canRetry: boolean}} props `via` is the run's path if its job has expired */
+/**
+ * @param {{runId: string, via?: string, status: Api<'StepStatus'>, canRetry: boolean}} props `via` is the run's path if
+ *   its job has expired
+ */
 export function StepDetails({ runId, via, status, canRetry }) {
   const { step, child } = status
   const title = useRef(/** @type {HTMLElement | null} */ (null))
@@ -87,7 +90,7 @@ export function StepDetails({ runId, via, status, canRetry }) {
         <a class="button ghost" href=${stepUrl()} aria-label=${t('close')}><${Icon} name="close" /></a>
       </div>
     </div>
-    ${explanation && html`<${Causes} causes=${explanation.causes.map((/** @type {any} */ cause) => ({ ...cause, step: '' }))} />`}
+    ${explanation && html`<${Causes} causes=${explanation.causes.map((cause) => ({ ...cause, step: '' }))} />`}
     <${Properties} items=${[
       [t('kind'), step.kind],
       [t('group'), step.node_group],
@@ -107,7 +110,7 @@ export function StepDetails({ runId, via, status, canRetry }) {
             .filter(Boolean)
             .join(' · '),
       ],
-      [t('step.nested'), step.steps?.map((/** @type {any} */ nested) => nested.name).join(', ')],
+      [t('step.nested'), step.steps?.map((nested) => nested.name).join(', ')],
       [t('started'), status.start_time && dateTime(status.start_time)],
       [t('finished.at'), status.end_time && dateTime(status.end_time)],
       [t('step.items'), status.items ? number(status.items) : ''],
@@ -125,7 +128,7 @@ export function StepDetails({ runId, via, status, canRetry }) {
   </section>`
 }
 
-/** The input, result and log of a child. Its job can expire before its workflow does. @param {{child: any}} props */
+/** The input, result and log of a child. Its job can expire before its workflow does. @param {{child: Api<'Child'>}} props */
 function OnlyChild({ child }) {
   const runId = `${child.job_id}/0`
   const ended = hasEnded(child)
@@ -136,7 +139,11 @@ function OnlyChild({ child }) {
         ended ? readText(`${jobPath(runId)}/result`, { timeout: '1ms' }, signal) : '{}',
       ])
       const result = rawField(outcome, ['run', 'result'])
-      return { text, job: JSON.parse(text).job, result: result && prettyJson(result) }
+      return {
+        text,
+        job: /** @type {Api<'GetJobResponse'>} */ (JSON.parse(text)).job,
+        result: result && prettyJson(result),
+      }
     },
     [child.state],
     0,
@@ -149,41 +156,42 @@ function OnlyChild({ child }) {
     ${(data || hasExpired) && html`<${RunLog} run=${{ run_id: runId }} final=${ended} />`}`
 }
 
-/** One page of a step's children. @param {{runId: string, workflow: string, status: any}} props */
+/** One page of a step's children. @param {{runId: string, workflow: string, status: Api<'StepStatus'>}} props */
 function Children({ runId, workflow, status }) {
   const filter = queryParam('children')
   const query = { step: status.step.name, filter, page_size: CHILDREN_PER_PAGE, page_token: queryParam('after') }
   const { data, error } = usePolling(
-    (signal) => read(`${jobPath(workflow)}/children`, query, signal),
+    (signal) => read(`${runPath(workflow)}/children`, query, signal),
     [JSON.stringify(query), status.state],
     status.state === 'RUNNING' ? 2000 : 0,
   )
   const counts = { '': status.total, ACTIVE: status.active, SUCCEEDED: status.succeeded, FAILED: status.failed }
-  const labelOf = (/** @type {any} */ child) => `${status.step.name}[${child.index ?? 0}]`
+  const labelOf = (/** @type {Api<'Child'>} */ child) => `${status.step.name}[${child.index ?? 0}]`
   const columns = [
     {
       label: t('step.child'),
       class: 'main-cell',
-      cell: (/** @type {any} */ child) =>
+      cell: (/** @type {Api<'Child'>} */ child) =>
         html`<a href=${childUrl(workflow, status.step, child)}>
           ${labelOf(child)}
         </a> ${isNested(status.step, child) && html`<span class="tag">${t('workflow')}</span>`}`,
     },
     {
       label: t('step.key'),
-      cell: (/** @type {any} */ child) => (status.step.planned_times && child.key ? dateTime(child.key) : child.key),
+      cell: (/** @type {Api<'Child'>} */ child) =>
+        status.step.planned_times && child.key ? dateTime(child.key) : child.key,
     },
-    { label: t('state'), cell: (/** @type {any} */ child) => html`<${StateBadge} state=${child.state} />` },
+    { label: t('state'), cell: (/** @type {Api<'Child'>} */ child) => html`<${StateBadge} state=${child.state} />` },
     {
       label: t('duration'),
       class: 'number',
-      cell: (/** @type {any} */ child) =>
+      cell: (/** @type {Api<'Child'>} */ child) =>
         duration((child.end_time ? Date.parse(child.end_time) : now.value) - Date.parse(child.create_time)),
     },
     {
       label: t('outcome'),
       class: 'child-outcome',
-      cell: (/** @type {any} */ child) =>
+      cell: (/** @type {Api<'Child'>} */ child) =>
         child.error
           ? html`<span class="error">${plainText(displayMessage(child.error))}</span>`
           : html`<span class="code-like">${keptResult(child)}</span>`,
@@ -191,7 +199,7 @@ function Children({ runId, workflow, status }) {
     status.step.approval && {
       label: '',
       class: 'end',
-      cell: (/** @type {any} */ child) =>
+      cell: (/** @type {Api<'Child'>} */ child) =>
         child.state === 'SUSPENDED' && html`<${ApprovalButtons} child=${child} label=${labelOf(child)} />`,
     },
   ]
@@ -212,7 +220,7 @@ function Children({ runId, workflow, status }) {
           label=${t('step.children')}
           columns=${columns}
           rows=${data.children}
-          keyOf=${(/** @type {any} */ child) => child.job_id} />`
+          keyOf=${(/** @type {Api<'Child'>} */ child) => child.job_id} />`
         : html`<p class="none">${t(data.next_page_token ? 'no.results.yet' : 'no.results')}</p>`)
     }
     <nav class="pager" aria-label=${t('step.children.pages')}>

@@ -15,7 +15,7 @@ const EDGE_LENGTH_MAX = 1000
 
 /** @typedef {{x: number, y: number}} Point */
 
-/** @param {any[]} steps */
+/** @param {Api<'StepStatus'>[]} steps */
 function isTooLarge(steps) {
   const depths = depthsOf(steps)
   const lengths = steps.flatMap(({ step, predecessors = [] }) =>
@@ -33,7 +33,7 @@ const curveThrough = (points) =>
     })
     .join('')
 
-/** Returns the box of each step, in the order of `steps`, and the edges between them. @param {any[]} steps */
+/** Returns the box of each step, in the order of `steps`, and the edges between them. @param {Api<'StepStatus'>[]} steps */
 async function layOut(steps) {
   const { Graph, layout } = await import('@dagrejs/dagre')
   const graph = new Graph()
@@ -91,7 +91,7 @@ async function layOut(steps) {
 
 /**
  * The key gives each shape its own layout, so that a change of state moves nothing.
- * @param {{steps: any[], critical: Set<string>}} props
+ * @param {{steps: Api<'StepStatus'>[], critical: Set<string>}} props
  */
 export const StepGraph = ({ steps, critical }) =>
   isTooLarge(steps)
@@ -101,7 +101,7 @@ export const StepGraph = ({ steps, critical }) =>
       steps=${steps}
       critical=${critical} />`
 
-/** @param {{steps: any[], critical: Set<string>}} props */
+/** @param {{steps: Api<'StepStatus'>[], critical: Set<string>}} props */
 function Drawing({ steps, critical }) {
   const computed = useRef(/** @type {Awaited<ReturnType<typeof layOut>> | null} */ (null))
   const { data, error } = usePolling(async () => (computed.current ??= await layOut(steps)), [], 0)
@@ -132,7 +132,7 @@ function Drawing({ steps, critical }) {
           ({ from, to, path }) =>
             html`<path
               class="edge ${isCritical(from, to) ? 'on-path' : ''} ${
-                ['FAILURE', 'ALWAYS'].includes(conditions.get(to)) ? 'conditional' : ''
+                ['FAILURE', 'ALWAYS'].includes(conditions.get(to) ?? '') ? 'conditional' : ''
               }"
               d=${path}
               marker-end="url(#step-arrow)" />`,

@@ -7,11 +7,17 @@ import { t } from '../app/i18n.js'
 /** Returns the URL that shows a step's details, or closes them if no name is given. @param {string} [name] */
 export const stepUrl = (name) => urlWith({ step: name, children: undefined, after: undefined })
 
-/** Whether a step has or will have children. A skipped step has only those that an earlier run completed. @param {any} status */
+/**
+ * Whether a step has or will have children. A skipped step has only those that an earlier run completed.
+ * @param {Api<'StepStatus'>} status
+ */
 export const hasChildren = ({ state, total = 0, succeeded = 0, failed = 0 }) =>
   (state === 'SKIPPED' ? succeeded + failed : total) > 0
 
-/** A bar of the succeeded, failed and active children of a step, and the number that have ended. @param {{status: any}} props */
+/**
+ * A bar of the succeeded, failed and active children of a step, and the number that have ended.
+ * @param {{status: Api<'StepStatus'>}} props
+ */
 export function StepProgress({ status }) {
   if (!hasChildren(status)) return null
   const { total, succeeded = 0, failed = 0, active = 0 } = status

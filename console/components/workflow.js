@@ -17,7 +17,7 @@ import { StepProgress, stepUrl } from './step-progress.js'
 
 /**
  * Links from a child to its step in the parent and, in a nested workflow, to the root.
- * @param {{parent: any, via?: string}} props `via` is the child's path, if known
+ * @param {{parent: Api<'Parent'>, via?: string}} props `via` is the child's path, if known
  */
 export function ParentLinks({ parent: { root_run_id, run_id, step, index = 0 }, via = '' }) {
   // The parent may have expired too, so its links carry its own path.
@@ -44,14 +44,14 @@ export function ExpiredWorkflow({ jobId, via }) {
   const { data, error } = usePolling((signal) => read(`${jobPath(via)}/steps`, {}, signal), [via], 10_000)
   if (!data && error?.status !== 404) return html`<${LoadError} error=${error} />`
   // After a retry, the path can lead to the child that has replaced this one.
-  if (error?.status === 404 || data.run?.job_id !== jobId || !data.steps?.length)
+  if (error?.status === 404 || data?.run?.job_id !== jobId || !data.steps?.length)
     return html`<p class="banner warn">${t('workflow.expired.steps')}</p>`
   return html`<${ParentLinks} parent=${data.parent} via=${via} />
     <p class="banner">${t('workflow.expired')}</p>
     <${StepsCard} id=${jobId} via=${via} data=${data} error=${error} />`
 }
 
-/** @param {{id: string, via?: string, data: any, error: any}} props `via` is the run's path if its job has expired */
+/** @param {{id: string, via?: string, data: Api<'GetStepsResponse'>, error: Error}} props `via` is the run's path if its job has expired */
 function StepsCard({ id, via, data, error }) {
   const { run, steps, continued_by, parent } = data
   const start = Date.parse(data.start_time)
@@ -59,7 +59,7 @@ function StepsCard({ id, via, data, error }) {
   const critical = criticalPath(steps, spans)
   // Only the newest run of the root can be retried.
   const canRetry = Boolean(run?.has_steps) && hasEnded(run) && !continued_by && !parent
-  const selected = steps.find((/** @type {any} */ status) => status.step.name === queryParam('step'))
+  const selected = steps.find((status) => status.step.name === queryParam('step'))
   const note =
     run &&
     html`<div class="actions">${t('run')} ${run.run_id} <${StateBadge} state=${run.state} />
@@ -72,7 +72,7 @@ function StepsCard({ id, via, data, error }) {
       html`<p class="banner"><a href=${runUrl(continued_by)}>${t('workflow.continued', { id: continued_by })}</a></p>`
     }
     <${StepGraph} steps=${steps} critical=${critical} />
-    ${steps.some((/** @type {any} */ status) => status.awaiting_approval) && html`<${OlderRevision} id=${run.run_id} />`}
+    ${steps.some((status) => status.awaiting_approval) && html`<${OlderRevision} id=${run.run_id} />`}
     <${StepTable} steps=${steps} start=${start} spans=${spans} critical=${critical} />
     ${
       selected &&
@@ -88,11 +88,11 @@ function StepsCard({ id, via, data, error }) {
 
 /**
  * Everything that the graph shows, as text, and a timeline that starts when the run started its steps.
- * @param {{steps: any[], start: number, spans: ReturnType<typeof spansOf>, critical: Set<string>}} props
+ * @param {{steps: Api<'StepStatus'>[], start: number, spans: ReturnType<typeof spansOf>, critical: Set<string>}} props
  */
 function StepTable({ steps, start, spans, critical }) {
   const length = Math.max(1, ...[...spans.values()].map(({ to }) => to - start))
-  /** @param {any} status */
+  /** @param {Api<'StepStatus'>} status */
   const timeline = (status) => {
     const span = spans.get(status.step.name)
     if (!span) return status.start_time && html`<span class="muted">${t('step.kept')}</span>`
@@ -109,16 +109,16 @@ function StepTable({ steps, start, spans, critical }) {
         rx="3" />
     </svg>`
   }
-  /** @param {any} status */
+  /** @param {Api<'StepStatus'>} status */
   const elapsed = ({ step, start_time, end_time }) =>
     start_time && duration((spans.get(step.name)?.to ?? Date.parse(end_time ?? start_time)) - Date.parse(start_time))
-  /** @param {any} status */
+  /** @param {Api<'StepStatus'>} status */
   const after = ({ step, predecessors = [] }) => html`${predecessors.join(', ')} ${
     ['FAILURE', 'ALWAYS'].includes(step.when) &&
     html`<span class="tag">${t(step.when === 'FAILURE' ? 'step.when.FAILURE' : 'step.when.ALWAYS')}</span>`
   }
     ${step.only_if && html`<p class="muted">${t('step.only.if')} ${describeCondition(step.only_if)}</p>`}`
-  /** @param {any} status */
+  /** @param {Api<'StepStatus'>} status */
   const state = (
     status,
   ) => html`<${StateBadge} state=${stepState(status)} />${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}
@@ -131,7 +131,7 @@ function StepTable({ steps, start, spans, critical }) {
     {
       label: t('step'),
       class: 'main-cell',
-      cell: (/** @type {any} */ { step, child }) =>
+      cell: (/** @type {Api<'StepStatus'>} */ { step, child }) =>
         html`<a class="row" href=${stepUrl(step.name)}>
           ${step.name}
         </a> ${
@@ -153,5 +153,5 @@ function StepTable({ steps, start, spans, critical }) {
     label=${t('steps')}
     columns=${columns}
     rows=${steps}
-    keyOf=${(/** @type {any} */ { step }) => step.name} />`
+    keyOf=${(/** @type {Api<'StepStatus'>} */ { step }) => step.name} />`
 }

@@ -13,12 +13,12 @@ import { confirm, perform } from '../components/notifications.js'
 /** Ordered from most to least privileged. The last role is the default. */
 const ROLES = ['ADMIN', 'OPERATOR', 'SUBMITTER', 'TASKTRACKER', 'VIEWER']
 
-const hasExpired = (/** @type {any} */ token) =>
+const hasExpired = (/** @type {Api<'Token'>} */ token) =>
   Boolean(token.expire_time) && Date.parse(token.expire_time) <= now.value
 
 /**
  * Returns the tokens that could be the user's own. The API reports the user's token name but not its ID, and names are not unique.
- * @param {any[]} tokens
+ * @param {Api<'Token'>[]} tokens
  */
 function possiblyOwnTokens(tokens) {
   const { asked: authEnabled, name, login_session } = caller.value ?? {}
@@ -34,7 +34,7 @@ function possiblyOwnTokens(tokens) {
   )
 }
 
-/** @param {any} token @param {any[]} own */
+/** @param {Api<'Token'>} token @param {Api<'Token'>[]} own */
 async function revoke({ token_id, name }, own) {
   const isOwn = own.some((item) => item.token_id === token_id)
   const warning =
@@ -61,60 +61,59 @@ export default function Access() {
   // This has no stale fallback, because only a leader knows which tokens are valid.
   const { data, error } = usePolling(async (signal) => (await get('/v1/access/tokens', {}, signal)).tokens, [], 5000)
   const search = queryParam('name').toLowerCase()
-  const matching = data?.filter((/** @type {any} */ token) => token.name.toLowerCase().includes(search)) ?? []
+  const matching = data?.filter((token) => token.name.toLowerCase().includes(search)) ?? []
   // Newest first, so that a token appears at the top after it is created.
-  const tokens = matching.toSorted(
-    (/** @type {any} */ a, /** @type {any} */ b) => Date.parse(b.create_time) - Date.parse(a.create_time),
-  )
+  const tokens = matching.toSorted((a, b) => Date.parse(b.create_time) - Date.parse(a.create_time))
   const scopeCell = (/** @type {string[]} */ names = []) =>
     names.length ? names.join(', ') : html`<span class="muted">${t('all')}</span>`
   const columns = [
     {
       label: t('name'),
       class: 'main-cell',
-      by: (/** @type {any} */ token) => token.name,
-      cell: (/** @type {any} */ token) => html`<b>${token.name}</b> <span class="muted id">${token.token_id}</span>`,
+      by: (/** @type {Api<'Token'>} */ token) => token.name,
+      cell: (/** @type {Api<'Token'>} */ token) =>
+        html`<b>${token.name}</b> <span class="muted id">${token.token_id}</span>`,
     },
     {
       label: t('role'),
-      by: (/** @type {any} */ token) => ROLES.indexOf(token.role),
-      cell: (/** @type {any} */ token) =>
+      by: (/** @type {Api<'Token'>} */ token) => ROLES.indexOf(token.role),
+      cell: (/** @type {Api<'Token'>} */ token) =>
         html`<span title=${rolesOf(token)
           .map((role) => enumLabel('role', role))
           .join('; ')}>${roleNames(token)}</span>`,
     },
-    { label: t('menu.groups'), cell: (/** @type {any} */ token) => scopeCell(token.node_groups) },
-    { label: t('kinds'), cell: (/** @type {any} */ token) => scopeCell(token.kinds) },
+    { label: t('menu.groups'), cell: (/** @type {Api<'Token'>} */ token) => scopeCell(token.node_groups) },
+    { label: t('kinds'), cell: (/** @type {Api<'Token'>} */ token) => scopeCell(token.kinds) },
     {
       label: t('token.created.at'),
       class: 'time',
-      by: (/** @type {any} */ token) => token.create_time,
-      cell: (/** @type {any} */ token) =>
+      by: (/** @type {Api<'Token'>} */ token) => token.create_time,
+      cell: (/** @type {Api<'Token'>} */ token) =>
         html`<${Time} at=${token.create_time} /> <span class="muted">${token.created_by || t('audit.anybody')}</span>`,
     },
     {
       label: t('last.used'),
       class: 'time',
-      by: (/** @type {any} */ token) => token.last_use_time ?? '',
-      cell: (/** @type {any} */ token) => html`<${Time} at=${token.last_use_time} />`,
+      by: (/** @type {Api<'Token'>} */ token) => token.last_use_time ?? '',
+      cell: (/** @type {Api<'Token'>} */ token) => html`<${Time} at=${token.last_use_time} />`,
     },
     {
       label: t('expires'),
       class: 'time',
-      by: (/** @type {any} */ token) => token.expire_time ?? '9',
-      cell: (/** @type {any} */ token) =>
+      by: (/** @type {Api<'Token'>} */ token) => token.expire_time ?? '9',
+      cell: (/** @type {Api<'Token'>} */ token) =>
         html`${hasExpired(token) && html`<span class="state offline">${t('expired')}</span> `}
           <${Time} at=${token.expire_time} />`,
     },
     {
       label: '',
       class: 'end',
-      cell: (/** @type {any} */ token) =>
+      cell: (/** @type {Api<'Token'>} */ token) =>
         html`<${Button}
           needs="ADMINISTER"
           class="danger-text"
           aria-label=${`${t('revoke')} ${token.name}`}
-          onClick=${() => revoke(token, possiblyOwnTokens(data))}>
+          onClick=${() => revoke(token, possiblyOwnTokens(data ?? []))}>
           ${t('revoke')}
         <//>`,
     },
@@ -127,7 +126,7 @@ export default function Access() {
     ${queryParam('new') && html`<${TokenForm} onCreated=${setCreated} />`}
     <${LoadError} error=${error} stale=${Boolean(data)} />
     ${
-      data?.length > 0 &&
+      Boolean(data?.length) &&
       html`<form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
         <${Filter} name="name" label=${t('name')} />
       </form>`
@@ -141,7 +140,7 @@ export default function Access() {
               label=${t('menu.access')}
               columns=${columns}
               rows=${tokens}
-              keyOf=${(/** @type {any} */ token) => token.token_id} />`
+              keyOf=${(/** @type {Api<'Token'>} */ token) => token.token_id} />`
             : html`<${EmptyState} title=${t(data.length ? 'no.results' : 'tokens.none')} />`
         }
       <//>`
@@ -161,14 +160,14 @@ function TokenSecret({ name, secret }) {
 /** @param {{onCreated: (made: {name: string, secret: string}) => void}} props */
 function TokenForm({ onCreated }) {
   const nameInput = useRef(/** @type {HTMLInputElement | null} */ (null))
-  const [failure, setFailure] = useState(/** @type {any} */ (null))
+  const [failure, setFailure] = useState(/** @type {import('../app/api.js').ApiError | null} */ (null))
   const [busy, setBusy] = useState(false)
   useEffect(() => nameInput.current?.focus(), [])
-  /** @param {string} name @param {string} label @param {any} input @param {string} [hint] */
+  /** @param {string} name @param {string} label @param {Content} input @param {string} [hint] */
   const field = (name, label, input, hint) => {
     const problem = failure?.violations
-      ?.filter((/** @type {any} */ item) => item.field.startsWith(name))
-      .map((/** @type {any} */ item) => item.description)
+      ?.filter((item) => item.field.startsWith(name))
+      .map((item) => item.description)
       .join('; ')
     return html`<div class="field ${problem ? 'wrong' : ''}">
       <label><span>${label}</span>${input}</label>
@@ -198,7 +197,7 @@ function TokenForm({ onCreated }) {
     }
     setBusy(true)
     setFailure(null)
-    const onRejected = (/** @type {any} */ error) => {
+    const onRejected = (/** @type {import('../app/api.js').ApiError} */ error) => {
       setFailure(error)
       throw error
     }

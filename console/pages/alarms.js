@@ -40,7 +40,7 @@ async function silence(rule, subject = '') {
     )
 }
 
-/** @param {any} silence */
+/** @param {Api<'Silence'>} silence */
 async function unsilence({ rule, subject = '' }) {
   const confirmed = await confirm({
     title: t('unsilence.title', { name: `${rule} ${subject}` }),
@@ -55,7 +55,7 @@ async function unsilence({ rule, subject = '' }) {
     )
 }
 
-/** An alarm about a job names the job, and links to the run that raised it. @param {any} alarm */
+/** An alarm about a job names the job, and links to the run that raised it. @param {Api<'Alarm'>} alarm */
 function describe(alarm) {
   const { job, rule, subject, local_to } = alarm
   const text = plainText(alarmText(alarm))
@@ -86,35 +86,40 @@ export default function Alarms() {
   const columns = [
     {
       label: t('severity'),
-      cell: (/** @type {any} */ alarm) => html`<${StateBadge} state=${alarm.raised ? alarm.severity : 'RECOVERED'} />`,
+      cell: (/** @type {Api<'Alarm'>} */ alarm) =>
+        html`<${StateBadge} state=${alarm.raised ? alarm.severity : 'RECOVERED'} />`,
     },
     { label: t('alarm'), class: 'main-cell', cell: describe },
     {
       label: t('alarm.value'),
       class: 'number',
-      cell: (/** @type {any} */ alarm) =>
+      cell: (/** @type {Api<'Alarm'>} */ alarm) =>
         html`<span title=${t('threshold', { value: alarmValue(alarm, alarm.threshold) })}>
           ${alarmValue(alarm, alarm.value)}
         </span>`,
     },
-    { label: t('since'), class: 'time', cell: (/** @type {any} */ alarm) => html`<${Time} at=${alarm.raised_time} />` },
+    {
+      label: t('since'),
+      class: 'time',
+      cell: (/** @type {Api<'Alarm'>} */ alarm) => html`<${Time} at=${alarm.raised_time} />`,
+    },
     includeResolved && {
       label: t('resolved'),
       class: 'time',
-      cell: (/** @type {any} */ alarm) => html`<${Time} at=${alarm.recovered_time} />`,
+      cell: (/** @type {Api<'Alarm'>} */ alarm) => html`<${Time} at=${alarm.recovered_time} />`,
     },
     {
       label: t('notified'),
       class: 'secondary',
-      cell: (/** @type {any} */ alarm) =>
+      cell: (/** @type {Api<'Alarm'>} */ alarm) =>
         (alarm.told ?? [])
-          .map((/** @type {any} */ result) => `${result.target}${result.times > 1 ? ` ×${result.times}` : ''}`)
+          .map((result) => `${result.target}${result.times > 1 ? ` ×${result.times}` : ''}`)
           .join(', ') || '–',
     },
     {
       label: '',
       class: 'end',
-      cell: (/** @type {any} */ alarm) =>
+      cell: (/** @type {Api<'Alarm'>} */ alarm) =>
         alarm.silenced_until
           ? html`${t('silence.expires')} <${Time} at=${alarm.silenced_until} />`
           : alarm.raised &&
@@ -125,18 +130,18 @@ export default function Alarms() {
     {
       label: t('rule'),
       class: 'main-cell',
-      cell: (/** @type {any} */ silenced) => html`<b>${silenced.rule}</b> ${silenced.subject}`,
+      cell: (/** @type {Api<'Silence'>} */ silenced) => html`<b>${silenced.rule}</b> ${silenced.subject}`,
     },
     {
       label: t('until'),
       class: 'time',
-      cell: (/** @type {any} */ silenced) => html`<${Time} at=${silenced.until_time} />`,
+      cell: (/** @type {Api<'Silence'>} */ silenced) => html`<${Time} at=${silenced.until_time} />`,
     },
-    { label: t('actor'), cell: (/** @type {any} */ silenced) => silenced.by },
+    { label: t('actor'), cell: (/** @type {Api<'Silence'>} */ silenced) => silenced.by },
     {
       label: '',
       class: 'end',
-      cell: (/** @type {any} */ silenced) =>
+      cell: (/** @type {Api<'Silence'>} */ silenced) =>
         html`<${Button} needs="OPERATE" onClick=${() => unsilence(silenced)}>${t('unsilence')}<//>`,
     },
   ]
@@ -153,7 +158,7 @@ export default function Alarms() {
             label=${t('menu.alarms')}
             columns=${columns}
             rows=${data.alarms}
-            keyOf=${(/** @type {any} */ alarm) => alarm.id || `${alarm.rule} ${alarm.subject} ${alarm.local_to}`} />`
+            keyOf=${(/** @type {Api<'Alarm'>} */ alarm) => alarm.id || `${alarm.rule} ${alarm.subject} ${alarm.local_to}`} />`
           : html`<${EmptyState} title=${t('alarms.none')}>${t('alarms.none.hint')}<//>`
       }
     <//>
@@ -164,7 +169,7 @@ export default function Alarms() {
           label=${t('silences')}
           columns=${silences}
           rows=${data.silences}
-          keyOf=${(/** @type {any} */ silenced) => `${silenced.rule} ${silenced.subject}`} />
+          keyOf=${(/** @type {Api<'Silence'>} */ silenced) => `${silenced.rule} ${silenced.subject}`} />
       <//>`
     }
     <${AlarmTargets} targets=${data.targets} />`

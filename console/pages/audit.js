@@ -27,10 +27,10 @@ const ACTION_GROUPS = [
   'snapshot',
 ]
 
-/** @param {any} record */
+/** @param {Api<'AuditRecord'>} record */
 const actorOf = (record) => (record.token_id ? record.by : enumLabel('audit', record.by))
 
-/** @param {any} record */
+/** @param {Api<'AuditRecord'>} record */
 function target({ what: action, target, task_id, node_group }) {
   if (action.startsWith('gate ')) return html`<a href=${gateUrl(node_group, target)}>${target}</a>`
   if (action.startsWith('calendar ')) return html`<a href=${calendarUrl(target)}>${target}</a>`
@@ -52,17 +52,21 @@ export default function Audit() {
   }
   const { data, error } = usePolling((signal) => read('/v1/audit', query, signal), [JSON.stringify(query)], 5000)
   const columns = [
-    { label: t('time'), class: 'time', cell: (/** @type {any} */ record) => html`<${Time} at=${record.time} />` },
+    {
+      label: t('time'),
+      class: 'time',
+      cell: (/** @type {Api<'AuditRecord'>} */ record) => html`<${Time} at=${record.time} />`,
+    },
     {
       label: t('actor'),
-      cell: (/** @type {any} */ record) =>
+      cell: (/** @type {Api<'AuditRecord'>} */ record) =>
         html`<b>${actorOf(record)}</b> <span class="muted">${record.signed} ${record.address}</span>`,
     },
-    { label: t('audit.action'), cell: (/** @type {any} */ record) => record.what },
+    { label: t('audit.action'), cell: (/** @type {Api<'AuditRecord'>} */ record) => record.what },
     { label: t('audit.target'), class: 'main-cell', cell: target },
-    { label: t('group'), class: 'secondary', cell: (/** @type {any} */ record) => record.node_group },
-    { label: t('outcome'), cell: (/** @type {any} */ record) => record.outcome },
-    { label: t('reason'), cell: (/** @type {any} */ record) => record.reason },
+    { label: t('group'), class: 'secondary', cell: (/** @type {Api<'AuditRecord'>} */ record) => record.node_group },
+    { label: t('outcome'), cell: (/** @type {Api<'AuditRecord'>} */ record) => record.outcome },
+    { label: t('reason'), cell: (/** @type {Api<'AuditRecord'>} */ record) => record.reason },
   ]
   return html`<${Heading} title=${t('menu.audit')} about=${t('audit.about')} />
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
@@ -82,7 +86,7 @@ export default function Audit() {
               label=${t('menu.audit')}
               columns=${columns}
               rows=${data.records}
-              keyOf=${(/** @type {any} */ record) => record.number} />`
+              keyOf=${(/** @type {Api<'AuditRecord'>} */ record) => record.number} />`
             : html`<${EmptyState} title=${t('audit.none')} />`
         }
       <//>

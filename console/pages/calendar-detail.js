@@ -68,7 +68,7 @@ export default function Calendar() {
       defaultValue=${month}
       min=${FIRST_MONTH}
       max=${LAST_MONTH}
-      onChange=${(/** @type {any} */ e) => isMonth(e.target.value) && setQuery({ month: e.target.value })} />
+      onChange=${(/** @type {ControlEvent} */ e) => isMonth(e.target.value) && setQuery({ month: e.target.value })} />
   </nav>`
   return html`${crumbs}
     <${Heading} title=${name}>
@@ -81,7 +81,7 @@ export default function Calendar() {
     ${calendar.job_set && html`<p class="banner">${t('calendar.set.warning', { name: calendar.job_set })}</p>`}
     ${
       calendar.covered_until &&
-      calendar.covered_until < view.days.at(-1).day.date &&
+      calendar.covered_until < view.days[view.days.length - 1].day.date &&
       html`<p class="banner warn">${t('calendar.uncovered', { date: calendar.covered_until })}</p>`
     }
     ${view.truncated && html`<p class="banner warn">${t('calendar.truncated')}</p>`}
@@ -90,7 +90,7 @@ export default function Calendar() {
       <ol class="month">
         ${WEEKDAYS.slice(0, blanks).map((day) => html`<li key=${day} class="blank" aria-hidden="true"></li>`)}
         ${view.days.map(
-          (/** @type {any} */ item, /** @type {number} */ at) =>
+          (item, /** @type {number} */ at) =>
             html`<${Day}
               key=${item.day.date}
               calendar=${calendar}
@@ -114,7 +114,7 @@ export default function Calendar() {
     ]} /><//>`
 }
 
-/** @param {{calendar: any, item: any, weekday: number, isToday: boolean}} props */
+/** @param {{calendar: Api<'Calendar'>, item: Api<'MonthDay'>, weekday: number, isToday: boolean}} props */
 function Day({ calendar, item, weekday, isToday }) {
   const { day, listed, runs = [] } = item
   const type = listed ? (day.working ? 'make-up' : 'holiday') : day.working ? 'working' : 'weekend'
@@ -143,7 +143,7 @@ function Day({ calendar, item, weekday, isToday }) {
   </li>`
 }
 
-/** The time is local to the job, like the date on which it is shown. @param {any} runs */
+/** The time is local to the job, like the date on which it is shown. @param {Api<'DayRuns'>} runs */
 const dayRuns = ({ job_id, task, count, first }) =>
   html`<a key=${job_id} href=${`/jobs/${job_id}`} title=${`${task.node_group} / ${task.task_id}\n${first.local_time}`}>
     ${first.local_time.match(/\d\d:\d\d/)?.[0]} ${task.task_id}

@@ -19,26 +19,26 @@ export default function Calendars() {
     {
       label: t('calendar'),
       class: 'main-cell',
-      by: (/** @type {any} */ row) => row.name,
-      cell: (/** @type {any} */ row) => html`<a class="row" href=${calendarUrl(row.name)}>${row.name}</a>`,
+      by: (/** @type {Api<'Calendar'>} */ row) => row.name,
+      cell: (/** @type {Api<'Calendar'>} */ row) => html`<a class="row" href=${calendarUrl(row.name)}>${row.name}</a>`,
     },
     { label: t('calendar.weekend'), cell: weekendText },
     {
       label: t('calendar.covered'),
       class: 'time',
-      by: (/** @type {any} */ row) => Date.parse(row.covered_until) || Infinity,
-      cell: (/** @type {any} */ row) => html`<${Coverage} calendar=${row} />`,
+      by: (/** @type {Api<'Calendar'>} */ row) => Date.parse(row.covered_until) || Infinity,
+      cell: (/** @type {Api<'Calendar'>} */ row) => html`<${Coverage} calendar=${row} />`,
     },
     .../** @type {const} */ (['holidays', 'workdays', 'jobs']).map((field) => ({
       label: t(`calendar.${field}`),
       class: 'number',
-      by: (/** @type {any} */ row) => row[field] ?? 0,
-      cell: (/** @type {any} */ row) => number(row[field] ?? 0),
+      by: (/** @type {Api<'Calendar'>} */ row) => row[field] ?? 0,
+      cell: (/** @type {Api<'Calendar'>} */ row) => number(row[field] ?? 0),
     })),
     {
       label: t('calendar.updated'),
       class: 'time secondary',
-      cell: (/** @type {any} */ row) => html`<${Time} at=${row.update_time} />`,
+      cell: (/** @type {Api<'Calendar'>} */ row) => html`<${Time} at=${row.update_time} />`,
     },
   ]
   return html`<${Heading} title=${t('menu.calendars')} about=${t('calendars.about')}>
@@ -54,7 +54,7 @@ export default function Calendars() {
               label=${t('menu.calendars')}
               columns=${columns}
               rows=${data}
-              keyOf=${(/** @type {any} */ row) => row.name} />`
+              keyOf=${(/** @type {Api<'Calendar'>} */ row) => row.name} />`
             : html`<${EmptyState} title=${t('calendars.none')}>${t('calendars.none.hint')}<//>`
         }
       <//>`

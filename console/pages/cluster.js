@@ -14,12 +14,12 @@ const MEMBERS = new Set(['LEADER', 'FOLLOWER', 'CANDIDATE', 'LEARNER'])
 export default function Cluster() {
   const { data, error } = usePolling((signal) => get('/v1/cluster', {}, signal), [], 1000)
   if (!data) return html`<${Heading} title=${t('menu.cluster')} /><${LoadError} error=${error} />`
-  const voters = data.nodes.filter((/** @type {any} */ node) => MEMBERS.has(node.role) && node.role !== 'LEARNER')
-  const up = voters.filter((/** @type {any} */ node) => node.health === 'UP').length
+  const voters = data.nodes.filter((node) => MEMBERS.has(node.role) && node.role !== 'LEARNER')
+  const up = voters.filter((node) => node.health === 'UP').length
   const spare = up - (Math.floor(voters.length / 2) + 1)
-  const levels = data.nodes.map((/** @type {any} */ node) => node.feature_level_max ?? 0)
+  const levels = data.nodes.map((node) => node.feature_level_max ?? 0)
   const canFinishUpgrade = Math.min(...levels) > (data.feature_level ?? 0)
-  const transfer = async (/** @type {any} */ node) => {
+  const transfer = async (/** @type {Api<'ClusterNode'> | null} */ node) => {
     const name = node?.name ?? ''
     const confirmed = await confirm({
       title: t('transfer.title', { name: name || t('best.candidate') }),
@@ -33,7 +33,7 @@ export default function Cluster() {
         (result) => ({ tone: 'good', text: t('leader', { name: result.leader?.name, term: result.term }) }),
       )
   }
-  const change = async (/** @type {'promote' | 'remove'} */ action, /** @type {any} */ node) => {
+  const change = async (/** @type {'promote' | 'remove'} */ action, /** @type {Api<'ClusterNode'>} */ node) => {
     // Removing the wrong node costs the cluster a voter, so the user must type its name.
     const name = {
       name: 'name',
@@ -48,7 +48,7 @@ export default function Cluster() {
       action: t(action),
       destructive: action === 'remove',
     })
-    const path = `/v1/cluster/nodes/${encodeSegment(node.node_id)}`
+    const path = /** @type {const} */ (`/v1/cluster/nodes/${encodeSegment(node.node_id)}`)
     if (confirmed)
       perform(
         `${t(action)} ${node.name}`,
@@ -87,13 +87,13 @@ export default function Cluster() {
     {
       label: t('name'),
       class: 'main-cell',
-      cell: (/** @type {any} */ node) =>
+      cell: (/** @type {Api<'ClusterNode'>} */ node) =>
         html`<b>${node.name}</b>${node.node_id === data.node_id && html` <span class="muted">${t('this.node')}</span>`}`,
     },
-    { label: t('role'), cell: (/** @type {any} */ node) => html`<${StateBadge} state=${node.role} />` },
+    { label: t('role'), cell: (/** @type {Api<'ClusterNode'>} */ node) => html`<${StateBadge} state=${node.role} />` },
     {
       label: t('state'),
-      cell: (/** @type {any} */ node) =>
+      cell: (/** @type {Api<'ClusterNode'>} */ node) =>
         html`<${StateBadge}
           state=${node.health === 'WAITING' ? 'OUTSIDER' : node.health === 'UP' ? 'ONLINE' : 'OFFLINE'}
           note=${node.note} />`,
@@ -101,35 +101,35 @@ export default function Cluster() {
     {
       label: t('lag'),
       class: 'number',
-      cell: (/** @type {any} */ node) =>
+      cell: (/** @type {Api<'ClusterNode'>} */ node) =>
         node.health === 'UP' ? html`<span class=${node.lag > 1000 ? 'bad' : ''}>${number(node.lag ?? 0)}</span>` : '–',
     },
     {
       label: t('applied'),
       class: 'number secondary',
-      cell: (/** @type {any} */ node) => number(node.applied_index ?? 0),
+      cell: (/** @type {Api<'ClusterNode'>} */ node) => number(node.applied_index ?? 0),
     },
     {
       label: t('snapshot'),
       class: 'number secondary',
-      cell: (/** @type {any} */ node) => number(node.snapshot_index ?? 0),
+      cell: (/** @type {Api<'ClusterNode'>} */ node) => number(node.snapshot_index ?? 0),
     },
     {
       label: t('address'),
       class: 'secondary',
-      cell: (/** @type {any} */ node) =>
+      cell: (/** @type {Api<'ClusterNode'>} */ node) =>
         html`<a href=${`${location.protocol}//${node.client_address}/cluster`}>${node.client_address}</a>`,
     },
-    { label: t('version'), class: 'secondary', cell: (/** @type {any} */ node) => node.version },
+    { label: t('version'), class: 'secondary', cell: (/** @type {Api<'ClusterNode'>} */ node) => node.version },
     {
       label: t('uptime'),
       class: 'time',
-      cell: (/** @type {any} */ node) => (node.uptime ? duration(parseDuration(node.uptime)) : '–'),
+      cell: (/** @type {Api<'ClusterNode'>} */ node) => (node.uptime ? duration(parseDuration(node.uptime)) : '–'),
     },
     {
       label: '',
       class: 'end',
-      cell: (/** @type {any} */ node) =>
+      cell: (/** @type {Api<'ClusterNode'>} */ node) =>
         node.role === 'FOLLOWER' && node.health === 'UP'
           ? html`<${Button} needs="ADMINISTER" onClick=${() => transfer(node)} aria-label=${`${t('make.leader')} ${node.name}`}>
             ${t('make.leader')}
@@ -155,23 +155,24 @@ export default function Cluster() {
     ${voters.length > 1 && html`<${Button} needs="ADMINISTER" onClick=${() => transfer(null)}>${t('transfer')}<//>`}<//>
     <${LoadError} error=${error} stale=${true} />
     ${data.nodes
-      .filter((/** @type {any} */ node) => node.note)
-      .map((/** @type {any} */ node) => html`<p class="banner warn"><b>${node.name}</b> ${node.note}</p>`)}
+      .filter((node) => node.note)
+      .map((node) => html`<p class="banner warn"><b>${node.name}</b> ${node.note}</p>`)}
     <${Card}>
       <${Table}
         label=${t('jobtrackers')}
         columns=${columns}
         rows=${data.nodes}
-        keyOf=${(/** @type {any} */ node) => node.node_id || node.name}
-        renderDetails=${(/** @type {any} */ node) =>
+        keyOf=${(/** @type {Api<'ClusterNode'>} */ node) => node.node_id || node.name}
+        renderDetails=${(/** @type {Api<'ClusterNode'>} */ node) =>
           html`<${Process} node=${node} onRemove=${() => change('remove', node)} />`} />
     <//>
     <${Limits} />`
 }
 
-/** @param {{node: any, onRemove: () => void}} props */
+/** @param {{node: Api<'ClusterNode'>, onRemove: () => void}} props */
 function Process({ node, onRemove }) {
   const { data, error } = usePolling((signal) => get('/v1/process', { identity: node.name }, signal), [node.name], 3000)
+  /** @type {ApiInput<'ProcessInfo'>} */
   const process = data?.process ?? {}
   return html`<${LoadError} error=${error} />
     <${Properties} items=${[
@@ -200,12 +201,12 @@ function Process({ node, onRemove }) {
     </p>`
 }
 
-/** The API names retention limits `X_kept`. The CLI, the manual and the console call them `X_retention`. @param {any} limit */
+/** The API names retention limits `X_kept`. The CLI, the manual and the console call them `X_retention`. @param {Api<'Limit'>} limit */
 const limitName = (limit) => limit.name.replace(/_kept$/, '_retention')
 
 function Limits() {
   const { data, error } = usePolling((signal) => read('/v1/limits', {}, signal), [], 10_000)
-  const edit = (/** @type {any} */ limit) => {
+  const edit = (/** @type {Api<'Limit'>} */ limit) => {
     const { name, unit } = limit
     const example = t(
       unit === 'MILLISECONDS'
@@ -233,12 +234,12 @@ function Limits() {
     {
       label: t('name'),
       class: 'main-cell',
-      cell: (/** @type {any} */ limit) => html`<code>${limitName(limit)}</code>`,
+      cell: (/** @type {Api<'Limit'>} */ limit) => html`<code>${limitName(limit)}</code>`,
     },
     {
       label: t('value'),
       class: 'number',
-      cell: (/** @type {any} */ limit) =>
+      cell: (/** @type {Api<'Limit'>} */ limit) =>
         html`<span
           class=${limit.value !== limit.default_value ? 'strong' : ''}
           title=${t('default', { value: inUnit(limit.default_value, limit.unit) })}>
@@ -249,7 +250,7 @@ function Limits() {
     {
       label: '',
       class: 'end',
-      cell: (/** @type {any} */ limit) =>
+      cell: (/** @type {Api<'Limit'>} */ limit) =>
         html`<${Button}
           needs="ADMINISTER"
           class="ghost"
@@ -266,7 +267,7 @@ function Limits() {
         label=${t('limits')}
         columns=${columns}
         rows=${data.limits}
-        keyOf=${(/** @type {any} */ limit) => limit.name} />`
+        keyOf=${(/** @type {Api<'Limit'>} */ limit) => limit.name} />`
     }
   <//>`
 }

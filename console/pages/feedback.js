@@ -33,7 +33,7 @@ export default function Feedback() {
         !restrictedGroup && read('/v1/feedback', {}, signal),
         read('/v1/nodes', { type: 'JOBCLIENT', node_group: restrictedGroup, page_size: 200 }, signal),
       ])
-      return { groups: groups?.groups, clients: clients.nodes }
+      return { groups: groups ? groups.groups : undefined, clients: clients.nodes }
     },
     [restrictedGroup],
   )
@@ -41,13 +41,13 @@ export default function Feedback() {
     {
       label: t('client.group'),
       class: 'main-cell',
-      cell: (/** @type {any} */ item) =>
+      cell: (/** @type {Api<'FeedbackGroup'>} */ item) =>
         html`<a class="row" href=${urlWith({ group: item.node_group, page: undefined })}>${item.node_group}</a>`,
     },
-    ...['pending', 'dead', 'heard', 'failed', 'dropped', 'expired', 'discarded'].map((key) => ({
+    .../** @type {const} */ (['pending', 'dead', 'heard', 'failed', 'dropped', 'expired', 'discarded']).map((key) => ({
       label: enumLabel('feedback', key),
       class: 'number',
-      cell: (/** @type {any} */ item) =>
+      cell: (/** @type {Api<'FeedbackGroup'>} */ item) =>
         html`<span class=${item[key] && ['dead', 'dropped', 'expired'].includes(key) ? 'bad' : ''}>
           ${number(item[key] ?? 0)}
         </span>`,
@@ -57,14 +57,18 @@ export default function Feedback() {
     {
       label: t('identity'),
       class: 'main-cell',
-      cell: (/** @type {any} */ node) => html`<b>${node.identity}</b> <span class="muted">${node.host}</span>`,
+      cell: (/** @type {Api<'Node'>} */ node) => html`<b>${node.identity}</b> <span class="muted">${node.host}</span>`,
     },
-    { label: t('client.group'), cell: (/** @type {any} */ node) => node.node_group },
+    { label: t('client.group'), cell: (/** @type {Api<'Node'>} */ node) => node.node_group },
     {
       label: t('state'),
-      cell: (/** @type {any} */ node) => html`<${StateBadge} state=${node.online ? 'ONLINE' : 'OFFLINE'} />`,
+      cell: (/** @type {Api<'Node'>} */ node) => html`<${StateBadge} state=${node.online ? 'ONLINE' : 'OFFLINE'} />`,
     },
-    { label: t('since'), class: 'time', cell: (/** @type {any} */ node) => html`<${Time} at=${node.since_time} />` },
+    {
+      label: t('since'),
+      class: 'time',
+      cell: (/** @type {Api<'Node'>} */ node) => html`<${Time} at=${node.since_time} />`,
+    },
   ]
   return html`<${Heading} title=${t('menu.feedback')} about=${t('feedback.about')} />
     ${restrictedGroup && html`<${OptionalGroupFilter} />`}
@@ -78,7 +82,7 @@ export default function Feedback() {
               label=${t('client.groups')}
               columns=${columns}
               rows=${data.groups}
-              keyOf=${(/** @type {any} */ item) => item.node_group} />`
+              keyOf=${(/** @type {Api<'FeedbackGroup'>} */ item) => item.node_group} />`
             : html`<${EmptyState} title=${t('feedback.none')}>${t('feedback.none.hint')}<//>`
         }
       <//>`
@@ -93,7 +97,7 @@ export default function Feedback() {
               label=${t('subscribers')}
               columns=${clients}
               rows=${data.clients}
-              keyOf=${(/** @type {any} */ node) => `${node.identity} ${node.id}`} />`
+              keyOf=${(/** @type {Api<'Node'>} */ node) => `${node.identity} ${node.id}`} />`
             : html`<${EmptyState} title=${t('subscribers.none')}>${t('subscribers.none.hint')}<//>`
         }
       <//>`
@@ -103,16 +107,16 @@ export default function Feedback() {
 /** @param {{group: string}} props */
 function GroupFeedback({ group }) {
   const state = queryParam('tab')
-  const path = `/v1/feedback/${encodeSegment(group)}`
+  const path = /** @type {const} */ (`/v1/feedback/${encodeSegment(group)}`)
   const query = { state, page_token: queryParam('page'), newest_first: true }
   const { data, error } = usePolling((signal) => read(path, query, signal), [group, JSON.stringify(query)])
-  const retry = (/** @type {any} */ selection, /** @type {string} */ name) =>
+  const retry = (/** @type {ApiInput<'FeedbackSelection'>} */ selection, /** @type {string} */ name) =>
     perform(
       `${t('feedback.retry')} ${name}`,
       () => write(`${path}/retry`, { selection }),
       (result) => ({ tone: 'good', text: t('feedback.retried', { count: result.moved }) }),
     )
-  const discard = async (/** @type {any} */ selection, /** @type {string} */ name) => {
+  const discard = async (/** @type {ApiInput<'FeedbackSelection'>} */ selection, /** @type {string} */ name) => {
     const confirmed = await confirm({
       title: t('confirm.one', { action: t('discard'), name }),
       text: t('discard.text'),
@@ -130,7 +134,7 @@ function GroupFeedback({ group }) {
     {
       label: t('run'),
       class: 'main-cell',
-      cell: (/** @type {any} */ { feedback }) =>
+      cell: (/** @type {Api<'StoredFeedback'>} */ { feedback }) =>
         html`<a class="row" href=${`/jobs/${feedback.job_id}?open=${encodeURIComponent(feedback.run_id)}`}>
           ${feedback.task_id}
         </a> <span class="muted id">
@@ -139,16 +143,32 @@ function GroupFeedback({ group }) {
     },
     {
       label: t('final.state'),
-      cell: (/** @type {any} */ { feedback }) => html`<${StateBadge} state=${feedback.state} />`,
+      cell: (/** @type {Api<'StoredFeedback'>} */ { feedback }) => html`<${StateBadge} state=${feedback.state} />`,
     },
-    { label: t('state'), cell: (/** @type {any} */ item) => enumLabel('feedback', (item.state ?? '').toLowerCase()) },
-    { label: t('delivery.attempts'), class: 'number', cell: (/** @type {any} */ item) => item.tries ?? 0 },
-    { label: t('handler.error'), class: 'error', cell: (/** @type {any} */ item) => item.handler_error },
-    { label: t('since'), class: 'time', cell: (/** @type {any} */ item) => html`<${Time} at=${item.since_time} />` },
+    {
+      label: t('state'),
+      cell: (/** @type {Api<'StoredFeedback'>} */ item) => enumLabel('feedback', (item.state ?? '').toLowerCase()),
+    },
+    {
+      label: t('delivery.attempts'),
+      class: 'number',
+      cell: (/** @type {Api<'StoredFeedback'>} */ item) => item.tries ?? 0,
+    },
+    {
+      label: t('handler.error'),
+      class: 'error',
+      cell: (/** @type {Api<'StoredFeedback'>} */ item) => item.handler_error,
+    },
+    {
+      label: t('since'),
+      class: 'time',
+      cell: (/** @type {Api<'StoredFeedback'>} */ item) => html`<${Time}
+        at=${item.since_time} />`,
+    },
     {
       label: '',
       class: 'end',
-      cell: (/** @type {any} */ { feedback }) => {
+      cell: (/** @type {Api<'StoredFeedback'>} */ { feedback }) => {
         const item = { runs: { run_ids: [feedback.run_id] } }
         return html`<${Button} needs="OPERATE" onClick=${() => retry(item, feedback.run_id)}>
           ${t('feedback.retry')}
@@ -180,7 +200,7 @@ function GroupFeedback({ group }) {
           label=${t('unacknowledged', { name: group })}
           columns=${columns}
           rows=${data.feedback}
-          keyOf=${(/** @type {any} */ item) => item.feedback.run_id} />
+          keyOf=${(/** @type {Api<'StoredFeedback'>} */ item) => item.feedback.run_id} />
           <${Pager} next=${data.next_page_token} total=${data.total} rows=${data.feedback.length} />`
         : html`<${EmptyState} title=${t('unacknowledged.none')} />`)
     }
@@ -189,11 +209,12 @@ function GroupFeedback({ group }) {
 
 /** Retries the dead letters that the dialog lists, and none that arrive later. @param {string} group */
 async function retryDeadLetters(group) {
-  const path = `/v1/feedback/${encodeSegment(group)}`
+  const path = /** @type {const} */ (`/v1/feedback/${encodeSegment(group)}`)
   /** Task ids by run id. @type {Map<string, string>} */
   const tasks = new Map()
   let page_token
   do {
+    /** @type {Api<'ListFeedbackResponse'>} */
     const page = await read(path, { state: 'DEAD', page_size: BATCH, page_token })
     for (const { feedback } of page.feedback) tasks.set(feedback.run_id, feedback.task_id)
     page_token = page.next_page_token

@@ -84,7 +84,7 @@ export default function Gate() {
 const permits = (used = 0, limit) =>
   limit === undefined ? number(used) : html`<${UsageMeter} used=${used} total=${limit} />`
 
-/** @param {{gate: any, name?: string}} props `name` is the key, or undefined before the first lookup */
+/** @param {{gate: Api<'Gate'>, name?: string}} props `name` is the key, or undefined before the first lookup */
 function Lookup({ gate, name }) {
   const { data, error } = usePolling(
     async (signal) =>
@@ -93,10 +93,10 @@ function Lookup({ gate, name }) {
         : (await read(gatePath(gate.node_group, gate.name), { key: [name], keys_max: 1 }, signal)).key,
     [name],
   )
-  /** @param {any} event */
+  /** @param {SubmitEvent & {target: HTMLFormElement}} event */
   const submit = (event) => {
     event.preventDefault()
-    setQuery(keyQuery(event.target.elements.namedItem('key').value))
+    setQuery(keyQuery(/** @type {HTMLInputElement} */ (event.target.elements.namedItem('key')).value))
   }
   return html`<${Card} title=${t('gate.lookup')}>
     <form class="filters" onSubmit=${submit}>
@@ -110,9 +110,9 @@ function Lookup({ gate, name }) {
     ${data && html`<${Keys} label=${t('gate.lookup')} gate=${gate} rows=${[data]} />`}<//>`
 }
 
-/** @param {{label: string, gate: any, rows: any[]}} props */
+/** @param {{label: string, gate: Api<'Gate'>, rows: Api<'GateKeyStatus'>[]}} props */
 function Keys({ label, gate, rows }) {
-  /** @param {any} row */
+  /** @param {Api<'GateKeyStatus'>} row */
   const title = ({ key, concurrency, halted_by_run_id, throttled_until_time }) => html`<b><${Key} name=${key} /></b>
     ${concurrency === 0 && html` <span class="state suspended">${t('paused')}</span>`}
     ${
@@ -120,7 +120,7 @@ function Keys({ label, gate, rows }) {
       html`<div><span class="state failed">${t('gate.halted.by')}</span> <${RunLinks} ids=${[halted_by_run_id]} /></div>`
     }
     ${throttled_until_time && html`<div class="muted">${t('gate.next.start')} <${Time} at=${throttled_until_time} /></div>`}`
-  /** @param {any} row */
+  /** @param {Api<'GateKeyStatus'>} row */
   const actions = ({ key = '', halted_by_run_id }) => html`
     ${
       halted_by_run_id &&
@@ -139,26 +139,29 @@ function Keys({ label, gate, rows }) {
     }`
   const columns = [
     { label: t('gate.key'), class: 'main-cell', cell: title },
-    { label: t('gate.permits'), cell: (/** @type {any} */ row) => permits(row.permits, row.concurrency) },
+    {
+      label: t('gate.permits'),
+      cell: (/** @type {Api<'GateKeyStatus'>} */ row) => permits(row.permits, row.concurrency),
+    },
     {
       label: t('gate.holders'),
       class: 'wrapping',
-      cell: (/** @type {any} */ row) => html`<${RunLinks} ids=${row.holder_run_ids} />`,
+      cell: (/** @type {Api<'GateKeyStatus'>} */ row) => html`<${RunLinks} ids=${row.holder_run_ids} />`,
     },
     {
       label: enumLabel('state', 'READY'),
       class: 'number',
-      cell: (/** @type {any} */ row) => number(row.ready_runs ?? 0),
+      cell: (/** @type {Api<'GateKeyStatus'>} */ row) => number(row.ready_runs ?? 0),
     },
     {
       label: t('gate.oldest.due'),
       class: 'time',
-      cell: (/** @type {any} */ row) => html`<${Time} at=${row.oldest_due_time} />`,
+      cell: (/** @type {Api<'GateKeyStatus'>} */ row) => html`<${Time} at=${row.oldest_due_time} />`,
     },
     {
       label: t('gate.key.limits'),
       class: 'wrapping',
-      cell: (/** @type {any} */ row) => row.limits && describeLimits(row.limits),
+      cell: (/** @type {Api<'GateKeyStatus'>} */ row) => row.limits && describeLimits(row.limits),
     },
     { label: '', class: 'end', cell: actions },
   ]
@@ -166,5 +169,5 @@ function Keys({ label, gate, rows }) {
     label=${label}
     columns=${columns}
     rows=${rows}
-    keyOf=${(/** @type {any} */ row) => `key ${row.key ?? ''}`} />`
+    keyOf=${(/** @type {Api<'GateKeyStatus'>} */ row) => `key ${row.key ?? ''}`} />`
 }

@@ -10,17 +10,17 @@ import { describeLimits, gateUrl } from '../components/gate.js'
 import { createGate } from '../components/gate-actions.js'
 import { Button } from '../components/permissions.js'
 
-/** @param {any} gate */
+/** @param {Api<'Gate'>} gate */
 const title = ({ node_group, name, limits }) => html`<a class="row" href=${gateUrl(node_group, name)}>${name}</a>
   ${!limits && html` <span class="state failed">${t('gate.missing')}</span>`}
   ${limits?.total_concurrency === 0 && html` <span class="state suspended">${t('paused')}</span>`}`
 
-/** @param {string} label @param {string} field */
+/** @param {string} label @param {'active_keys' | 'active_runs' | 'halted_keys' | 'overridden_keys' | 'ready_runs' | 'permits'} field */
 const countColumn = (label, field) => ({
   label,
   class: 'number',
-  by: (/** @type {any} */ gate) => gate[field] ?? 0,
-  cell: (/** @type {any} */ gate) =>
+  by: (/** @type {Api<'Gate'>} */ gate) => gate[field] ?? 0,
+  cell: (/** @type {Api<'Gate'>} */ gate) =>
     html`<span class=${field === 'halted_keys' && gate[field] ? 'bad' : ''}>${number(gate[field] ?? 0)}</span>`,
 })
 
@@ -31,16 +31,16 @@ export default function Gates() {
     [node_group],
   )
   const columns = [
-    { label: t('gate'), class: 'main-cell', by: (/** @type {any} */ gate) => gate.name, cell: title },
+    { label: t('gate'), class: 'main-cell', by: (/** @type {Api<'Gate'>} */ gate) => gate.name, cell: title },
     {
       label: t('group'),
-      by: (/** @type {any} */ gate) => gate.node_group,
-      cell: (/** @type {any} */ gate) => gate.node_group,
+      by: (/** @type {Api<'Gate'>} */ gate) => gate.node_group,
+      cell: (/** @type {Api<'Gate'>} */ gate) => gate.node_group,
     },
     {
       label: t('gate.limits'),
       class: 'wrapping',
-      cell: (/** @type {any} */ gate) => gate.limits && describeLimits(gate.limits),
+      cell: (/** @type {Api<'Gate'>} */ gate) => gate.limits && describeLimits(gate.limits),
     },
     countColumn(t('gate.permits'), 'permits'),
     countColumn(enumLabel('state', 'READY'), 'ready_runs'),
@@ -61,7 +61,7 @@ export default function Gates() {
               label=${t('menu.gates')}
               columns=${columns}
               rows=${data}
-              keyOf=${(/** @type {any} */ gate) => gateUrl(gate.node_group, gate.name)} />`
+              keyOf=${(/** @type {Api<'Gate'>} */ gate) => gateUrl(gate.node_group, gate.name)} />`
             : html`<${EmptyState} title=${t('gates.none')}>${t('gates.none.hint')}<//>`
         }
       <//>`

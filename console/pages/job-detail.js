@@ -1,5 +1,5 @@
 // The page of one job: its state, wait reason, runs, log, settings and actions.
-import { encodeSegment, jobPath, PREFIX, queryString, read, readText } from '../app/api.js'
+import { encodeSegment, jobPath, PREFIX, queryString, read, readText, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { navigate, path, queryParam, urlWith } from '../app/route.js'
@@ -33,7 +33,7 @@ import { ExpiredWorkflow, ParentLinks, Workflow } from '../components/workflow.j
 
 const ACTIVE_STATES = new Set(['WAITING', 'READY', 'EXECUTING', 'SUSPENDED'])
 
-/** Lists the conditions under which a job notifies. @param {any} policy */
+/** Lists the conditions under which a job notifies. @param {ApiInput<'NotifyPolicy'>} policy */
 function notifyConditions({
   on_failure = true,
   on_recovery = true,
@@ -49,7 +49,7 @@ function notifyConditions({
   return conditions.length ? [...conditions, ...(on_recovery ? [t('recovery')] : [])].join(' · ') : t('none')
 }
 
-/** @param {any} retry */
+/** @param {Api<'RetryPolicy'>} retry */
 function retryPolicy(retry) {
   if (!retry?.retries_max) return t('none')
   const exponential = retry.exponential
@@ -71,12 +71,18 @@ export default function Job() {
         read(`${apiPath}/runs`, { newest_first: true, page_size: 20, page_token: queryParam('page') }, signal),
       ])
       // A linked run is loaded separately if it is not on this page of the history.
-      const isLinkedRunMissing =
-        open.startsWith(`${id}/`) && !runs.runs.some((/** @type {any} */ run) => run.run_id === open)
-      const found =
-        isLinkedRunMissing && (await read(jobPath(open), {}, signal).catch((error) => ({ gone: error.status === 404 })))
-      if (found?.run) runs.runs.push(found.run)
-      return { job: JSON.parse(text).job, text, runs, goneRun: found?.gone && open }
+      const isLinkedRunMissing = open.startsWith(`${id}/`) && !runs.runs.some((run) => run.run_id === open)
+      /** @type {{run?: Api<'Run'>, gone?: boolean}} */
+      const found = isLinkedRunMissing
+        ? await read(runPath(open), {}, signal).catch((error) => ({ gone: error.status === 404 }))
+        : {}
+      if (found.run) runs.runs.push(found.run)
+      return {
+        job: /** @type {Api<'GetJobResponse'>} */ (JSON.parse(text)).job,
+        text,
+        runs,
+        goneRun: found.gone && open,
+      }
     },
     [apiPath, queryParam('page'), open],
     1000,
@@ -106,7 +112,7 @@ export default function Job() {
   const canCorrect =
     isWorkflow(spec) && !isChild && !spec.cron && !spec.repeat && ['DEAD', 'FAILED'].includes(job.state)
   const canTrigger = active || !spec.on_demand
-  const openRun = runs.runs.find((/** @type {any} */ run) => run.run_id === open)
+  const openRun = runs.runs.find((run) => run.run_id === open)
   const shownId = openRun?.run_id ?? job.job_id
   // A child shows the task ID of its root, so only its job ID finds it.
   const taskPath = `/v1/groups/${encodeSegment(spec.node_group)}/tasks/${encodeSegment(spec.task_id)}`
@@ -144,7 +150,7 @@ export default function Job() {
           name="delete"
           id=${job.job_id}
           label=${taskId}
-          onDone=${(/** @type {any} */ response) => response.outcome === 'DELETED' && navigate('/jobs')} />`
+          onDone=${(/** @type {Api<'DeleteResponse'>} */ response) => response.outcome === 'DELETED' && navigate('/jobs')} />`
       }
     <//>
     <${LoadError} error=${error} stale=${true} />
@@ -206,8 +212,7 @@ export default function Job() {
             [t('calendar'), cron?.calendar && html`<a href=${calendarUrl(cron.calendar)}>${cron.calendar}</a>`],
             [
               t('shift'),
-              Boolean(cron?.shift) &&
-                t(cron.shift > 0 ? 'shift.after' : 'shift.before', { count: Math.abs(cron.shift) }),
+              !!cron?.shift && t(cron.shift > 0 ? 'shift.after' : 'shift.before', { count: Math.abs(cron.shift) }),
             ],
             [t('window.start'), start_time && dateTime(start_time)],
             [t('window.end'), end_time && dateTime(end_time)],
@@ -266,7 +271,7 @@ export default function Job() {
     </div>`
 }
 
-/** Why a gate holds the job back, with links to the gate and to the runs that are in the way. @param {{job: any}} props */
+/** Why a gate holds the job back, with links to the gate and to the runs that are in the way. @param {{job: Api<'StoredJob'>}} props */
 const GateWait = ({
   job,
 }) => html`${waitReason(job)}<br />${t('gate')}: <${GateLink} group=${job.spec.node_group} gate=${job.waiting.gate} />

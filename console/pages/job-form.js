@@ -55,6 +55,7 @@ function jsonWarning(text) {
 /** Reads a job with its whole payload, however large, because a clone submits it again. @param {string} id */
 async function readOriginal(id) {
   const text = await readText(jobPath(id))
+  /** @type {Api<'GetJobResponse'>} */
   const { job } = JSON.parse(text)
   const draft = draftOf({ spec: job.spec, payload: payloadOf(text, ['job', 'spec']) })
   return {
@@ -69,7 +70,7 @@ async function readOriginal(id) {
 
 /**
  * The changes that were saved while the form was open. It takes the focus, because the form may be scrolled down.
- * @param {{revisions: any[]}} props
+ * @param {{revisions: Api<'Revision'>[]}} props
  */
 function Conflict({ revisions }) {
   const banner = useRef(/** @type {HTMLElement | null} */ (null))
@@ -97,10 +98,10 @@ function Form({ view }) {
   const [isSaved, setIsSaved] = useState(true)
   const latest = useRef(draft)
   latest.current = draft
-  const [original, setOriginal] = useState(/** @type {any} */ (null))
-  const [failure, setFailure] = useState(/** @type {any} */ (null))
+  const [original, setOriginal] = useState(/** @type {Awaited<ReturnType<typeof readOriginal>> | null} */ (null))
+  const [failure, setFailure] = useState(/** @type {import('../app/api.js').ApiError | null} */ (null))
   const [busy, setBusy] = useState(false)
-  const [conflict, setConflict] = useState(/** @type {any[] | null} */ (null))
+  const [conflict, setConflict] = useState(/** @type {Api<'Revision'>[] | null} */ (null))
   useEffect(() => {
     if (!sourceId) return
     readOriginal(sourceId).then((source) => {
@@ -124,11 +125,11 @@ function Form({ view }) {
     10_000,
   ).data
   const allowed = allowedGroups()
-  const groups = known?.groups.map((/** @type {any} */ group) => group.name) ?? []
-  const trackers = known?.nodes.filter((/** @type {any} */ node) => node.node_group === draft.node_group) ?? []
-  const kinds = [...new Set(/** @type {string[]} */ (trackers.flatMap((/** @type {any} */ node) => node.kinds ?? [])))]
-  const acceptsAnyKind = trackers.some((/** @type {any} */ node) => !node.kinds?.length)
-  /** The form does not edit steps. They stay as they are stored. @type {any[]} */
+  const groups = known?.groups.map((group) => group.name) ?? []
+  const trackers = known?.nodes.filter((node) => node.node_group === draft.node_group) ?? []
+  const kinds = [...new Set(/** @type {string[]} */ (trackers.flatMap((node) => node.kinds ?? [])))]
+  const acceptsAnyKind = trackers.some((node) => !node.kinds?.length)
+  /** The form does not edit steps. They stay as they are stored. */
   const steps = draft.stored?.spec.steps ?? []
   const noTrackerWarning = steps.length
     ? ''
@@ -180,16 +181,16 @@ function Form({ view }) {
   const bind = (name) => ({
     name,
     value: draft[name],
-    onInput: (/** @type {any} */ event) =>
+    onInput: (/** @type {ControlEvent} */ event) =>
       change({ ...draft, [name]: event.target.type === 'checkbox' ? event.target.checked : event.target.value }),
   })
   /** Returns the API's validation errors for a field. @param {string} name */
   const fieldError = (name) =>
     failure?.violations
-      ?.filter((/** @type {any} */ item) => item.field.replace(/^job\./, '').startsWith(name))
+      ?.filter((item) => item.field.replace(/^job\./, '').startsWith(name))
       .map(violationText)
       .join('; ')
-  /** @param {string} name @param {string} label @param {any} input @param {string} [hint] */
+  /** @param {string} name @param {string} label @param {Content} input @param {string} [hint] */
   const field = (name, label, input, hint) =>
     html`<div class="field ${fieldError(name) ? 'wrong' : ''}">
       <label><span>${label}</span>${input}</label>
@@ -198,6 +199,7 @@ function Form({ view }) {
 
   /** Shows what someone else has changed, and moves the user's input to that revision, so that saving again keeps both. */
   const showConflict = async () => {
+    if (!original) return
     // The job is read first, so that the list covers every change in it.
     const newer = await readOriginal(original.id)
     const revisions = await readRevisions(original.id)
@@ -214,17 +216,17 @@ function Form({ view }) {
     event.preventDefault()
     setBusy(true)
     setFailure(null)
-    const onRejected = (/** @type {any} */ error) => {
+    const onRejected = (/** @type {import('../app/api.js').ApiError} */ error) => {
       setFailure(error)
       // A retry with the same idempotency key would return the same rejection, so the key is renewed.
       if (!error.retryable) change(latest.current)
       throw error
     }
-    if (editing) {
+    if (editing && original) {
       const changes = changesOf(original.draft, draft)
       const body = { job: changes.job, update_mask: changes.names.join(','), expected_revision: original.revision }
       // A conflict has its own banner. A toast would outlast it and contradict the next save.
-      const describe = (/** @type {any} */ { outcome }) =>
+      const describe = (/** @type {Api<'UpdateResponse'>} */ { outcome }) =>
         outcome === 'REVISION_CONFLICT'
           ? null
           : {
@@ -270,7 +272,7 @@ function Form({ view }) {
     return html`<${Heading} title=${t(editing ? 'edit' : 'clone')} /><${LoadError} error=${failure} />`
 
   return html`
-    <${Heading} title=${editing ? t('edit.title', { name: original.draft.task_id }) : t('menu.new')} />
+    <${Heading} title=${editing && original ? t('edit.title', { name: original.draft.task_id }) : t('menu.new')} />
     <form class="columns form" onSubmit=${submit}>
       <div>
         ${
@@ -289,9 +291,9 @@ function Form({ view }) {
           isTooLargeForUrl(view) &&
           html`<p class="banner warn" role="alert">${t('draft.not.transferable', { address: location.host })}</p>`
         }
-        ${sourceId && !editing && html`<p class="banner">${t('clone.secrets')} ${original.secrets.join(', ')}</p>`}
-        ${editing && original.set && html`<p class="banner warn">${t('job.set.warning', { name: original.set })}</p>`}
-        ${editing && original.ended && isWorkflow(job) && html`<p class="banner">${t('edit.ended')}</p>`}
+        ${original && !editing && html`<p class="banner">${t('clone.secrets')} ${original.secrets.join(', ')}</p>`}
+        ${editing && original?.set && html`<p class="banner warn">${t('job.set.warning', { name: original.set })}</p>`}
+        ${editing && original?.ended && isWorkflow(job) && html`<p class="banner">${t('edit.ended')}</p>`}
         ${
           steps.length > 0 &&
           html`<p class="banner">${t('form.steps', { names: steps.map((step) => step.name).join(', ') })}</p>`
@@ -473,7 +475,7 @@ function Form({ view }) {
                 }
               </div>
               <datalist id="calendars">
-                ${calendars.map((/** @type {any} */ calendar) => html`<option value=${calendar.name} />`)}
+                ${calendars.map((calendar) => html`<option value=${calendar.name} />`)}
               </datalist>
               <div id="occurrences" aria-live="polite">
                 ${
@@ -545,8 +547,8 @@ function Form({ view }) {
           </div>
           <datalist id="gates">
             ${gates
-              .filter((/** @type {any} */ gate) => gate.node_group === job.node_group)
-              .map((/** @type {any} */ gate) => html`<option value=${gate.name} />`)}
+              .filter((gate) => gate.node_group === job.node_group)
+              .map((gate) => html`<option value=${gate.name} />`)}
           </datalist>
           ${
             job.gate &&

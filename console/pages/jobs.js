@@ -72,7 +72,12 @@ function actionsOf(queue) {
     : ['suspend', 'resume', 'trigger', 'cancel', 'delete']
 }
 
-/** The actions of one row. @param {string} queue @param {any} row @returns {import('../components/job-actions.js').ActionName[]} */
+/**
+ * The actions of one row.
+ * @param {string} queue
+ * @param {Api<'StoredJob'>} row
+ * @returns {import('../components/job-actions.js').ActionName[]}
+ */
 function rowActionsOf(queue, row) {
   // A finished child runs again only through its workflow.
   if (row.parent && row.end_time) return []
@@ -82,10 +87,10 @@ function rowActionsOf(queue, row) {
   return queue === 'READY' ? [suspendOrResume(row)] : ['trigger', suspendOrResume(row)]
 }
 
-/** Whether a periodic job waits for its next occurrence after a failed run. @param {any} row */
+/** Whether a periodic job waits for its next occurrence after a failed run. @param {Api<'StoredJob'>} row */
 const isFailing = ({ state, run }) => state === 'WAITING' && (run?.state === 'FAILED' || run?.state === 'DEAD')
 
-/** @param {any} row */
+/** @param {Api<'StoredJob'>} row */
 const errorOf = (row) => plainText(displayMessage(row.run?.error))
 
 /**
@@ -157,7 +162,7 @@ export default function Jobs() {
     [JSON.stringify(filter(''))],
     5000,
   ).data
-  /** @param {any} row */
+  /** @param {Api<'StoredJob'>} row */
   const keyOf = (row) => (RUN_QUEUES.has(queue) && row.run ? row.run.run_id : row.job_id)
   const rows = data?.jobs ?? []
   const more = Boolean(data?.next_page_token) || Boolean(queryParam('page'))
@@ -189,7 +194,7 @@ export default function Jobs() {
     {
       label: t('task.id'),
       class: 'main-cell',
-      cell: (/** @type {any} */ row) =>
+      cell: (/** @type {Api<'StoredJob'>} */ row) =>
         html`<a
           class="row"
           href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>
@@ -200,50 +205,50 @@ export default function Jobs() {
     },
     {
       label: t('state'),
-      cell: (/** @type {any} */ row) =>
+      cell: (/** @type {Api<'StoredJob'>} */ row) =>
         html`<${StateBadge} state=${!RUN_QUEUES.has(queue) && isFailing(row) ? 'FAILING' : row.state} note=${waitReason(row)} />
           ${ended && html` <${Resolution} run=${row.run} />`}`,
     },
     {
       label: t('group'),
-      cell: (/** @type {any} */ row) =>
+      cell: (/** @type {Api<'StoredJob'>} */ row) =>
         html`<a href=${urlWith({ group: row.spec.node_group, page: undefined })}>${row.spec.node_group}</a>`,
     },
-    { label: t('kind'), class: 'secondary', cell: (/** @type {any} */ row) => row.spec.kind },
-    { label: t('schedule'), cell: (/** @type {any} */ row) => html`<${Schedule} spec=${row.spec} />` },
+    { label: t('kind'), class: 'secondary', cell: (/** @type {Api<'StoredJob'>} */ row) => row.spec.kind },
+    { label: t('schedule'), cell: (/** @type {Api<'StoredJob'>} */ row) => html`<${Schedule} spec=${row.spec} />` },
     !ended &&
       queue !== 'EXECUTING' && {
         label: t('next.run'),
         class: 'time',
-        cell: (/** @type {any} */ row) =>
+        cell: (/** @type {Api<'StoredJob'>} */ row) =>
           html`<${Time} at=${row.run?.state === 'WAITING' || row.run?.state === 'READY' ? row.run.due_time : row.next_time} />`,
       },
     queue === 'EXECUTING' && {
       label: t('started'),
       class: 'time',
-      cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.attempts?.at(-1)?.dispatch_time} />`,
+      cell: (/** @type {Api<'StoredJob'>} */ row) => html`<${Time} at=${row.run?.attempts?.at(-1)?.dispatch_time} />`,
     },
     queue !== 'WAITING' &&
       queue !== 'READY' && {
         label: t('tasktracker'),
         class: 'secondary',
-        cell: (/** @type {any} */ row) => row.run?.attempts?.at(-1)?.tasktracker ?? '',
+        cell: (/** @type {Api<'StoredJob'>} */ row) => row.run?.attempts?.at(-1)?.tasktracker ?? '',
       },
     (ended || !queue) && {
       label: t('finished.at'),
       class: 'time',
-      cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.end_time ?? row.end_time} />`,
+      cell: (/** @type {Api<'StoredJob'>} */ row) => html`<${Time} at=${row.run?.end_time ?? row.end_time} />`,
     },
     ended && {
       label: t('error'),
       class: 'error',
-      cell: (/** @type {any} */ row) =>
+      cell: (/** @type {Api<'StoredJob'>} */ row) =>
         row.run?.error && html`<span title=${errorOf(row)}>${errorOf(row).slice(0, 120)}</span>`,
     },
     {
       label: '',
       class: 'end row-actions',
-      cell: (/** @type {any} */ row) =>
+      cell: (/** @type {Api<'StoredJob'>} */ row) =>
         html`<${RowActions}
           names=${rowActionsOf(queue, row)}
           id=${keyOf(row)}
@@ -286,7 +291,7 @@ export default function Jobs() {
         <input
           type="checkbox"
           checked=${showsChildren()}
-          onChange=${(/** @type {any} */ event) =>
+          onChange=${(/** @type {ControlEvent} */ event) =>
             setQuery({ children: event.target.checked ? 1 : undefined, page: undefined })} /> ${t('jobs.children')}
       </label>
       <${MoreFilters} filters=${['owner', 'tag', 'tasktracker', 'from', 'to']} options=${['order', 'rows']}>
@@ -323,7 +328,7 @@ export default function Jobs() {
       html`<${SelectionBar} selected=${selected} names=${actionsOf(queue)} onClear=${() => setSelected(new Set())}>
         ${
           more &&
-          rows.every((/** @type {any} */ row) => selected.has(keyOf(row))) &&
+          rows.every((row) => selected.has(keyOf(row))) &&
           html`<button type="button" onClick=${selectAll}>
             ${
               found
@@ -366,7 +371,7 @@ export default function Jobs() {
 
 /**
  * Groups dead runs by kind and error message, ignoring numbers and IDs in the message.
- * @param {{rows: any[], selected: Set<string>, onSelect: (keys: Set<string>) => void}} props
+ * @param {{rows: Api<'StoredJob'>[], selected: Set<string>, onSelect: (keys: Set<string>) => void}} props
  */
 function ErrorGroups({ rows, selected, onSelect }) {
   const byMessage = new Map()
@@ -387,20 +392,42 @@ function ErrorGroups({ rows, selected, onSelect }) {
   }
   const sorted = [...byMessage.values()].sort((a, b) => b.runs.length - a.runs.length)
   const columns = [
-    { label: t('runs'), class: 'number', cell: (/** @type {any} */ row) => number(row.runs.length) },
-    { label: t('error'), class: 'main-cell error', cell: (/** @type {any} */ row) => row.error || t('error.none') },
-    { label: t('kind'), cell: (/** @type {any} */ row) => row.kind },
-    { label: t('first.seen'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.first} />` },
-    { label: t('last.seen'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.last} />` },
+    {
+      label: t('runs'),
+      class: 'number',
+      cell: (/** @type {(typeof sorted)[number]} */ row) => number(row.runs.length),
+    },
+    {
+      label: t('error'),
+      class: 'main-cell error',
+      cell: (/** @type {(typeof sorted)[number]} */ row) => row.error || t('error.none'),
+    },
+    { label: t('kind'), cell: (/** @type {(typeof sorted)[number]} */ row) => row.kind },
+    {
+      label: t('first.seen'),
+      class: 'time',
+      cell: (/** @type {(typeof sorted)[number]} */ row) => html`<${Time}
+        at=${row.first} />`,
+    },
+    {
+      label: t('last.seen'),
+      class: 'time',
+      cell: (/** @type {(typeof sorted)[number]} */ row) => html`<${Time}
+        at=${row.last} />`,
+    },
     {
       label: '',
-      cell: (/** @type {any} */ row) =>
+      cell: (/** @type {(typeof sorted)[number]} */ row) =>
         html`<button type="button" onClick=${() => onSelect(new Set([...selected, ...row.runs]))}>${t('select')}</button>`,
     },
   ]
   return html`<${Card}
     title=${t('by.error')}
     note=${rows.length === GROUPED_MAX ? t('newest', { count: number(GROUPED_MAX) }) : ''}>
-    <${Table} label=${t('by.error')} columns=${columns} rows=${sorted} keyOf=${(/** @type {any} */ row) => row.key} />
+    <${Table}
+      label=${t('by.error')}
+      columns=${columns}
+      rows=${sorted}
+      keyOf=${(/** @type {(typeof sorted)[number]} */ row) => row.key} />
   <//>`
 }

@@ -80,13 +80,11 @@ export default function Monitoring() {
     usePolling(
       async (signal) => {
         if (isGroupScope)
-          return isRestricted()
-            ? []
-            : (await read('/v1/groups', {}, signal)).node_groups.map((/** @type {any} */ group) => group.name)
+          return isRestricted() ? [] : (await read('/v1/groups', {}, signal)).node_groups.map((group) => group.name)
         return [
           ...new Set(
             (await read('/v1/nodes', { type: scope, node_group: group, page_size: 500 }, signal)).nodes.map(
-              (/** @type {any} */ node) => node.identity,
+              (node) => node.identity,
             ),
           ),
         ]
@@ -114,7 +112,7 @@ export default function Monitoring() {
     10_000,
   )
   const table = queryParam('as') === 'table'
-  const isEmpty = data?.series.every((/** @type {any} */ series) => !series.points.length)
+  const isEmpty = data?.series.every((series) => !series.points.length)
   return html`<${Heading} title=${t('menu.monitor')} about=${t('monitor.about')}>
     <a class="button" href=${urlWith({ as: table ? undefined : 'table' })}>${t(table ? 'view.charts' : 'view.table')}</a><//>
     <${Tabs}
@@ -169,7 +167,7 @@ export default function Monitoring() {
     }`
 }
 
-/** A table with one row per point, newest first. @param {{data: any}} props */
+/** A table with one row per point, newest first. @param {{data: Api<'QuerySeriesResponse'>}} props */
 function SeriesTable({ data }) {
   /** @type {Map<string, Record<string, number>>} */
   const rows = new Map()
@@ -180,17 +178,22 @@ function SeriesTable({ data }) {
     {
       label: t('time'),
       class: 'time',
-      cell: (/** @type {any} */ [time]) =>
+      cell: (/** @type {[string, Record<string, number>]} */ [time]) =>
         html`<time datetime=${time} title=${dateTime(time)}>${timeOfDay(time, false)}</time>`,
     },
-    ...data.series.map((/** @type {any} */ series) => ({
+    ...data.series.map((series) => ({
       label: enumLabel('series', series.name),
       class: 'number',
-      cell: (/** @type {any} */ [, values]) =>
+      cell: (/** @type {[string, Record<string, number>]} */ [, values]) =>
         values[series.name] === undefined ? '–' : inUnit(values[series.name], series.unit),
     })),
   ]
   return html`<${Card}>
-    <${Table} label=${t('menu.monitor')} columns=${columns} rows=${sorted} keyOf=${(/** @type {any} */ [time]) => time} plain />
+    <${Table}
+      label=${t('menu.monitor')}
+      columns=${columns}
+      rows=${sorted}
+      keyOf=${(/** @type {[string, Record<string, number>]} */ [time]) => time}
+      plain />
   <//>`
 }

@@ -19,10 +19,12 @@ import {
 import { Button } from '../components/permissions.js'
 import { confirm, nameField, perform, reasonField } from '../components/notifications.js'
 
-/** @param {{group: any}} props */
+/** @typedef {Api<'NodeGroup'> & {stats: Partial<Api<'GroupStats'>>}} Group */
+
+/** @param {{group: Group}} props */
 function PauseButton({ group }) {
   const { name, paused } = group
-  const path = `/v1/groups/${encodeSegment(name)}`
+  const path = /** @type {const} */ (`/v1/groups/${encodeSegment(name)}`)
   const pause = async () => {
     const confirmed = await confirm({
       title: t('pause.title', { name }),
@@ -55,7 +57,7 @@ function PauseButton({ group }) {
   <//>`
 }
 
-/** @param {{quantiles?: any}} props */
+/** @param {{quantiles?: Api<'Quantiles'>}} props */
 const Median = ({ quantiles }) =>
   quantiles?.count
     ? html`<span title=${t('quantiles', { p90: quantiles.p90, p99: quantiles.p99, count: quantiles.count })}>
@@ -71,29 +73,29 @@ export default function NodeGroups() {
         read('/v1/groups', { node_group }, signal),
         read('/v1/stats', { node_group }, signal),
       ])
-      const statsByGroup = new Map(stats.groups.map((/** @type {any} */ item) => [item.node_group, item]))
-      return groups.node_groups.map((/** @type {any} */ group) => ({
+      const statsByGroup = new Map(stats.groups.map((item) => [item.node_group, item]))
+      return groups.node_groups.map((group) => ({
         ...group,
         stats: statsByGroup.get(group.name) ?? {},
       }))
     },
     [node_group],
   )
-  /** @param {string} queue @param {(group: any) => number} count */
-  const countLink = (queue, count) => (/** @type {any} */ group) =>
+  /** @param {string} queue @param {(group: Group) => number} count */
+  const countLink = (queue, count) => (/** @type {Group} */ group) =>
     html`<a href=${`/jobs?queue=${queue}&children=1&group=${encodeURIComponent(group.name)}`}>${number(count(group))}</a>`
   const columns = [
     {
       label: t('group'),
       class: 'main-cell',
-      by: (/** @type {any} */ group) => group.name,
-      cell: (/** @type {any} */ group) =>
+      by: (/** @type {Group} */ group) => group.name,
+      cell: (/** @type {Group} */ group) =>
         html`<a class="row" href=${`/jobs?group=${encodeURIComponent(group.name)}`}>${group.name}</a>
           ${group.paused && html` <span class="state suspended" title=${group.paused.reason}>${t('paused')}</span>`}`,
     },
     {
       label: t('tasktrackers'),
-      cell: (/** @type {any} */ group) =>
+      cell: (/** @type {Group} */ group) =>
         html`<a href=${`/tasktrackers?group=${encodeURIComponent(group.name)}`}>${group.tasktrackers_online}</a>
           ${
             group.tasktrackers_offline > 0 &&
@@ -102,26 +104,26 @@ export default function NodeGroups() {
     },
     {
       label: t('slots'),
-      by: (/** @type {any} */ group) => group.counts.executing / (group.slots || 1),
-      cell: (/** @type {any} */ group) => html`<${UsageMeter} used=${group.counts.executing} total=${group.slots} />`,
+      by: (/** @type {Group} */ group) => group.counts.executing / (group.slots || 1),
+      cell: (/** @type {Group} */ group) => html`<${UsageMeter} used=${group.counts.executing} total=${group.slots} />`,
     },
     {
       label: enumLabel('state', 'READY'),
       class: 'number',
-      by: (/** @type {any} */ group) => group.counts.ready,
+      by: (/** @type {Group} */ group) => group.counts.ready,
       cell: countLink('READY', (group) => group.counts.ready),
     },
     {
       label: enumLabel('state', 'WAITING'),
       class: 'number',
-      by: (/** @type {any} */ group) => group.counts.waiting,
+      by: (/** @type {Group} */ group) => group.counts.waiting,
       cell: countLink('WAITING', (group) => group.counts.waiting),
     },
     {
       label: t('oldest.ready'),
       class: 'number',
-      by: (/** @type {any} */ group) => parseDuration(group.stats.oldest_ready),
-      cell: (/** @type {any} */ group) =>
+      by: (/** @type {Group} */ group) => parseDuration(group.stats.oldest_ready),
+      cell: (/** @type {Group} */ group) =>
         group.stats.oldest_ready
           ? duration(parseDuration(group.stats.oldest_ready))
           : html`<span class="muted">–</span>`,
@@ -129,14 +131,14 @@ export default function NodeGroups() {
     {
       label: t('wait.p50'),
       class: 'number',
-      cell: (/** @type {any} */ group) => html`<${Median} quantiles=${group.stats.wait} />`,
+      cell: (/** @type {Group} */ group) => html`<${Median} quantiles=${group.stats.wait} />`,
     },
     {
       label: t('duration.p50'),
       class: 'number',
-      cell: (/** @type {any} */ group) => html`<${Median} quantiles=${group.stats.run} />`,
+      cell: (/** @type {Group} */ group) => html`<${Median} quantiles=${group.stats.run} />`,
     },
-    { label: '', class: 'end', cell: (/** @type {any} */ group) => html`<${PauseButton} group=${group} />` },
+    { label: '', class: 'end', cell: (/** @type {Group} */ group) => html`<${PauseButton} group=${group} />` },
   ]
   return html`<${Heading} title=${t('menu.groups')} about=${t('groups.about')} />
     <${OptionalGroupFilter} />
@@ -149,14 +151,14 @@ export default function NodeGroups() {
             label=${t('menu.groups')}
             columns=${columns}
             rows=${data}
-            keyOf=${(/** @type {any} */ group) => group.name}
-            renderDetails=${(/** @type {any} */ group) => html`<${GroupDetails} group=${group} />`} />
+            keyOf=${(/** @type {Group} */ group) => group.name}
+            renderDetails=${(/** @type {Group} */ group) => html`<${GroupDetails} group=${group} />`} />
         <//>`
         : html`<${Card}><${EmptyState} title=${t('groups.none')}>${t('groups.none.hint')}<//><//>`)
     }`
 }
 
-/** @param {{group: any}} props */
+/** @param {{group: Group}} props */
 function GroupDetails({ group }) {
   const { counts, stats, paused, name } = group
   const remove = async () => {
@@ -175,9 +177,17 @@ function GroupDetails({ group }) {
   }
   return html`<${Properties} items=${[
     [t('paused'), paused && html`<${Time} at=${paused.since_time} /> ${paused.by} ${paused.reason}`],
-    ...['submitted', 'dispatched', 'succeeded', 'failed', 'dead', 'cancelled', 'skipped', 'retried', 'reclaimed'].map(
-      (key) => [enumLabel('counter', key), number(counts[key])],
-    ),
+    .../** @type {const} */ ([
+      'submitted',
+      'dispatched',
+      'succeeded',
+      'failed',
+      'dead',
+      'cancelled',
+      'skipped',
+      'retried',
+      'reclaimed',
+    ]).map((key) => [enumLabel('counter', key), number(counts[key])]),
     [enumLabel('counter', 'later'), stats.exe_later && number(stats.exe_later)],
     [enumLabel('counter', 'exception'), stats.exe_exception && number(stats.exe_exception)],
   ]} />

@@ -47,7 +47,7 @@ export default function Overview() {
   )
   const lists = usePolling(
     async (signal) => {
-      const list = (/** @type {any} */ query) =>
+      const list = (/** @type {ApiQuery<'/v1/jobs'>} */ query) =>
         read('/v1/jobs', { page_size: 6, node_group, ...query }, signal).then((page) => page.jobs)
       const [executing, waiting, failed] = await Promise.all([
         list({ queue: 'EXECUTING', newest_first: true }),
@@ -70,12 +70,15 @@ export default function Overview() {
   if (!data)
     return html`<${Heading} title=${t('menu.overview')} /><${OptionalGroupFilter} /><${LoadError} error=${error} />`
 
-  /** @param {(counts: any, group: any) => number} part */
+  /** @param {(counts: Api<'JobCounts'>, group: Api<'NodeGroup'>) => number} part */
   const sum = (part) =>
-    data.groups.reduce((/** @type {number} */ all, /** @type {any} */ group) => all + part(group.counts, group), 0)
+    data.groups.reduce(
+      (/** @type {number} */ all, /** @type {Api<'NodeGroup'>} */ group) => all + part(group.counts, group),
+      0,
+    )
   const isNew = !sum((counts) => counts.submitted)
-  const paused = data.groups.filter((/** @type {any} */ group) => group.paused)
-  const oldest = Math.max(0, ...data.stats.map((/** @type {any} */ group) => parseDuration(group.oldest_ready)))
+  const paused = data.groups.filter((group) => group.paused)
+  const oldest = Math.max(0, ...data.stats.map((group) => parseDuration(group.oldest_ready)))
   const { leader } = leadership.value
   // The counts on this page include the children of workflows, so the lists that they link to do too.
   const jobs = (/** @type {string} */ part) =>
@@ -113,7 +116,7 @@ export default function Overview() {
     }
     <${ScheduleBanners} group=${node_group} />
     ${paused.map(
-      (/** @type {any} */ group) =>
+      (group) =>
         html`<a class="banner warn" href="/groups"><b>${t('group.paused', { name: group.name })}</b> ${group.paused.reason}</a>`,
     )}
     ${
@@ -146,24 +149,24 @@ export default function Overview() {
         <${ShortList}
           rows=${lists.data?.executing}
           emptyText=${t('running.none')}
-          cell=${(/** @type {any} */ row) => html`<${Time} at=${row.run?.attempts?.at(-1)?.dispatch_time} />`} />
+          cell=${(/** @type {Api<'StoredJob'>} */ row) => html`<${Time} at=${row.run?.attempts?.at(-1)?.dispatch_time} />`} />
       <//>
       <${Card} title=${t('upcoming')} note=${html`<a href=${jobs('queue=WAITING')}>${t('all')}</a>`}>
         <${ShortList}
           rows=${lists.data?.waiting}
           emptyText=${t('upcoming.none')}
-          cell=${(/** @type {any} */ row) => html`<${Time} at=${row.run?.due_time ?? row.next_time} />`} />
+          cell=${(/** @type {Api<'StoredJob'>} */ row) => html`<${Time} at=${row.run?.due_time ?? row.next_time} />`} />
       <//>
       <${Card} title=${t('recent.failures')} note=${html`<a href=${jobs('queue=DEAD')}>${t('all')}</a>`}>
         <${ShortList}
           rows=${lists.data?.failed}
           emptyText=${t('recent.failures.none')}
           opensRun=${true}
-          cell=${(/** @type {any} */ row) => html`<${StateBadge} state=${row.state} />`} />
+          cell=${(/** @type {Api<'StoredJob'>} */ row) => html`<${StateBadge} state=${row.state} />`} />
       <//>
       <${Card} title=${t('menu.groups')} note=${html`<a href="/groups">${t('all')}</a>`}>
         <ul class="short-list">${data.groups.slice(0, 6).map(
-          (/** @type {any} */ group) => html`<li>
+          (group) => html`<li>
             <a href=${`/groups?open=${encodeURIComponent(group.name)}`}>${group.name}</a>
             <span class="muted">${t('slots')}</span><${UsageMeter} used=${group.counts.executing} total=${group.slots} /></li>`,
         )}</ul>
@@ -186,9 +189,7 @@ function ScheduleBanners({ group }) {
       ])
       return {
         since,
-        unhealthy: all.schedules.filter(
-          (/** @type {any} */ { health }) => health === 'FAILING' || health === 'OVERDUE',
-        ),
+        unhealthy: all.schedules.filter(({ health }) => health === 'FAILING' || health === 'OVERDUE'),
         failed: failed.schedules,
       }
     },
@@ -196,7 +197,7 @@ function ScheduleBanners({ group }) {
     10_000,
   )
   if (!data) return null
-  /** @param {'schedules.unhealthy' | 'schedules.failed'} title @param {any[]} rows @param {string} [failed] */
+  /** @param {'schedules.unhealthy' | 'schedules.failed'} title @param {Api<'ScheduleStatus'>[]} rows @param {string} [failed] */
   const banner = (title, rows, failed) =>
     rows.length > 0 &&
     html`<a class="banner ${failed ? 'warn' : 'bad'}" href=${`/schedules${queryString({ group, failed })}`}>
@@ -208,7 +209,7 @@ function ScheduleBanners({ group }) {
     ${banner('schedules.failed', data.failed, toLocalInput(data.since))}`
 }
 
-/** @param {{rows?: any[], emptyText: string, opensRun?: boolean, cell: (row: any) => any}} props */
+/** @param {{rows?: Api<'StoredJob'>[], emptyText: string, opensRun?: boolean, cell: (row: Api<'StoredJob'>) => Content}} props */
 const ShortList = ({ rows, emptyText, opensRun, cell }) =>
   !rows
     ? null

@@ -29,11 +29,11 @@ import { TimePresets } from '../components/time-filter.js'
 const FILTERS = ['search', 'group', 'owner', 'tag', 'failed']
 const PAGE_SIZE = 100
 
-/** Whether a run has become due and has not ended. @param {any} run */
+/** Whether a run has become due and has not ended. @param {Api<'Run'>} run */
 const isInProgress = (run) =>
   run?.state === 'EXECUTING' || run?.state === 'READY' || (run?.state === 'WAITING' && run.retries > 0)
 
-/** The run in progress and why it waits, which explains an overdue job. @param {{job: any}} props */
+/** The run in progress and why it waits, which explains an overdue job. @param {{job: Api<'StoredJob'>}} props */
 function CurrentRun({ job }) {
   const { run_id, state, attempts, due_time } = job.run
   const executing = state === 'EXECUTING'
@@ -45,7 +45,7 @@ function CurrentRun({ job }) {
 
 /**
  * The last result. A failure stays visible after a success if it is recent, or if the user searches for failures.
- * @param {{job: any}} props
+ * @param {{job: Api<'StoredJob'>}} props
  */
 function LastResult({ job: { summary, run } }) {
   const last = summary?.recent_runs[0]
@@ -92,7 +92,7 @@ export default function Schedules() {
     {
       label: t('task.id'),
       class: 'main-cell',
-      cell: (/** @type {any} */ { job }) =>
+      cell: (/** @type {Api<'ScheduleStatus'>} */ { job }) =>
         html`<a class="row" href=${`/jobs/${job.job_id}`} title=${job.spec.description}>
           ${job.spec.task_id}
         </a> <span class="muted">
@@ -100,28 +100,31 @@ export default function Schedules() {
           </span>
           <${Ownership} spec=${job.spec} />`,
     },
-    { label: t('health'), cell: (/** @type {any} */ { health }) => html`<${StateBadge} state=${health} />` },
+    {
+      label: t('health'),
+      cell: (/** @type {Api<'ScheduleStatus'>} */ { health }) => html`<${StateBadge} state=${health} />`,
+    },
     {
       label: t('last.result'),
       class: 'result-cell',
-      cell: (/** @type {any} */ { job }) =>
+      cell: (/** @type {Api<'ScheduleStatus'>} */ { job }) =>
         html`${isInProgress(job.run) && html`<${CurrentRun} job=${job} />`}<${LastResult} job=${job} />`,
     },
     {
       label: t('recent.runs'),
       class: 'time',
-      cell: (/** @type {any} */ { job }) =>
+      cell: (/** @type {Api<'ScheduleStatus'>} */ { job }) =>
         html`<${RunStrip} summary=${job.summary} /><${DurationTrend} summary=${job.summary} />`,
     },
     {
       label: t('next.run'),
-      cell: (/** @type {any} */ { job }) =>
+      cell: (/** @type {Api<'ScheduleStatus'>} */ { job }) =>
         html`<${Time} at=${job.state === 'SUSPENDED' ? undefined : job.next_time} /><br /><${Schedule} spec=${job.spec} />`,
     },
     {
       label: '',
       class: 'end row-actions',
-      cell: (/** @type {any} */ { job }) =>
+      cell: (/** @type {Api<'ScheduleStatus'>} */ { job }) =>
         html`<${RowActions}
           names=${['trigger', suspendOrResume(job)]}
           id=${job.job_id}
@@ -155,7 +158,7 @@ export default function Schedules() {
             label=${t('menu.schedules')}
             columns=${columns}
             rows=${data.schedules}
-            keyOf=${(/** @type {any} */ { job }) => job.job_id} />`
+            keyOf=${(/** @type {Api<'ScheduleStatus'>} */ { job }) => job.job_id} />`
           : html`<${EmptyState} title=${t(data.next_page_token ? 'no.results.yet' : filtered ? 'no.results' : 'schedules.none')}>
             ${
               data.next_page_token &&

@@ -65,26 +65,26 @@ function Current() {
     {
       label: t('identity'),
       class: 'main-cell',
-      by: (/** @type {any} */ node) => node.identity,
-      cell: (/** @type {any} */ node) =>
+      by: (/** @type {Api<'Node'>} */ node) => node.identity,
+      cell: (/** @type {Api<'Node'>} */ node) =>
         html`<b>${node.identity}</b> <span class="muted">${node.host}</span><${Labels} labels=${node.labels} />`,
     },
     {
       label: t('group'),
-      cell: (/** @type {any} */ node) =>
+      cell: (/** @type {Api<'Node'>} */ node) =>
         html`<a href=${`/groups?open=${encodeURIComponent(node.node_group)}`}>${node.node_group}</a>`,
     },
     {
       label: t('state'),
-      cell: (/** @type {any} */ node) =>
+      cell: (/** @type {Api<'Node'>} */ node) =>
         html`<${StateBadge}
           state=${!node.online ? 'OFFLINE' : node.drained || node.draining ? 'DRAINED' : 'ONLINE'}
           note=${node.drained?.reason} />`,
     },
     {
       label: t('slots'),
-      by: (/** @type {any} */ node) => node.executing / (node.capacity || 1),
-      cell: (/** @type {any} */ node) =>
+      by: (/** @type {Api<'Node'>} */ node) => node.executing / (node.capacity || 1),
+      cell: (/** @type {Api<'Node'>} */ node) =>
         html`<a href=${`/jobs?queue=EXECUTING&children=1&tasktracker=${encodeURIComponent(node.identity)}`}>
           <${UsageMeter} used=${node.executing} total=${node.capacity} />
         </a>`,
@@ -92,21 +92,21 @@ function Current() {
     {
       label: t('kinds'),
       class: 'secondary',
-      cell: (/** @type {any} */ node) => (node.kinds?.length ? node.kinds.join(', ') : t('all')),
+      cell: (/** @type {Api<'Node'>} */ node) => (node.kinds?.length ? node.kinds.join(', ') : t('all')),
     },
     {
       label: t('version'),
       class: 'secondary',
-      by: (/** @type {any} */ node) => node.version ?? '',
-      cell: (/** @type {any} */ node) => node.version,
+      by: (/** @type {Api<'Node'>} */ node) => node.version ?? '',
+      cell: (/** @type {Api<'Node'>} */ node) => node.version,
     },
     {
       label: t('since'),
       class: 'time',
-      by: (/** @type {any} */ node) => node.since_time ?? '',
-      cell: (/** @type {any} */ node) => html`<${Time} at=${node.since_time} />`,
+      by: (/** @type {Api<'Node'>} */ node) => node.since_time ?? '',
+      cell: (/** @type {Api<'Node'>} */ node) => html`<${Time} at=${node.since_time} />`,
     },
-    { label: '', class: 'end', cell: (/** @type {any} */ node) => html`<${DrainButton} node=${node} />` },
+    { label: '', class: 'end', cell: (/** @type {Api<'Node'>} */ node) => html`<${DrainButton} node=${node} />` },
   ]
   return html`<${LoadError} error=${error} stale=${Boolean(data)} />
     ${
@@ -117,8 +117,8 @@ function Current() {
             label=${t('menu.tasktrackers')}
             columns=${columns}
             rows=${data.nodes}
-            keyOf=${(/** @type {any} */ node) => `${node.node_group}/${node.identity}`}
-            renderDetails=${(/** @type {any} */ node) => html`<${TaskTrackerDetails} node=${node} />`} />
+            keyOf=${(/** @type {Api<'Node'>} */ node) => `${node.node_group}/${node.identity}`}
+            renderDetails=${(/** @type {Api<'Node'>} */ node) => html`<${TaskTrackerDetails} node=${node} />`} />
         <//>
           <${Pager} next=${data.next_page_token} rows=${data.nodes.length} />`
         : html`<${Card}>
@@ -131,10 +131,10 @@ function Current() {
     }`
 }
 
-/** @param {{node: any}} props */
+/** @param {{node: Api<'Node'>}} props */
 function DrainButton({ node }) {
   const { identity, node_group, drained } = node
-  const path = `/v1/tasktrackers/${encodeSegment(identity)}`
+  const path = /** @type {const} */ (`/v1/tasktrackers/${encodeSegment(identity)}`)
   const drain = async () => {
     const confirmed = await confirm({
       title: t('drain.title', { name: identity }),
@@ -164,9 +164,10 @@ function DrainButton({ node }) {
   <//>`
 }
 
-/** @param {{node: any}} props */
+/** @param {{node: Api<'Node'>}} props */
 function TaskTrackerDetails({ node }) {
   const { identity, node_group } = node
+  /** @type {ApiInput<'ProcessInfo'>} */
   const process =
     usePolling((signal) => get('/v1/process', { identity, node_group }, signal), [identity, node_group], 10_000).data
       ?.process ?? {}
@@ -216,15 +217,19 @@ function History() {
   }
   const { data, error } = usePolling((signal) => read('/v1/nodes/events', query, signal), [JSON.stringify(query)], 5000)
   const columns = [
-    { label: t('time'), class: 'time', cell: (/** @type {any} */ event) => html`<${Time} at=${event.time} />` },
+    {
+      label: t('time'),
+      class: 'time',
+      cell: (/** @type {Api<'NodeEvent'>} */ event) => html`<${Time} at=${event.time} />`,
+    },
     {
       label: t('event'),
-      cell: (/** @type {any} */ event) =>
+      cell: (/** @type {Api<'NodeEvent'>} */ event) =>
         html`<${StateBadge} state=${event.online ? 'ONLINE' : 'OFFLINE'} /> ${enumLabel('offline', event.offline_reason)}`,
     },
-    { label: t('identity'), class: 'main-cell', cell: (/** @type {any} */ event) => event.identity },
-    { label: t('type'), cell: (/** @type {any} */ event) => enumLabel('node', event.type) },
-    { label: t('group'), cell: (/** @type {any} */ event) => event.node_group },
+    { label: t('identity'), class: 'main-cell', cell: (/** @type {Api<'NodeEvent'>} */ event) => event.identity },
+    { label: t('type'), cell: (/** @type {Api<'NodeEvent'>} */ event) => enumLabel('node', event.type) },
+    { label: t('group'), cell: (/** @type {Api<'NodeEvent'>} */ event) => event.node_group },
   ]
   return html`<${LoadError} error=${error} stale=${Boolean(data)} />
     ${
@@ -235,7 +240,7 @@ function History() {
             label=${t('history')}
             columns=${columns}
             rows=${data.events}
-            keyOf=${(/** @type {any} */ event) => event.event_id} />
+            keyOf=${(/** @type {Api<'NodeEvent'>} */ event) => event.event_id} />
         <//>
           <${Pager} next=${data.next_page_token} rows=${data.events.length} />`
         : html`<${Card}><${EmptyState} title=${t('history.none')} /><//>`)

@@ -1,11 +1,17 @@
 #!/usr/bin/env bash
-# Checks the console's JavaScript: its types, which stand in comments, with tsc, and its ways with biome. Nobody needs either
-# to build or to change the console.
+# Usage: lint-console.sh [--fix]
+# Checks the console: its JSDoc types with tsc, against the API types generated from docs/openapi.json, and its format and lints
+# with Biome. --fix applies the format instead. Building the console needs none of these tools.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 TYPESCRIPT=7.1.2
 BIOME=2.6.11
+OPENAPI_TYPESCRIPT=7.13.0
+# openapi-typescript needs the compiler API of TypeScript 5, so it has its own directory.
+GENERATOR_TYPESCRIPT=5.9.3
+# The formatter wraps at 120 columns, but leaves templates and comments as they are.
+COLUMNS_MAX=160
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/console
 
 # The types of what console/vendor has, in the same versions.
@@ -13,13 +19,30 @@ packages=("typescript@$TYPESCRIPT" "@biomejs/biome@$BIOME")
 while read -r package; do packages+=("$package"); done < <(
     awk -F ' *[|] *' '$2 ~ /^`/ { print $3 "@" $4 }' console/vendor/README.md | sort -u)
 
-wanted="${packages[*]}"
-if [ "$(cat "$TOOLS/installed" 2> /dev/null)" != "$wanted" ]; then
+# Usage: install_packages DIRECTORY PACKAGE...
+install_packages() {
+    local directory=$1
+    shift
+    [ "$(cat "$directory/installed" 2> /dev/null)" != "$*" ] || return 0
     command -v npm > /dev/null || { echo "SKIPPED the console: there is no npm"; exit 0; }
-    mkdir -p "$TOOLS"
-    npm install --silent --no-audit --no-fund --no-save --prefix "$TOOLS" "${packages[@]}"
-    echo "$wanted" > "$TOOLS/installed"
-fi
+    mkdir -p "$directory"
+    npm install --silent --no-audit --no-fund --no-save --prefix "$directory" "$@"
+    echo "$*" > "$directory/installed"
+}
+
+biome() {
+    "$TOOLS/node_modules/.bin/biome" "$@" --config-path=scripts/lint/biome.json console/{app,components,pages,locales}
+}
+
+install_packages "$TOOLS" "${packages[@]}"
+case "$*" in
+    "") ;;
+    --fix) biome format --write console/style.css; exit ;;
+    *) echo "Usage: $0 [--fix]" >&2; exit 2 ;;
+esac
+
+install_packages "$TOOLS-api" "openapi-typescript@$OPENAPI_TYPESCRIPT" "typescript@$GENERATOR_TYPESCRIPT"
+"$TOOLS-api/node_modules/.bin/openapi-typescript" docs/openapi.json --output "$TOOLS/openapi.d.ts" > /dev/null
 
 types() { printf '"%s": ["%s/node_modules/%s"]' "$1" "$TOOLS" "$1"; }
 cat > "$TOOLS/tsconfig.json" << END
@@ -27,15 +50,30 @@ cat > "$TOOLS/tsconfig.json" << END
   "compilerOptions": {
     "allowJs": true, "checkJs": true, "noEmit": true, "strict": true, "noUnusedLocals": true, "noUnusedParameters": true,
     "target": "esnext", "module": "esnext", "moduleResolution": "bundler", "lib": ["esnext", "dom", "dom.iterable"],
-    "types": [], "skipLibCheck": true,
-    "paths": { $(types preact), $(types preact/hooks), $(types @preact/signals), $(types htm), $(types @dagrejs/dagre) }
+    "types": [], "skipLibCheck": false,
+    "paths": {
+      $(types preact), $(types preact/hooks), $(types @preact/signals), $(types htm), $(types @dagrejs/dagre),
+      "openapi": ["$TOOLS/openapi.d.ts"]
+    }
   },
   "include": ["$PWD/console/app", "$PWD/console/pages", "$PWD/console/components", "$PWD/console/locales"]
 }
 END
 "$TOOLS/node_modules/.bin/tsc" -p "$TOOLS/tsconfig.json"
+# Biome's noExplicitAny does not read JSDoc. The pattern matches the word where a type can stand, and not in prose.
+if grep -rnE '([{<(,:|&[]|=>) *any *([]}>),|&[]|$)' console/{app,components,pages,locales}; then
+    echo "These lines use the type any. Use a type of console/app/types.d.ts, or unknown." >&2
+    exit 1
+fi
 echo "console types: ok"
 
-echo '{ "formatter": { "enabled": false }, "assist": { "enabled": false } }' > "$TOOLS/biome.json"
-"$TOOLS/node_modules/.bin/biome" lint --error-on-warnings --config-path="$TOOLS" console/{app,components,pages,locales}
+biome format console/style.css || { echo "To format the console, run $0 --fix." >&2; exit 1; }
+# Each translation stays on one line, so the locales are exempt.
+if LC_ALL=C.UTF-8 grep -rnE "^.{$COLUMNS_MAX}." console/{app,components,pages,style.css}; then
+    echo "These lines exceed $COLUMNS_MAX columns. Break them by hand." >&2
+    exit 1
+fi
+echo "console format: ok"
+
+biome lint --error-on-warnings
 echo "console lint: ok"

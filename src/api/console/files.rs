@@ -35,7 +35,7 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "icon.svg" "index.html" "style.css"
     "app/ansi.js" "app/api.js" "app/format.js" "app/html.js" "app/i18n.js" "app/identity.js"
     "app/live.js" "app/main.js"
-    "app/route.js" "app/steps.js" "app/units.js"
+    "app/route.js" "app/steps.js" "app/types.d.ts" "app/units.js"
     "components/alarm-targets.js" "components/bulk-actions.js" "components/bulk-targets.js"
     "components/chart.js" "components/common.js" "components/continue-search.js" "components/cron-builder.js"
     "components/job-actions.js" "components/job-counts.js" "components/job-draft.js" "components/job-export.js"
