@@ -19,6 +19,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   gates           the CPU time of gated jobs, and the memory per key
   purge_cost      the CPU time to purge a run, and disk usage over time
   second_fan_out  the CPU time of a shell fan-out that follows another one
+  health          the CPU time of evaluating the health of 100,000 idle schedules
   restore         the time to restore a million jobs from a snapshot
   python_peers    the Python SDK against Celery, DBOS, Restate and Temporal
   sdk_python_cpu  CPU-bound Python jobs in processes against threads
@@ -62,7 +63,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | restore | second_fan_out | python_peers | sdk_python_cpu | sdk_java)
+    realistic | versions | restore | second_fan_out | health | python_peers | sdk_python_cpu | sdk_java)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help

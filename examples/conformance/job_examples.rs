@@ -61,7 +61,7 @@ pub(crate) fn all(client: &JobClient, node_group: &str) -> Vec<Submit> {
             .schedule(Schedule::Repeat(repeat))
             .rely_on_previous_cycle(false)
             .misfire(MisfirePolicy::CatchUp(2)),
-        job().cron("@daily", "UTC").misfire_after(HOUR).notify(notify),
+        job().cron("@daily", "UTC").misfire_after(HOUR).notify(notify).finish_within(HOUR),
         job().shards(2).parallel(1).tolerate(1),
         job().auto_shards(),
         job().broadcast(),
@@ -92,7 +92,7 @@ fn steps() -> Vec<Step> {
             .run_timeout(MINUTE)
             .start_deadline(HOUR),
         step("third").payload_from("first").label("gpu", "a100").sticky().may_spawn("resize").need_feedback(),
-        Step::wait_for_approval("review").after("first").when(When::Always),
+        Step::wait_for_approval("review").approvers(&["ann"]).after("first").when(When::Always),
         gated.items_from("first").parallel(2).tolerate(1),
         step("announce").after("first").only_if(!Condition::param("env", "test")).optional(),
         step("migrate").only_if(Condition::field("first", "changed", "true")).secrets(&["key"]),

@@ -26,6 +26,7 @@ var (
 	compositionFeature = feature{13, "on-demand jobs, step options and stopping with cleanup", []string{
 		"on_demand", "only_if", "optional", "secrets",
 	}}
+	healthFeature = feature{15, "Approvers and FinishWithin", []string{"approvers"}}
 )
 
 // requiredFeature returns the newest feature that an encoded job or step uses.
@@ -34,13 +35,16 @@ func requiredFeature(job object) feature {
 	if cron, ok := job["cron"].(*CronSchedule); ok && (cron.Calendar != "" || cron.Shift != 0) {
 		newest = gatesFeature
 	}
+	if notify, _ := job["notify"].(object); notify["finish_within"] != nil {
+		return healthFeature
+	}
 	steps, _ := job["steps"].([]object)
 	for _, step := range steps {
 		if needed := requiredFeature(step); needed.level > newest.level {
 			newest = needed
 		}
 	}
-	for _, candidate := range []feature{compositionFeature, gatesFeature, workflowsFeature} {
+	for _, candidate := range []feature{healthFeature, compositionFeature, gatesFeature, workflowsFeature} {
 		for _, field := range candidate.fields {
 			if _, isUsed := job[field]; isUsed && candidate.level > newest.level {
 				return candidate

@@ -182,6 +182,7 @@ type Notify struct {
 	OnRecovery        *bool         // Whether the end of an alarm notifies. Default: true.
 	RunningLongerThan time.Duration // Notifies when an execution takes longer.
 	NoSuccessFor      time.Duration // Notifies when a periodic job has not succeeded for this long.
+	FinishWithin      time.Duration // Notifies when a run has not finished this long after its scheduled time.
 }
 
 // merged applies overrides field by field, in order.
@@ -241,7 +242,8 @@ func (o Options) encode() (object, error) {
 	}
 	if n := o.Notify; n != nil {
 		job["notify"] = object{}.set("on_failure", n.OnFailure).set("failures_in_a_row", n.FailuresInARow).
-			set("on_recovery", n.OnRecovery).set("running_longer_than", n.RunningLongerThan).set("no_success_for", n.NoSuccessFor)
+			set("on_recovery", n.OnRecovery).set("running_longer_than", n.RunningLongerThan).set("no_success_for", n.NoSuccessFor).
+			set("finish_within", n.FinishWithin)
 	}
 	o.Gate.encodeInto(job, object{}.set("key", o.GateKey))
 	o.FanOut.encodeInto(job)

@@ -29,6 +29,8 @@ type Step struct {
 	Optional bool          // Whether later steps and the workflow treat a failure of this step as a success.
 	Secrets  []string      // The workflow's secret params that the step receives: all if it is nil, and none if it is empty.
 
+	Approvers []string // The only tokens or people who may approve or reject, by name or email address. It implies Approval.
+
 	Payload     any    // The payload, encoded like that of a job. Default: the workflow's payload.
 	PayloadFrom string // A step with one child, whose result becomes the payload. It implies After.
 	ItemsFrom   string // Creates one child for each item that this step emitted. It implies After.
@@ -143,7 +145,8 @@ func (s Step) encode() (object, error) {
 		contentType = jsonType // Results and items are JSON, whatever the type of the workflow's own payload is.
 	}
 	step := object{}.set("name", firstOf(s.Name, s.Kind)).set("kind", s.Kind).set("after", s.After).set("when", s.When).
-		set("delay", s.Delay).set("approval", s.Approval).set("payload_from", s.PayloadFrom).set("items_from", s.ItemsFrom).
+		set("delay", s.Delay).set("payload_from", s.PayloadFrom).set("items_from", s.ItemsFrom).
+		set("approval", s.Approval || len(s.Approvers) > 0).set("approvers", s.Approvers).
 		set("each_item", s.EachItem).set("node_group", s.NodeGroup).set("content_type", firstOf(s.ContentType, contentType)).
 		set("params", s.Params).set("priority", s.Priority).set("retry", encodeRetry(s.MaxRetries, s.Backoff)).
 		set("run_timeout", s.Timeout).set("start_deadline", s.StartDeadline).set("labels", s.Labels).set("sticky", s.Sticky).

@@ -73,6 +73,14 @@ func TestApprovalAndPayloadFrom(t *testing.T) {
 	equal(t, errors.Is(approved.Approve(f.ctx, "third", ""), raftsman.ErrInvalid), true)
 }
 
+func TestApproversRefuseOtherCallers(t *testing.T) {
+	f := setUp(t)
+	workflow := raftsman.Workflow{Steps: []raftsman.Step{{Name: "review", Approvers: []string{"ann"}}}}
+	job := must(f.client.SubmitRequest(f.ctx, workflow.Request("")))
+	eventually(t, "the step waits", func() bool { return must(job.Steps(f.ctx))[0].AwaitingApproval })
+	contains(t, job.Approve(f.ctx, "review", ""), "approvers of step review (ann)")
+}
+
 func TestOnDemandRunsAreApprovedAndStoppedByTheirIDs(t *testing.T) {
 	f := setUp(t)
 	workflow := raftsman.Workflow{Steps: []raftsman.Step{

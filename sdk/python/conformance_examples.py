@@ -75,6 +75,7 @@ def _scheduled_jobs() -> list[Job]:
             notify_on_recovery=False,
             notify_running_longer_than="1h",
             notify_no_success_for=timedelta(days=40),
+            notify_finish_within=timedelta(hours=4),
         ),
     ]
 
@@ -98,7 +99,7 @@ def _workflows(node_group: str) -> list[Job]:
         Steps(split, on_failure="STOP")
         .each("count", parallel=4, tolerate=1, sticky=True, gate=Gate("hosts", concurrency=2), gate_key_from_item=True)
         .add("publish", payload_from=split)
-        .add(None, name="review", approval=True, after=split)
+        .add(None, name="review", approvers=["ann"], after=split)
         .add("page", when="FAILURE", after=split)
         .add("announce", only_if=Condition(param="env", not_equals="test"), optional=True, secrets=["key"])
         .add("migrate", only_if=Condition(result_of=split, field="changed", equals="true"))

@@ -9,10 +9,10 @@ use raftsman_protocol::pb::alarm_service_client::AlarmServiceClient;
 use raftsman_protocol::{duration, pb};
 
 use super::GlobalOptions;
-use super::common::connect::{RESPONSE_BYTES_MAX, new_idempotency};
+use super::common::connect::{RESPONSE_BYTES_MAX, new_idempotency, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject, Record};
-use super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide};
+use super::common::output::{Column, Format, Row, Shape, column, print_stderr, warn, wide};
 
 /// List and silence alarms; manage notification targets
 #[derive(Debug, clap::Args)]
@@ -35,6 +35,9 @@ enum Subcommands {
     #[command(visible_alias = "ls", verbatim_doc_comment)]
     List(List),
     /// List notification targets with the delivery counts of the responding JobTracker
+    ///
+    /// QUEUED notifications wait for the target. MERGED counts the earlier occasions of alarms that they
+    /// report only as a number, because the queue was full.
     ///
     /// Example:
     ///   raftsman alarm targets
@@ -146,7 +149,7 @@ const COLUMNS: [Column; 14] = [
     wide("OWNER"),
     wide("RUN"),
 ];
-const TARGETS: [Column; 9] = [
+const TARGETS: [Column; 11] = [
     column("TARGET"),
     column("KIND"),
     column("SENT"),
@@ -156,6 +159,8 @@ const TARGETS: [Column; 9] = [
     column("ROUTE"),
     wide("DESTINATION"),
     wide("SOURCE"),
+    column("QUEUED"),
+    column("MERGED"),
 ];
 const SILENCES: [Column; 4] = [column("RULE"), column("SUBJECT"), column("UNTIL"), column("BY")];
 
@@ -231,6 +236,12 @@ impl AlarmSelector {
         let client = global.connect.client().await?;
         let call = async |via, request| AlarmServiceClient::new(via).silence_alarm(request).await;
         let response = client.call(request.clone(), call).await?;
+        if !request.subject.is_empty() && is_unknown_subject(global, &request).await.unwrap_or(false) {
+            warn(format_args!(
+                "{:?} is neither a known node group nor the subject of a current {} alarm; see `raftsman alarm list`",
+                request.subject, request.rule
+            ));
+        }
         let until = json::time(response.until_time);
         self::print_result(
             global,
@@ -253,6 +264,25 @@ impl AlarmSelector {
         let call = async |via, request| AlarmServiceClient::new(via).unsilence_alarm(request).await;
         let response = client.call(request.clone(), call).await?;
         self::print_result(global, &response, &request.rule, &request.subject, "not silenced")
+    }
+}
+
+/// Whether the subject of a silence matches no alarm of its rule and no node group that the caller can see.
+async fn is_unknown_subject(
+    global: &GlobalOptions,
+    silence: &pb::SilenceAlarmRequest,
+) -> Result<bool, Failure> {
+    let request = pb::ListAlarmsRequest { rule: silence.rule.clone(), ..Default::default() };
+    let alarms = fetch_alarms(global, request, false).await?.alarms;
+    if alarms.iter().any(|alarm| alarm.subject == silence.subject) {
+        return Ok(false);
+    }
+    let client = global.connect.client().await?;
+    let request = pb::ListNodeGroupsRequest { node_group: silence.subject.clone(), ..Default::default() };
+    match client.read(request, async |via, request| nodes(via).list_node_groups(request).await).await {
+        Ok(listed) => Ok(listed.node_groups.iter().all(|group| group.name != silence.subject)),
+        Err(ClientError::Refused(_)) => Ok(true),
+        Err(error) => Err(error.into()),
     }
 }
 
@@ -344,6 +374,8 @@ fn target(target: &pb::AlarmTarget) -> Row<JsonObject> {
             route_cell(target),
             if target.recipients.is_empty() { target.host.clone() } else { target.recipients.join(",") },
             if target.configured { "configuration" } else { "stored" }.to_owned(),
+            target.queued.to_string(),
+            target.merged.to_string(),
         ],
         json: json::to_json(target),
     }

@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use raftsman_client::{CallChannel, ClientError, JobClient};
+use raftsman_client::{ClientError, JobClient};
 use raftsman_domain::{Millis, Role, TokenId};
 use raftsman_jobtracker::ADMIN_TOKEN_FILE;
 use raftsman_protocol::pb::access_service_client::AccessServiceClient;
 use raftsman_protocol::{duration, pb};
 
 use super::GlobalOptions;
-use super::common::connect::new_idempotency;
+use super::common::connect::{access_service, new_idempotency};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json;
 use super::common::output::{Column, Row, Shape, column, counted, print_stderr, wide};
@@ -142,10 +142,6 @@ const SESSION_COLUMNS: [Column; 9] = [
     wide("SUBJECT"),
 ];
 
-fn service(via: CallChannel) -> AccessServiceClient<CallChannel> {
-    AccessServiceClient::new(via)
-}
-
 impl AuthCommand {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         match self.subcommand {
@@ -168,7 +164,7 @@ impl AuthCommand {
                 } else {
                     client.require_feature_level(SEVERAL_ROLES_LEVEL, "tokens with several roles").await?;
                 }
-                let call = async |via, request| service(via).create_token(request).await;
+                let call = async |via, request| access_service(via).create_token(request).await;
                 print_created(global, client.call(request, call).await?)
             }
             Subcommands::List => list(global).await,
@@ -203,7 +199,7 @@ impl AuthCommand {
 
 async fn whoami(global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
-    let call = async |via, request| service(via).get_caller(request).await;
+    let call = async |via, request| access_service(via).get_caller(request).await;
     let caller = client.call(pb::GetCallerRequest {}, call).await?;
     if !caller.asked {
         print_stderr(format_args!("authentication is disabled on this cluster: every caller is an admin"));
@@ -227,7 +223,7 @@ fn print_created(global: &GlobalOptions, created: pb::CreateTokenResponse) -> Co
 
 async fn list(global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
-    let call = async |via, request| service(via).list_tokens(request).await;
+    let call = async |via, request| access_service(via).list_tokens(request).await;
     let listed = client.call(pb::ListTokensRequest {}, call).await?;
     let row = |token: &pb::Token| {
         let cells = vec![
@@ -251,7 +247,7 @@ async fn revoke(global: &GlobalOptions, token: String) -> CommandResult {
     let token_id = raftsman_domain::id_of_token(&token).unwrap_or(&token).to_owned();
     let client = global.connect.client().await?;
     let request = pb::RevokeTokenRequest { token_id: token_id.clone(), idempotency: new_idempotency() };
-    let call = async |via, request| service(via).revoke_token(request).await;
+    let call = async |via, request| access_service(via).revoke_token(request).await;
     let response = client.call(request, call).await?;
     if !response.revoked {
         let list =
@@ -266,7 +262,7 @@ async fn revoke(global: &GlobalOptions, token: String) -> CommandResult {
 }
 
 async fn sessions(client: &JobClient, name: String) -> Result<Vec<pb::LoginSession>, Failure> {
-    let call = async |via, request| service(via).list_login_sessions(request).await;
+    let call = async |via, request| access_service(via).list_login_sessions(request).await;
     Ok(client.read(pb::ListLoginSessionsRequest { name }, call).await?.sessions)
 }
 
@@ -295,9 +291,9 @@ async fn logout(global: &GlobalOptions, name: String) -> CommandResult {
     for session in &sessions {
         let request =
             pb::RevokeTokenRequest { token_id: session.session_id.clone(), idempotency: new_idempotency() };
-        client.call(request, async |via, request| service(via).revoke_token(request).await).await?;
+        client.call(request, async |via, request| access_service(via).revoke_token(request).await).await?;
     }
-    let call = async |via, request| service(via).list_tokens(request).await;
+    let call = async |via, request| access_service(via).list_tokens(request).await;
     let is_theirs = |creator: &str| {
         creator.to_lowercase() == name.to_lowercase()
             || sessions.iter().any(|session| session.name == creator)

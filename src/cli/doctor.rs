@@ -4,6 +4,7 @@ mod alarms;
 mod connections;
 mod headroom;
 mod members;
+mod problems;
 mod single_sign_on;
 
 use std::ops::RangeInclusive;
@@ -18,7 +19,7 @@ use serde_json::json;
 
 use super::GlobalOptions;
 use super::common::builds;
-use super::common::connect::{gates, nodes};
+use super::common::connect::{gates, nodes, schedules};
 use super::common::failure::{CommandResult, Failure};
 use super::common::output::{Column, Row, Shape, column, counted};
 use alarms::RaisedAlarms;
@@ -41,8 +42,8 @@ const DAMAGE_FIX: &str = "check the disk, then start the node; it repairs itself
 ///
 /// Checks for a missing leader, unreachable or lagging JobTrackers, unpromoted learners, stalled or
 /// full disks, clock skew, expiring certificates and tokens, mixed releases or time zone data, node
-/// groups without TaskTrackers, too many gates, and raised alarms. It tests the connections between
-/// JobTrackers in each direction and shows their round-trip times.
+/// groups without TaskTrackers, too many gates, blocked jobs, and raised alarms. It tests the
+/// connections between JobTrackers in each direction and shows their round-trip times.
 ///
 /// With an admin token, it also tests the single sign-on settings against the provider. With
 /// --data-dir it instead reads all data of a stopped node, and verifies that the log has no gaps and
@@ -172,12 +173,18 @@ async fn check_state(
     let request = pb::ListAlarmsRequest { raised_only: true, ..Default::default() };
     let alarms =
         client.read(request, async |via, request| AlarmServiceClient::new(via).list_alarms(request).await);
-    let (groups, gates, tokens, alarms, lacks_history_limit) =
-        tokio::join!(groups, gates, tokens, alarms, super::limits::lacks_history_limit(client));
-    let (groups, alarms) = (groups?.node_groups, alarms?.alarms);
+    let call = async |via, request| schedules(via).list_problems(request).await;
+    let jobs = client.read(pb::ListProblemsRequest::default(), call);
+    let (groups, gates, tokens, alarms, jobs, lacks_history_limit) =
+        tokio::join!(groups, gates, tokens, alarms, jobs, super::limits::lacks_history_limit(client));
+    let (groups, mut alarms) = (groups?.node_groups, alarms?.alarms);
 
     let mut findings: Vec<Finding> = groups.iter().map(check_group).collect();
     findings.extend(headroom::check_groups(groups.len()));
+    let jobs = problems::findings(jobs);
+    // A problem that has just been resolved keeps its alarm for a minute, and a pending approval is no fault.
+    alarms.retain(|alarm| jobs.is_empty() || !problems::covers(alarm));
+    findings.extend(jobs);
     // Older releases have no gates.
     findings.extend(gates.ok().and_then(|listed| headroom::check_gates(&listed.gates)));
     // A missing limit is no failure, because the exit status of a healthy cluster must not change with an upgrade.

@@ -34,6 +34,7 @@ mod group;
 #[cfg(feature = "server")]
 mod health_check;
 mod help;
+mod help_layout;
 mod import;
 mod job;
 pub mod job_files;
@@ -243,7 +244,7 @@ fn report(failure: &Failure) -> ExitCode {
 /// Returns the clap definition of the command line, for generating documentation and for tests.
 #[doc(hidden)]
 pub fn command() -> clap::Command {
-    Cli::command()
+    help_layout::arrange(Cli::command())
 }
 
 async fn run(cli: Cli) -> Result<ExitCode, Failure> {
@@ -315,7 +316,7 @@ mod tests {
 
     #[test]
     fn command_definition_is_consistent() {
-        Cli::command().debug_assert();
+        command().debug_assert();
     }
 
     #[test]
@@ -351,6 +352,29 @@ mod tests {
         for line in lines {
             Cli::try_parse_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));
         }
+    }
+
+    /// Options have never accepted abbreviations, so only a new command or alias can break one.
+    #[test]
+    #[cfg(feature = "server")]
+    fn released_abbreviations_select_the_same_commands() {
+        let mut command = command().ignore_errors(true);
+        let mut broken = Vec::new();
+        for line in include_str!("../../tests/released/11ab109/abbreviations.txt").lines() {
+            let (path, abbreviations) = line.split_once(": ").unwrap();
+            let path: Vec<&str> = path.split(' ').collect();
+            let (name, parents) = path.split_last().unwrap();
+            for abbreviation in abbreviations.split(' ') {
+                let typed = [&["raftsman"], parents, &[abbreviation]].concat();
+                let matches = command.try_get_matches_from_mut(&typed).ok();
+                let parent =
+                    parents.iter().fold(matches.as_ref(), |above, name| above?.subcommand_matches(name));
+                if parent.and_then(clap::ArgMatches::subcommand_name) != Some(name) {
+                    broken.push(typed.join(" "));
+                }
+            }
+        }
+        assert_eq!(broken, [""; 0], "add these as hidden aliases");
     }
 
     #[test]

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use clap::{Command, CommandFactory};
+use clap::Command;
 
-use super::{Cli, EXIT_CODES_HELP};
+use super::EXIT_CODES_HELP;
 
 fn page() -> String {
     let mut page = String::from(
@@ -24,7 +24,7 @@ fn page() -> String {
          `result_base64` contains them. `--raw` writes only the bytes.\n\n",
     );
     writeln!(page, "```text\n{EXIT_CODES_HELP}\n```").expect("writing to a String cannot fail");
-    let mut command = Cli::command();
+    let mut command = super::command();
     command.build();
     describe(&mut page, &command, "");
     page

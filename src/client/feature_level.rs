@@ -34,6 +34,9 @@ pub(super) struct KnownLevel {
 
 /// Returns the level that the job needs, if it is [`WORKFLOWS`] or a later one. A client session reports those levels.
 pub(super) fn level_of_job(job: &pb::Job) -> Option<u32> {
+    if job.uses_health_fields() {
+        return Some(pb::Job::HEALTH_LEVEL);
+    }
     if job.on_demand() || uses_step_options(&job.steps) {
         return Some(COMPOSITION);
     }
@@ -48,6 +51,7 @@ pub(super) fn level_of_jobs(jobs: &[pb::Job]) -> Option<u32> {
 /// Returns the error for a request that needs a level that [`level_of_job`] returned.
 pub(super) fn unsupported(needed: u32) -> RpcError {
     match needed {
+        pb::Job::HEALTH_LEVEL.. => level_too_low(pb::Job::HEALTH_FIELDS),
         COMPOSITION.. => level_too_low(&format!("on-demand jobs and {STEP_OPTIONS}")),
         GATES.. => level_too_low(GATE_FIELDS),
         _ => level_too_low("workflows, shards, labels and sticky keys"),
@@ -84,6 +88,9 @@ impl JobClient {
     /// An older JobTracker rejects the paths that it does not know, but it would drop a calendar under the path `cron`
     /// and a gate or a condition under the path `steps`.
     pub(super) async fn require_update_support(&self, values: &pb::Job) -> Result<(), ClientError> {
+        if values.uses_health_fields() {
+            return self.require_feature_level(pb::Job::HEALTH_LEVEL, pb::Job::HEALTH_FIELDS).await;
+        }
         if uses_step_options(&values.steps) {
             return self.require_feature_level(COMPOSITION, STEP_OPTIONS).await;
         }

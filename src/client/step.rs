@@ -187,6 +187,13 @@ impl Step {
         self
     }
 
+    /// Like [`Step::approval`], but only these callers may approve or reject. Each is the name of a token, or of a person
+    /// who logs in. It requires feature level 15.
+    pub fn approvers(mut self, names: &[&str]) -> Step {
+        self.0.approvers = names.iter().map(ToString::to_string).collect();
+        self.approval()
+    }
+
     /// Skips the step unless the condition holds. Later steps still run, except those that need its result or its items.
     pub fn only_if(mut self, condition: Condition) -> Step {
         self.0.only_if = Some(condition.0);

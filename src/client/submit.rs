@@ -334,7 +334,14 @@ impl Submit {
 
     /// Sets the conditions that raise an alarm for the job. Default: a failed run and the recovery from it notify.
     pub fn notify(mut self, policy: NotifyPolicy) -> Submit {
-        self.job.notify = Some(policy.into());
+        let finish_within = self.job.notify.and_then(|notify| notify.finish_within);
+        self.job.notify = Some(pb::NotifyPolicy { finish_within, ..policy.into() });
+        self
+    }
+
+    /// Notifies when a run has not finished this long after its scheduled time. It requires feature level 15.
+    pub fn finish_within(mut self, limit: Duration) -> Submit {
+        self.job.notify.get_or_insert_default().finish_within = Some(duration(limit.into()));
         self
     }
 

@@ -223,10 +223,21 @@ impl JobUpdate {
         self.field("tags", |job| job.tags = tags.into_iter().map(Into::into).collect())
     }
 
-    /// Replaces the notification policy.
+    /// Replaces the notification policy. It removes [`JobUpdate::finish_within`], unless this update sets that too.
     #[must_use]
     pub fn notify(self, policy: NotifyPolicy) -> JobUpdate {
-        self.field("notify", |job| job.notify = Some(policy.into()))
+        self.field("notify", |job| {
+            let finish_within = job.notify.and_then(|notify| notify.finish_within);
+            job.notify = Some(pb::NotifyPolicy { finish_within, ..policy.into() });
+        })
+    }
+
+    /// Sets how long after its scheduled time each run must have finished. `None` removes the limit.
+    #[must_use]
+    pub fn finish_within(self, limit: Option<Duration>) -> JobUpdate {
+        self.field("notify.finish_within", |job| {
+            job.notify.get_or_insert_default().finish_within = limit.map(|limit| duration(limit.into()));
+        })
     }
 
     /// Keeps the schedule fields that earlier calls have set.
@@ -305,5 +316,14 @@ mod tests {
         assert_eq!(update.paths, ["description", "owner", "tags", "notify"]);
         assert_eq!(update.job.tags, ["eu"]);
         assert_eq!(update.job.notify.and_then(|notify| notify.failures_in_a_row), Some(3));
+    }
+
+    #[test]
+    fn finish_within_survives_a_later_notification_policy() {
+        let update =
+            JobUpdate::new().finish_within(Some(Duration::from_secs(60))).notify(NotifyPolicy::default());
+        assert_eq!(update.paths, ["notify.finish_within", "notify"]);
+        let limit = update.job.notify.and_then(|notify| notify.finish_within);
+        assert_eq!(limit, Some(duration(Millis::from_secs(60))));
     }
 }

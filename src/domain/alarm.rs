@@ -90,15 +90,34 @@ rules! {
     SlowDisk 22 "slow_disk" "ms";
     /// The newest scheduled backup of a JobTracker is too old.
     BackupStale 23 "backup_stale" "ms";
+    /// Runs cannot start until a person removes an obstacle, such as a halted key or a missing gate.
+    JobBlocked 24 "job_blocked" "runs";
+    /// A step of a workflow waits for an approval.
+    ApprovalPending 25 "approval_pending" "ms";
+    /// A step has failed for good, and its workflow has not ended yet.
+    StepFailed 26 "step_failed" "ms";
+    /// A run has not finished within the time that its job allows after its scheduled time.
+    JobLate 27 "job_late" "ms";
+    /// The latest occurrence of a periodic job was dropped because it could not start in time.
+    JobSkipped 28 "job_skipped" "runs";
 }
 
 impl AlarmRule {
-    /// Whether the rule's alarms name a job and follow its notification policy.
-    pub const fn is_about_jobs(self) -> bool {
-        matches!(
-            self,
-            AlarmRule::JobFailed | AlarmRule::RunFailures | AlarmRule::JobSlow | AlarmRule::JobStale
-        )
+    /// The rules whose alarms name a job and follow its notification policy. Counters are stored in this order.
+    pub const ABOUT_JOBS: [AlarmRule; 9] = [
+        AlarmRule::JobFailed,
+        AlarmRule::RunFailures,
+        AlarmRule::JobSlow,
+        AlarmRule::JobStale,
+        AlarmRule::JobBlocked,
+        AlarmRule::ApprovalPending,
+        AlarmRule::StepFailed,
+        AlarmRule::JobLate,
+        AlarmRule::JobSkipped,
+    ];
+
+    pub fn is_about_jobs(self) -> bool {
+        AlarmRule::ABOUT_JOBS.contains(&self)
     }
 }
 

@@ -455,4 +455,8 @@ job_fields! {
     /// Whether the job runs only when it is triggered. Its schedule is then a placeholder that is never due.
     [tag 30, level 13, patch none, inherit None, metadata false]
     on_demand: bool = false,
+
+    /// Each run must have finished this long after its scheduled time. The API shows it in the notification policy.
+    [tag 31, level 15, patch 16, inherit None, metadata true]
+    finish_within: Option<Millis> = None,
 }

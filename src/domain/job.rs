@@ -232,6 +232,7 @@ impl JobSpec {
         check_duration("misfire_after", Some(self.misfire_after), 0);
         check_duration("notify.running_longer_than", self.extension.notify.running_longer_than, 1);
         check_duration("notify.no_success_for", self.extension.notify.no_success_for, 1);
+        check_duration("notify.finish_within", self.extension.finish_within, 1);
         if let Schedule::Repeat(repeat) = &self.schedule {
             check_duration("repeat.interval", Some(repeat.interval), 1);
             if repeat.count == Some(0) {

@@ -16,6 +16,8 @@ pub struct NodeGroupStatus {
     pub depth: QueueDepth,
     /// The statistics of the last completed minute, or the defaults if none were recorded.
     pub last_minute: GroupStats,
+    /// The slots that the group could use now. Only the metrics fill this in.
+    pub(crate) usable_slots: u64,
 }
 
 /// Returns the status of every group that ever had a job. `heads` must have been read from the indexes
@@ -34,7 +36,7 @@ pub fn group_statuses(
     for row in rows.scan(Bound::Included(&from), &to) {
         let (Key::Group(name), Row::Group(counts)) = row? else { continue };
         let depth = depths.remove(&name).unwrap_or_default();
-        groups.insert(name, NodeGroupStatus { counts: *counts, depth, last_minute: GroupStats::default() });
+        groups.insert(name, NodeGroupStatus { counts: *counts, depth, ..NodeGroupStatus::default() });
     }
     let this = minute_of(rows.meta().now);
     // A minute's row is written only after the next minute begins. Until then, the minute before it is the

@@ -8,8 +8,8 @@
 //! 3. `caller_context`, `forward_tickets`, `group_status`, `log_tail`, `progress`, `tasktracker_info`,
 //!    `waiters` and `node_state`: the state and helpers of a node, which do not depend on its handle.
 //! 4. `node`: the [`JobTracker`] handle.
-//! 5. `auth`, `alarm`, `backup`, `metrics`, `traces` and `background`: the features and periodic tasks that use
-//!    the handle.
+//! 5. `auth`, `health`, `alarm`, `backup`, `metrics`, `traces` and `background`: the features and periodic tasks
+//!    that use the handle.
 //! 6. `config` and `startup`: load the settings, and start a node with all of its tasks.
 
 pub mod alarm;
@@ -24,6 +24,7 @@ pub mod config;
 pub use raftsman_dispatch as dispatch;
 mod forward_tickets;
 mod group_status;
+pub mod health;
 pub mod leader;
 mod log_tail;
 #[cfg(feature = "server")]

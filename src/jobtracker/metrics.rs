@@ -10,6 +10,7 @@ use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 use raftsman_domain::{AlarmRule, Millis, NodeGroup, Timestamp};
 use raftsman_raft::Role;
+use raftsman_state_machine::query::usable_slots::UsableSlots;
 use raftsman_state_machine::schema::stats::Histogram;
 use raftsman_state_machine::{LoadSnapshot, Rows, StateMachine};
 
@@ -96,6 +97,18 @@ pub const METRICS: &[Metric] = &[
         "target, outcome",
         "Alarm notifications from this JobTracker since it started. `outcome` is `sent` for \
      delivered notifications or `failed` for failed attempts.",
+    ),
+    g(
+        "raftsman_alarm_notifications_queued",
+        "target",
+        "Notifications that wait for the target, including those that a silence holds back. Every JobTracker \
+         counts those about its local alarms, and the leader also those about the cluster-wide ones.",
+    ),
+    g(
+        "raftsman_alarm_notifications_merged",
+        "target",
+        "Earlier occasions of alarms that the target's waiting notifications report only as a count, because \
+         the queue was full.",
     ),
     g("raftsman_client_connections", "", "Number of open connections from clients and TaskTrackers."),
     g("raftsman_peer_connections", "", "Number of open connections from other JobTrackers to this one."),
@@ -242,6 +255,12 @@ pub const METRICS: &[Metric] = &[
         "node_group",
         "Seconds that the oldest of the runs next in line for dispatch has been ready, or 0 if \
          no run is ready. Reported by the leader only.",
+    ),
+    g(
+        "raftsman_usable_slots",
+        "node_group",
+        "Number of slots that a node group could use now: its executions, and the ready runs that no gate \
+         or pause holds back. Reported only by a leader that a majority acknowledges.",
     ),
     g(
         "raftsman_workflows_running",
@@ -496,6 +515,9 @@ impl StoredMetrics {
                     counter!("raftsman_alarm_notifications_total", "target" => name, "outcome" => outcome);
                 reported.absolute(count);
             }
+            let name = target.name.to_string();
+            gauge!("raftsman_alarm_notifications_queued", "target" => name.clone()).set(target.queued as f64);
+            gauge!("raftsman_alarm_notifications_merged", "target" => name).set(target.merged as f64);
         }
         if let Some(cluster) = self.cluster {
             cluster.record(&mut tracker.group_labels().lock());
@@ -513,6 +535,8 @@ struct ClusterMetrics {
     workflows_running: usize,
     gates: Vec<GateSample>,
     groups: BTreeMap<NodeGroup, NodeGroupStatus>,
+    /// Without a majority the state may be outdated, and an autoscaler must not act on it.
+    has_quorum: bool,
 }
 
 impl ClusterMetrics {
@@ -522,7 +546,7 @@ impl ClusterMetrics {
             let waiting: usize = indexes.waiting_runs().map(|(_, waiting)| waiting).sum();
             let workflows: usize = indexes.workflows().parents().values().map(|runs| runs.len()).sum();
             (
-                machine.tables().queue_heads(),
+                (machine.tables().queue_heads(), machine.tables().usable_slots()),
                 indexes.waiting().saturating_sub(waiting),
                 workflows,
                 sample_gates(machine),
@@ -530,7 +554,8 @@ impl ClusterMetrics {
         };
         // A disk failure here also fails the next entry, which stops the node. Until then, a scrape just
         // reports less.
-        let read = |rows: &Rows<'_>, (heads, occurrences_waiting, workflows_running, gates)| {
+        let has_quorum = tracker.raft().has_quorum();
+        let read = |rows: &Rows<'_>, ((heads, usable), occurrences_waiting, workflows_running, gates)| {
             let trackers = rows.trackers(&LoadSnapshot::default()).unwrap_or_default();
             let trackers_online = trackers.iter().filter(|tracker| tracker.row.is_online()).count();
             ClusterMetrics {
@@ -540,7 +565,10 @@ impl ClusterMetrics {
                 occurrences_waiting,
                 workflows_running,
                 gates,
-                groups: group_statuses(rows, heads).unwrap_or_default(),
+                groups: group_statuses(rows, heads)
+                    .map(|all| with_usable_slots(all, usable))
+                    .unwrap_or_default(),
+                has_quorum,
             }
         };
         tracker.read_rows(read_indexes, read).await
@@ -556,9 +584,23 @@ impl ClusterMetrics {
         for (name, now) in reported.assign(groups, GROUPS_MAX) {
             let oldest = now.depth.ready_since.map_or(0, |since| self.now.since(since).get());
             gauge!("raftsman_queue_oldest_ready_seconds", "node_group" => name.clone()).set(seconds(oldest));
+            if self.has_quorum {
+                gauge!("raftsman_usable_slots", "node_group" => name.clone()).set(now.usable_slots as f64);
+            }
             group(&name, &now);
         }
     }
+}
+
+/// Also adds the groups that have TaskTrackers but never had a job, so that they report 0.
+fn with_usable_slots(
+    mut groups: BTreeMap<NodeGroup, NodeGroupStatus>,
+    usable: BTreeMap<NodeGroup, UsableSlots>,
+) -> BTreeMap<NodeGroup, NodeGroupStatus> {
+    for (name, slots) in usable {
+        groups.entry(name).or_default().usable_slots = slots.total();
+    }
+    groups
 }
 
 fn seconds(ms: u64) -> f64 {
@@ -665,9 +707,9 @@ mod tests {
         }
         page += SERIES_PAGE;
         for (of, title) in [
-            (SeriesSubject::NodeGroup, "Node group series (`--of group`)"),
-            (SeriesSubject::TaskTracker, "TaskTracker series (`--of tasktracker`)"),
-            (SeriesSubject::JobTracker, "JobTracker series (`--of jobtracker`)"),
+            (SeriesSubject::NodeGroup, "Node group series (`--scope group`)"),
+            (SeriesSubject::TaskTracker, "TaskTracker series (`--scope tasktracker`)"),
+            (SeriesSubject::JobTracker, "JobTracker series (`--scope jobtracker`)"),
         ] {
             write!(page, "\n### {title}\n\n| name | unit | meaning |\n|---|---|---|\n")
                 .expect("writing to a String cannot fail");

@@ -114,6 +114,8 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
                 extension.tags = self::tags(&tags, &mut violations);
                 extension.notify =
                     notify.map(|notify| notify_policy(notify, &mut violations)).unwrap_or_default();
+                let finish_within = notify.and_then(|notify| notify.finish_within);
+                extension.finish_within = violations.parse_duration("notify.finish_within", finish_within);
             }
             extension
         },
@@ -343,6 +345,7 @@ impl From<JobSpec> for pb::Job {
             owner,
             tags,
             notify,
+            finish_within,
             on_demand,
             // `extension_to_pb` and `gate::write_fields` convert these fields.
             workflow: _,
@@ -360,6 +363,7 @@ impl From<JobSpec> for pb::Job {
             actor: _,
             parent: _,
         } = &*spec.extension;
+        let notify = pb::NotifyPolicy { finish_within: finish_within.map(duration), ..(*notify).into() };
         let workflow_fields = extension_to_pb(&spec.extension);
         let mut job = pb::Job {
             task_id: spec.task_id.as_str().into(),
@@ -384,7 +388,7 @@ impl From<JobSpec> for pb::Job {
             description: description.clone(),
             owner: owner.as_ref().map_or(String::new(), |owner| owner.as_str().into()),
             tags: tags.iter().map(ToString::to_string).collect(),
-            notify: (*notify != NotifyPolicy::default()).then(|| (*notify).into()),
+            notify: (notify != pb::NotifyPolicy::default()).then_some(notify),
             on_demand: on_demand.then_some(true),
             ..workflow_fields
         };
@@ -407,6 +411,7 @@ impl From<NotifyPolicy> for pb::NotifyPolicy {
             on_recovery: (notify.on_recovery != default.on_recovery).then_some(notify.on_recovery),
             running_longer_than: notify.running_longer_than.map(duration),
             no_success_for: notify.no_success_for.map(duration),
+            finish_within: None,
         }
     }
 }
@@ -597,6 +602,7 @@ mod tests {
             on_recovery: Some(false),
             running_longer_than: seconds_duration(60),
             no_success_for: seconds_duration(3600),
+            finish_within: seconds_duration(7200),
         };
         let cron = pb::CronSchedule { expression: "@daily".into(), ..Default::default() };
         let job = pb::Job {

@@ -2,8 +2,22 @@
 //! these fields and the filters on them, so clients need these checks too.
 
 use super::pb;
+use super::workflow::uses_approvers;
 
 impl pb::Job {
+    /// The feature level of the fields that [`pb::Job::uses_health_fields`] looks for.
+    #[doc(hidden)]
+    pub const HEALTH_LEVEL: u32 = 15;
+    /// Names those fields in error messages.
+    #[doc(hidden)]
+    pub const HEALTH_FIELDS: &'static str = "notify.finish_within and steps with approvers";
+
+    /// Returns whether the job sets `notify.finish_within` or has a step with approvers.
+    #[doc(hidden)]
+    pub fn uses_health_fields(&self) -> bool {
+        self.notify.is_some_and(|notify| notify.finish_within.is_some()) || uses_approvers(&self.steps)
+    }
+
     /// Returns whether the job has a description, an owner, tags or a notification policy.
     #[doc(hidden)]
     pub fn has_metadata(&self) -> bool {

@@ -17,7 +17,7 @@ use raftsman_domain::{
 use super::convert::read_enum;
 use super::gate::job_gate;
 use super::job::{Violations, retry_policy};
-use super::{duration, pb, timestamp};
+use super::{duration, pb, read_timestamp, timestamp};
 
 /// The value of `tolerate` that lets every child fail.
 pub const TOLERATE_ALL: i32 = -1;
@@ -46,6 +46,11 @@ pub fn uses_step_options(steps: &[pb::Step]) -> bool {
     steps.iter().any(|step| {
         step.only_if.is_some() || step.optional() || step.secrets.is_some() || uses_step_options(&step.steps)
     })
+}
+
+/// Returns whether any step, including nested ones, names its approvers.
+pub fn uses_approvers(steps: &[pb::Step]) -> bool {
+    steps.iter().any(|step| !step.approvers.is_empty() || uses_approvers(&step.steps))
 }
 
 /// Converts a list of steps without checking their dependencies. Returns `None` if the list is empty.
@@ -217,6 +222,7 @@ fn step(wire: pb::Step, violations: &mut Violations) -> Step {
         only_if: violations.unwrap_or_record(wire.only_if.map(condition).transpose(), || None).map(Box::new),
         optional: wire.optional.unwrap_or(false),
         secrets: wire.secrets.map(|secrets| BTreeSet::from_iter(secrets.names).into_iter().collect()),
+        approvers: wire.approvers,
     }
 }
 
@@ -366,7 +372,21 @@ impl From<&Step> for pb::Step {
             only_if: step.only_if.as_deref().map(pb::StepCondition::from),
             optional: step.optional.then_some(true),
             secrets: step.secrets.clone().map(|names| pb::StepSecrets { names }),
+            approvers: step.approvers.clone(),
         }
+    }
+}
+
+impl pb::ApprovalDecision {
+    /// Returns a phrase such as `approved by ann at 2026-01-05T10:00:00Z: the totals match`.
+    #[doc(hidden)]
+    pub fn describe(&self) -> String {
+        let part = |prefix: &str, text: &str| {
+            if text.is_empty() { String::new() } else { format!("{prefix}{text}") }
+        };
+        let verdict = if self.approved { "approved" } else { "rejected" };
+        let time = text_or_empty(self.time.and_then(|at| read_timestamp(at).ok()).as_ref());
+        [verdict, &part(" by ", &self.by), &part(" at ", &time), &part(": ", &self.reason)].concat()
     }
 }
 
@@ -490,6 +510,7 @@ mod tests {
             start_deadline: Some(duration(Millis::new(2500))),
             delay: Some(duration(Millis::new(3500))),
             approval: true,
+            approvers: vec!["ann@example.com".into()],
             fan_out: Some(pb::step::FanOut::ItemsFrom("list".into())),
             parallel: Some(3),
             tolerate: TOLERATE_ALL,

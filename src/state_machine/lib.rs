@@ -55,6 +55,7 @@ pub use index::calendars::CalendarIndex;
 pub use index::gates::top_keys::{TopKeys, TopKeysSearch};
 pub use index::gates::view::{GateCause, GateUsage, GateWait, KeyStatus};
 pub use index::gates::{GateIndex, GateState};
+pub use index::ready_classes::{HaltedKey, ReadyClass};
 pub use index::workflows::WorkflowIndex;
 pub use invariants::Violation;
 pub use query::job_log_feed::{Cursor, Feed, FeedBatch, LineNumber, LineRef};

@@ -48,6 +48,7 @@ pub use blocking::{blocking, blocking_in_place, run_low_priority, spawn_low_prio
 pub use data_dir::{DataDir, DataDirError, DiskSpace, OnLevel, Repair};
 pub use engine::DiskUsage;
 pub use fatal::OnFatal;
+pub use files::replace_file;
 pub use latency::{Latency, LatencyReading, StateLatency};
 pub use log::{FlushedIndex, LogError, LogStore, VoteStatus};
 pub use mem::MemBase;

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::support::{DevCluster, capture, input};
 
 /// Starts a webhook on loopback, and returns its URL and the bodies that it receives.
-fn webhook() -> (String, Receiver<Value>) {
+pub(crate) fn webhook() -> (String, Receiver<Value>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let url = format!("http://{}/t0ken", listener.local_addr().expect("the listener is bound"));
     let (sender, bodies) = channel();
@@ -143,11 +143,15 @@ fn alarms_are_listed_and_silenced_and_unknown_names_are_rejected() {
     let (code, silenced, stderr) =
         dev.run(&["alarm", "silence", "dead_run", "trade", "--for", "2h", "--by", "alice"]);
     assert!(code == 0 && silenced.contains("silenced until"), "{silenced}{stderr}");
+    assert!(stderr.contains("warning: \"trade\" is neither a known node group"), "{stderr}");
     let (_, silences, _) = dev.run(&["alarm", "silences", "-o", "jsonl"]);
     let silence: serde_json::Value = serde_json::from_str(silences.trim()).expect("a line is JSON");
     assert_eq!((silence["subject"].as_str(), silence["by"].as_str()), (Some("trade"), Some("alice")));
     assert_eq!(dev.run(&["alarm", "unsilence", "dead_run", "trade"]).0, 0);
     assert_eq!(dev.run(&["alarm", "silences", "--no-headers"]).1, "");
+    dev.ok("job submit echo -g stock --in 1d");
+    let (code, _, stderr) = dev.run(&["alarm", "silence", "job_blocked", "stock"]);
+    assert!(code == 0 && !stderr.contains("warning"), "{stderr}");
     let (code, _, stderr) = dev.run(&["alarm", "silence", "dead"]);
     assert!(
         code == 2 && stderr.contains("rule: unknown rule \"dead\"; the rules are no_tasktracker"),

@@ -158,7 +158,7 @@ fn submit_and_update_print_the_schedule_in_words() {
         stderr.contains("on Monday (Asia/Tokyo)") && stderr.contains("from Spring, write TUE"),
         "{stderr}"
     );
-    assert_eq!(dev.run(&submit).2, "", "an existing job keeps its own schedule");
+    assert!(!dev.run(&submit).2.contains("schedule:"), "an existing job keeps its own schedule");
     let (_, _, stderr) = dev.run(&["job", "update", "--task-id", "r", "--cron", "0 0 9 ? * FRI"]);
     assert_eq!(stderr, "schedule: at 09:00, on Friday (Asia/Tokyo)\n");
 }

@@ -19,6 +19,7 @@ mod job_files;
 mod jobs;
 mod logs;
 mod output;
+mod problems;
 mod secrets;
 mod shell_runner;
 mod support;

@@ -56,11 +56,13 @@ fn approved_workflow_succeeds(dev: &DevCluster, file: &str) {
 
 fn rejected_workflow_fails_until_its_step_is_skipped(dev: &DevCluster, file: &str) {
     let job = dev.ok(&format!("job submit -f {file} --task-id hotfix -o id"));
-    let reject = format!("job approve {job} deploy/confirm --reject");
+    let reject = format!("job approve {job} deploy/confirm --reject --reason untested");
     assert_eq!(decide_while_watching(dev, &job, &reject), Some(7));
     assert_eq!(dev.ok(&format!("job steps {job} --failed -o id")).lines().next(), Some("deploy"));
     assert!(dev.ok(&format!("job explain {job}")).contains("deploy"));
     assert!(dev.ok(&format!("job steps {job}")).contains("was not approved"));
+    let steps = dev.ok(&format!("job steps {job}"));
+    assert!(steps.lines().any(|line| line.contains("rejected ") && line.ends_with(": untested")), "{steps}");
     assert!(dev.ok(&format!("job explain {job} --step deploy/confirm")).contains("Step confirm: it failed"));
 
     let retry = dev.ok(&format!("job retry {job}/0 --skip deploy -o id"));

@@ -87,8 +87,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ]),
     ("jobtracker", &[
         "session_messages", "leader", "caller_context", "forward_tickets", "group_status",
-        "log_tail", "progress", "tasktracker_info", "waiters", "node_state", "node", "auth", "alarm", "backup",
-        "metrics", "traces", "background", "config", "startup", "lib.rs",
+        "log_tail", "progress", "tasktracker_info", "waiters", "node_state", "node", "auth", "health", "alarm",
+        "backup", "metrics", "traces", "background", "config", "startup", "lib.rs",
     ]),
 ];
 

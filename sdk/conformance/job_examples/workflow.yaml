@@ -20,7 +20,7 @@ steps:
     sticky: true
     may_spawn: [{kind: resize}]
     need_feedback: true
-  - {name: review, approval: true, after: first, when: always}
+  - {name: review, approval: true, approvers: [ann], after: first, when: always}
   - {name: passed-on, kind: k, payload_from: first}
   - name: items
     kind: k

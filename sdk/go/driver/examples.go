@@ -49,6 +49,7 @@ func exampleOptions(nodeGroup string) map[string]r.Options {
 			Misfire: r.MisfireSkip, MisfireAfter: 5 * time.Minute,
 			Notify: &r.Notify{
 				OnFailure: r.Ptr(false), FailuresInARow: 3, OnRecovery: r.Ptr(false), RunningLongerThan: time.Hour, NoSuccessFor: 48 * time.Hour,
+				FinishWithin: 4 * time.Hour,
 			},
 		},
 		"repeat":    {Repeat: &r.Repeat{Interval: time.Hour, Count: 5, First: tomorrow}, Misfire: r.MisfireCatchUp(3)},
@@ -71,7 +72,7 @@ func exampleWorkflow(nodeGroup string, spawnable []r.SpawnTarget) *r.Workflow {
 			Kind: "each", ItemsFrom: "split", FanOut: r.FanOut{Parallel: 4, Tolerate: r.TolerateAll}, Sticky: true,
 			MaxRetries: r.Ptr(2), Backoff: exponential, Gate: orderedGate, GateKeyFromItem: true,
 		},
-		{Kind: "total", PayloadFrom: "split", After: []string{"each"}, When: r.WhenAlways, Delay: time.Second, Approval: true},
+		{Kind: "total", PayloadFrom: "split", After: []string{"each"}, When: r.WhenAlways, Delay: time.Second, Approvers: []string{"ann"}},
 		{Kind: "announce", OnlyIf: r.Condition{Param: "env", Equals: "test", Not: true}, Optional: true, Secrets: []string{"key"}},
 		{Kind: "migrate", OnlyIf: r.Condition{ResultOf: "split", Field: "changed", Equals: "true"}},
 		{Kind: "shards", FanOut: r.FanOut{Shards: 2}},

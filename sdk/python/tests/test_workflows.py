@@ -70,6 +70,14 @@ def test_each_takes_its_items_from_before_an_approval() -> None:
     assert (last["items_from"], last["after"]) == ("a", ["ok"])
 
 
+def test_approvers_imply_an_approval() -> None:
+    job = encode_options({"steps": Steps().then(None, name="ok", approvers=("ann",)), "notify_finish_within": 2})
+    assert job["steps"] == [{"name": "ok", "approval": True, "approvers": ["ann"]}]
+    assert job["notify"] == {"finish_within": "2000ms"}
+    with pytest.raises(TypeError, match="list of names"):
+        Step(None, name="ok", approvers="ann")
+
+
 def test_function_supplies_name_group_and_transitive_spawn_targets() -> None:
     tracker = TaskTracker("photos")
 

@@ -17,7 +17,7 @@ export async function submitExamples(client: JobClient, nodeGroup: string): Prom
     first,
     step("second", job, { payloadFrom: first, retries: 2, backoff: exponential, gate: ordered }),
     step("items", job, { itemsFrom: first, parallel: 2, tolerate: 1, sticky: true, gate: { name: "items" }, gateKeyFromItem: true }),
-    step("wait", null, { after: [first], when: "ALWAYS", delay: "1m", approval: true }),
+    step("wait", null, { after: [first], when: "ALWAYS", delay: "1m", approvers: ["ann"] }),
     step("announce", job, { onlyIf: { param: "env", notEquals: "test" }, optional: true, secrets: ["key"] }),
     step("migrate", job, { onlyIf: { resultOf: first, field: "changed", equals: "true" } }),
     step("shards", job, { shards: 2 }),
@@ -47,7 +47,7 @@ export async function submitExamples(client: JobClient, nodeGroup: string): Prom
     {
       cron: { expression: "0 0 2 * * ?", timeZone: "Asia/Shanghai", dst: "SKIP_FIRST", calendar: "office", shift: 1 },
       ...{ startTime: inDays(1), endTime: inDays(60), spread: "5m", allowOverlap: true, misfire: 3, misfireAfter: "5m" },
-      notify: { onFailure: false, failuresInARow: 3, onRecovery: false, runningLongerThan: "1h", noSuccessFor: "26h" },
+      notify: { onFailure: false, failuresInARow: 3, onRecovery: false, runningLongerThan: "1h", noSuccessFor: "26h", finishWithin: "4h" },
     },
     { every: { interval: "1h", count: 5, firstTime: inDays(1) }, misfire: "SKIP" },
     { every: "1h", misfire: "RUN_ONCE_LATE" },

@@ -7,7 +7,7 @@ import { formatDuration } from "./time.js";
 /** One function for each option, which returns the fields that the option sets. */
 export type Encoders<Options> = { [Name in keyof Options]-?: (value: NonNullable<Options[Name]>) => Fields };
 
-const DURATION_FIELDS = ["interval", "initial", "max", "delay", "max_wait", "running_longer_than", "no_success_for"];
+const DURATION_FIELDS = ["interval", "initial", "max", "delay", "max_wait", "running_longer_than", "no_success_for", "finish_within"];
 
 const JOB_ENCODERS: Encoders<JobOptions> = {
   nodeGroup: (node_group) => ({ node_group }),

@@ -160,6 +160,8 @@ export interface NotifyPolicy {
   runningLongerThan?: Duration;
   /** Notifies when a periodic job has not succeeded for this long. */
   noSuccessFor?: Duration;
+  /** Notifies when a run has not finished this long after its scheduled time. */
+  finishWithin?: Duration;
 }
 
 /** A W3C trace context. */

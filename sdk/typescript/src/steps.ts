@@ -54,6 +54,8 @@ export interface StepLinks<Input = unknown> {
   delay?: Duration;
   /** Whether the step waits for `JobHandle.approve`. */
   approval?: boolean;
+  /** The only tokens or people who may approve or reject the step, by name or email address. It implies `approval`. */
+  approvers?: readonly string[];
   /** Whether the key of each item, or otherwise the workflow's `stickyKey`, is the sticky key of the child. */
   sticky?: boolean;
   /** Whether each child sends feedback to the workflow's `feedbackGroup`. */
@@ -81,6 +83,7 @@ const STEP_CHECKS: is.Checks<StepOptions> = {
   eachItem: is.boolean,
   delay: is.duration,
   approval: is.boolean,
+  approvers: is.listOf(is.string),
   sticky: is.boolean,
   needFeedback: is.boolean,
   gateKeyFromItem: is.boolean,
@@ -97,6 +100,7 @@ const LINK_ENCODERS: Encoders<StepLinks> = {
   eachItem: (each_item) => (each_item ? { each_item } : {}),
   delay: (delay) => ({ delay: encodeOptions({ delay }).trigger_delay }),
   approval: (approval) => ({ approval }),
+  approvers: (approvers) => (approvers.length > 0 ? { approval: true, approvers } : {}),
   sticky: (sticky) => ({ sticky }),
   needFeedback: (need_feedback) => ({ need_feedback }),
   gateKeyFromItem: (key_from_item) => (key_from_item ? { gate: { key_from_item } } : {}),

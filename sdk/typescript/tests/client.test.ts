@@ -48,6 +48,13 @@ describe("a client", { concurrency: true }, () => {
     assert.equal((await job.wait(second)).state, "SUCCEEDED");
   });
 
+  it("lets only the approvers decide a step", async (t) => {
+    const ok = step("ok", null, { approvers: ["ann"] });
+    const job = await fixture(t).client.submit(echo, 1, { steps: [ok], notify: { finishWithin: "1h" } });
+    await until(async () => (await job.steps())[0]?.awaitingApproval);
+    await assert.rejects(job.approve(ok), /approvers of step ok \(ann\)/);
+  });
+
   it("rejects invalid options and payloads before sending them", async (t) => {
     const { client, nodeGroup } = fixture(t);
     await assert.rejects(client.submit(echo, 1, { attempts: 3 } as JobOptions), { fields: ["attempts"] });

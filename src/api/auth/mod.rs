@@ -1,5 +1,6 @@
 //! Authenticates callers, and checks their rights and the scope of their tokens.
 
+pub(crate) mod alarm_scope;
 pub(crate) mod author;
 pub(crate) mod cookies;
 pub(crate) mod feedback_scope;

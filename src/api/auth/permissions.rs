@@ -100,7 +100,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
         | ("JobClientService", "Listen" | "Hear") => submit,
         ("TaskTrackerService", "Session" | "Poll" | "Report" | "Complete" | "Return" | "Emit" | "ReadInputs") => work,
         ("AlarmService", "ListAlarms")
-        | ("NodeService", "ListNodes" | "ListNodeEvents" | "ListNodeGroups")
+        | ("NodeService", "ListNodes" | "ListNodeEvents" | "ListNodeGroups" | "GetUsableSlots")
         | (
             "JobService",
             "GetJob" | "ListJobs" | "CountJobs" | "ListRuns" | "GetRun" | "Wait" | "GetLogs" | "SearchLogs"
@@ -111,7 +111,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
         | ("GateService", "ListGates" | "GetGate")
         | ("CalendarService", "ListCalendars" | "GetCalendar" | "GetCalendarMonth")
         // The handler of `ApplyJobs` requires the right to submit unless the call is a dry run.
-        | ("ScheduleService", "ApplyJobs" | "ListJobSet" | "ListRevisions" | "ListSchedules")
+        | ("ScheduleService", "ApplyJobs" | "ListJobSet" | "ListRevisions" | "ListSchedules" | "ListProblems")
         | ("JobClientService", "ListFeedback" | "ListFeedbackGroups")
         | ("ClusterService", "Status" | "Digest" | "GetLimits")
         | (
@@ -186,8 +186,9 @@ pub(crate) fn checks_group_in_handler(service: &str, method: &str) -> bool {
         (service, method),
         ("TaskTrackerService", "Session")
             | ("JobClientService", "Listen" | "Hear")
-            | ("ScheduleService", "DeclareSchedules" | "ListJobSet" | "ListSchedules")
+            | ("ScheduleService", "DeclareSchedules" | "ListJobSet" | "ListSchedules" | "ListProblems")
             | ("GateService", "ListGates")
+            | ("AlarmService", "ListAlarms" | "SilenceAlarm" | "UnsilenceAlarm")
             | ("CalendarService", "GetCalendarMonth")
     )
 }

@@ -260,7 +260,11 @@ pub(crate) fn awaiting_repair() -> RpcError {
 }
 
 pub(crate) async fn linearize(tracker: &JobTracker) -> Result<u64, Status> {
-    tracker.linearize(DEADLINE).await.map_err(|error| {
+    linearize_within(tracker, DEADLINE).await
+}
+
+pub(crate) async fn linearize_within(tracker: &JobTracker, timeout: Duration) -> Result<u64, Status> {
+    tracker.linearize(timeout).await.map_err(|error| {
         if tracker.raft().is_removed() {
             return command_error(CommandError::Removed).into();
         }

@@ -1,29 +1,27 @@
 //! `AlarmService`: lists alarms and their notifications, manages silences and targets, and sends test notifications.
 
-use raftsman_domain::{
-    AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, FieldError, Identity, Millis, Timestamp,
-};
+use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, FieldError, Identity, Timestamp};
 use raftsman_jobtracker::alarm::{AlarmView, SilenceView, TestError};
-use raftsman_jobtracker::{Committed, JobTracker};
+use raftsman_jobtracker::{CallerContext, Committed, JobTracker};
 use raftsman_protocol::pb::alarm_service_server::AlarmService;
 use raftsman_protocol::{pb, read_duration, timestamp};
 use raftsman_state_machine::schema::alarm::{AlarmTransition, LastNotification};
 use raftsman_state_machine::schema::command::SilenceAlarm;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::limits::SILENCE_MAX;
 use raftsman_state_machine::schema::target::{SetTarget, TargetRow};
-use raftsman_state_machine::{Command, Reply};
+use raftsman_state_machine::{Command, Reply, Rows};
 use tonic::{Request, Response, Status};
 
+use crate::auth::alarm_scope;
 use crate::auth::author::author;
+use crate::auth::middleware::denied;
 use crate::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, read_rows, rejection_status, require_level,
 };
 use crate::common::idempotency::IdempotencyKey;
 use crate::common::local_operations;
-
-/// The maximum duration of a silence. A longer one is likely to be overlooked and to hide real problems.
-const SILENCE_MAX: Millis = Millis::from_secs(90 * 24 * 3600);
 
 pub(crate) struct AlarmHandler(pub(crate) JobTracker);
 
@@ -36,24 +34,31 @@ impl AlarmService for AlarmHandler {
         let only = Some(request.rule.as_str()).filter(|rule| !rule.is_empty());
         let only =
             only.map(str::parse::<AlarmRule>).transpose().map_err(|error| invalid_argument(vec![error]))?;
-        let now = self.0.now();
-        let (((mut alarms, silences), stored), mark) = read_rows(
-            &self.0,
-            request.consistency,
-            |_| (),
-            |rows, ()| Ok((self.0.alarms_of(rows, now)?, rows.targets()?)),
-        )
-        .await?;
-        alarms.extend(self.0.local_alarms(&silences));
+        let (now, scope) = (self.0.now(), CallerContext::scope());
+        let read = |rows: &Rows<'_>, ()| {
+            let (mut alarms, silences) = self.0.alarms_of(rows, now)?;
+            let mut visible = Vec::new();
+            for it in &silences {
+                if alarm_scope::has_silence(&scope, (rows, &alarms), it.rule, it.subject.as_ref())? {
+                    visible.push(silence(it));
+                }
+            }
+            alarms.extend(self.0.local_alarms(&silences));
+            Ok((alarms, visible, self.0.describe_targets(rows, now)?))
+        };
+        let ((mut alarms, silences, mut targets), mark) =
+            read_rows(&self.0, request.consistency, |_| (), read).await?;
+        targets.retain(|target| alarm_scope::has_target(&scope, target));
         alarms.retain(|alarm| {
-            only.is_none_or(|rule| rule == alarm.rule) && (!request.raised_only || alarm.row.is_raised())
+            only.is_none_or(|rule| rule == alarm.rule)
+                && (!request.raised_only || alarm.row.is_raised())
+                && alarm_scope::has_alarm(&scope, alarm)
         });
-        Ok(Response::new(pb::ListAlarmsResponse {
-            alarms: alarms.iter().map(|alarm| self.alarm(alarm)).collect(),
-            silences: silences.iter().map(silence).collect(),
-            targets: self.0.describe_targets(stored),
-            read: mark,
-        }))
+        let mut alarms: Vec<pb::Alarm> = alarms.iter().map(|alarm| self.alarm(alarm)).collect();
+        for alarm in alarms.iter_mut().filter(|_| !scope.is_all()) {
+            alarm.told.retain(|told| targets.iter().any(|target| target.name == told.target));
+        }
+        Ok(Response::new(pb::ListAlarmsResponse { alarms, silences, targets, read: mark }))
     }
 
     async fn silence_alarm(
@@ -64,7 +69,7 @@ impl AlarmService for AlarmHandler {
         let key = IdempotencyKey::of(request.idempotency.take(), "silence_alarm", &request)?;
         let until = silence_end(request.span, self.0.now());
         let silence = silence_command(&request.rule, &request.subject, request.by, until.clone().map(Some));
-        let done = expect_done(key.propose(&self.0, self.supported_command(silence)?).await?)?;
+        let done = expect_done(key.propose(&self.0, self.permitted_command(silence).await?).await?)?;
         let until_time = until.ok().map(timestamp);
         Ok(Response::new(pb::SilenceAlarmResponse { committed: commit_info(&done), until_time }))
     }
@@ -76,7 +81,7 @@ impl AlarmService for AlarmHandler {
         let mut request = request.into_inner();
         let key = IdempotencyKey::of(request.idempotency.take(), "unsilence_alarm", &request)?;
         let end = silence_command(&request.rule, &request.subject, request.by, Ok(None));
-        let done = expect_done(key.propose(&self.0, self.supported_command(end)?).await?)?;
+        let done = expect_done(key.propose(&self.0, self.permitted_command(end).await?).await?)?;
         Ok(Response::new(pb::UnsilenceAlarmResponse { committed: commit_info(&done) }))
     }
 
@@ -160,7 +165,7 @@ fn silence_command(
     subject: &str,
     by: String,
     until: Result<Option<Timestamp>, FieldError>,
-) -> Result<Command, Vec<FieldError>> {
+) -> Result<SilenceAlarm, Vec<FieldError>> {
     let mut violations = Vec::new();
     let rule = rule.parse::<AlarmRule>().map_err(|error| violations.push(error)).ok();
     let subject = Some(subject).filter(|subject| !subject.is_empty());
@@ -169,9 +174,7 @@ fn silence_command(
         Identity::new(author(by)).map_err(|error| violations.push(FieldError::new("by", error.problem))).ok();
     let until = until.map_err(|error| violations.push(error)).ok();
     match (rule, subject, by, until) {
-        (Some(rule), Some(subject), Some(by), Some(until)) => {
-            Ok(Command::SilenceAlarm(SilenceAlarm { rule, subject, until, by }))
-        }
+        (Some(rule), Some(subject), Some(by), Some(until)) => Ok(SilenceAlarm { rule, subject, until, by }),
         _ => Err(violations),
     }
 }
@@ -212,11 +215,39 @@ impl AlarmHandler {
         }
     }
 
-    /// Returns the command if it is valid and all JobTrackers support its alarm rule.
-    fn supported_command(&self, silence: Result<Command, Vec<FieldError>>) -> Result<Command, Status> {
+    /// Returns the command if it is valid and within the caller's scope, and all JobTrackers support its alarm rule.
+    async fn permitted_command(
+        &self,
+        silence: Result<SilenceAlarm, Vec<FieldError>>,
+    ) -> Result<Command, Status> {
         let silence = silence.map_err(invalid_argument)?;
-        require_level(&self.0, silence.level(), "this alarm rule")?;
-        Ok(silence)
+        self.check_scope(silence.rule, silence.subject.as_ref()).await?;
+        let command = Command::SilenceAlarm(silence);
+        require_level(&self.0, command.level(), "this alarm rule")?;
+        Ok(command)
+    }
+
+    async fn check_scope(&self, rule: AlarmRule, subject: Option<&AlarmSubject>) -> Result<(), Status> {
+        let (now, scope) = (self.0.now(), CallerContext::scope());
+        if scope.is_all() {
+            return Ok(());
+        }
+        let read = |rows: &Rows<'_>, ()| {
+            alarm_scope::has_silence(&scope, (rows, &self.0.alarms_of(rows, now)?.0), rule, subject)
+        };
+        if read_rows(&self.0, pb::Consistency::Linearizable.into(), |_| (), read).await?.0 {
+            return Ok(());
+        }
+        let text = match subject {
+            None => format!(
+                "the token is not authorized for all subjects of {rule}; name a subject within its scope"
+            ),
+            Some(subject) => format!(
+                "the token is not authorized for the subject {:?} of {rule}; use a token whose scope includes it",
+                subject.as_str()
+            ),
+        };
+        Err(denied(&self.0, text))
     }
 
     fn alarm(&self, view: &AlarmView) -> pb::Alarm {
@@ -232,7 +263,7 @@ impl AlarmHandler {
             value: row.reading.value,
             threshold: row.reading.threshold,
             unit: view.rule.unit().to_owned(),
-            text: row.reading.text.clone(),
+            text: view.text(),
             local_to: if view.local { self.0.name().to_owned() } else { String::new() },
             silenced_until: view.silenced_until.map(timestamp),
             told: row.notified.iter().map(notification_to_wire).collect(),

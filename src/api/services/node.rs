@@ -3,12 +3,13 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 use raftsman_domain::{FieldError, Identity, Labels, NodeGroup, Position};
 use raftsman_jobtracker::{JobTracker, Subscription};
 use raftsman_protocol::pb::node_service_client::NodeServiceClient;
 use raftsman_protocol::pb::node_service_server::NodeService;
-use raftsman_protocol::{pb, timestamp};
+use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_raft::NodeMetrics;
 use raftsman_state_machine::schema::command::{DeleteGroup, OfflineReason};
 use raftsman_state_machine::schema::row::{NodeEvent, NodeType};
@@ -20,10 +21,15 @@ use tonic::{Request, Response, Status};
 use super::dispatch_controls;
 use super::job::listing::{self, FilterErrors};
 use super::job_client::listeners;
-use crate::common::handler_support::{commit_info, invalid_argument, read_rows, rejection_status};
+use crate::common::handler_support::{
+    commit_info, invalid_argument, linearize_within, read, read_rows, rejection_status,
+};
 use crate::common::idempotency::IdempotencyKey;
 use crate::common::pagination::{self, FilterFingerprint};
 use crate::forwarding::peer_calls;
+
+/// How long `GetUsableSlots` waits for a leader. Autoscalers poll with short timeouts, and should see the error.
+const USABLE_SLOTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct NodeHandler(pub(crate) JobTracker);
 
@@ -112,6 +118,27 @@ impl NodeService for NodeHandler {
         let wanted = groups.iter().filter(|view| only.as_ref().is_none_or(|only| *only == view.node_group));
         let node_groups = wanted.map(node_group).collect();
         Ok(Response::new(pb::ListNodeGroupsResponse { node_groups, read: mark }))
+    }
+
+    async fn get_usable_slots(
+        &self,
+        request: Request<pb::GetUsableSlotsRequest>,
+    ) -> Result<Response<pb::GetUsableSlotsResponse>, Status> {
+        let group = NodeGroup::new(request.into_inner().node_group).map_err(|e| invalid_argument(vec![e]))?;
+        let query = |machine: &StateMachine| machine.tables().usable_slots_of(&group);
+        linearize_within(&self.0, USABLE_SLOTS_TIMEOUT).await?;
+        let (slots, mark) = read(&self.0, pb::Consistency::Stale.into(), query).await?;
+        let Some(slots) = slots else {
+            let text = format!("node group {group} has no job and no TaskTracker; check the name");
+            return Err(RpcError::not_applied(Reason::GroupNotFound, text).into());
+        };
+        let count = |runs: u64| u32::try_from(runs).unwrap_or(u32::MAX);
+        Ok(Response::new(pb::GetUsableSlotsResponse {
+            usable_slots: count(slots.total()),
+            executing: count(slots.executing),
+            startable: count(slots.startable),
+            read: mark.map(|mark| pb::ReadMark { consistency: pb::Consistency::Linearizable.into(), ..mark }),
+        }))
     }
 
     async fn delete_node_group(

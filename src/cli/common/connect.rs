@@ -7,6 +7,7 @@ use raftsman_client::{CallChannel, ClientError, FailStoreOptions, JobClient, Job
 use raftsman_connection::{Access, Address, ConnectConfig, GrpcChannel};
 use raftsman_domain::{FieldError, Millis};
 use raftsman_net::tls::{Connector, Dialer, Mode};
+use raftsman_protocol::pb::access_service_client::AccessServiceClient;
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman_protocol::pb::gate_service_client::GateServiceClient;
 use raftsman_protocol::pb::job_client_service_client::JobClientServiceClient;
@@ -262,6 +263,10 @@ pub(crate) fn new_idempotency() -> Option<pb::Idempotency> {
 
 pub(crate) fn jobs(via: CallChannel) -> JobServiceClient<CallChannel> {
     JobServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
+}
+
+pub(crate) fn access_service(via: CallChannel) -> AccessServiceClient<CallChannel> {
+    AccessServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn schedules(via: CallChannel) -> ScheduleServiceClient<CallChannel> {

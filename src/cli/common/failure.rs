@@ -9,6 +9,8 @@ use raftsman_protocol::{Reason, limit_display_name};
 
 /// The conventional shell exit code after Ctrl-C.
 const INTERRUPTED: u8 = 130;
+/// Identifies the refusal of a caller who is not a named approver, which has no reason code of its own.
+const APPROVER_REFUSAL: &str = "but only the approvers of step ";
 
 /// The reason why a command failed. Each variant's comment starts with its exit code.
 #[derive(Debug)]
@@ -112,7 +114,12 @@ fn format_client_error(error: &ClientError) -> String {
             format_field_errors(&format!("error: {title} [{}]", rpc_error.reason), &rpc_error.violations)
         }
     };
-    writeln!(text, "  {}", rpc_error.reason.fix()).expect("writing to a String cannot fail");
+    // The general fix is a token with more rights, which does not make its holder an approver.
+    let needs_approver =
+        matches!(rpc_error.reason, Reason::PermissionDenied) && rpc_error.message.contains(APPROVER_REFUSAL);
+    if !needs_approver {
+        writeln!(text, "  {}", rpc_error.reason.fix()).expect("writing to a String cannot fail");
+    }
     text
 }
 
@@ -222,6 +229,16 @@ mod tests {
               --count: is given without --every
         "#]]
         .assert_eq(&text);
+    }
+
+    #[test]
+    fn approver_refusal_does_not_suggest_another_token() {
+        let fix = Reason::PermissionDenied.fix();
+        let problem = "the caller is bob, but only the approvers of step review (ann) may change it";
+        let error = RpcError::not_applied(Reason::PermissionDenied, problem);
+        let text = Failure::from(ClientError::Refused(error)).message();
+        assert!(text.contains(problem) && !text.contains(fix), "{text}");
+        assert!(rejection(Reason::PermissionDenied).message().contains(fix));
     }
 
     #[test]

@@ -45,7 +45,7 @@ records! {
     DeleteTargetResponse SetTargetResponse
     // Job sets, revisions and schedules.
     ApplyJobsResponse ApplyResult FieldChange JobSetMember ListJobSetResponse ListRevisionsResponse ListSchedulesResponse
-    PruneJobsResponse Revision RollbackJobResponse ScheduleStatus
+    Problem PruneJobsResponse Revision RollbackJobResponse ScheduleStatus
     // Workflows.
     BackfillResponse Child ExplainResponse GetStepsResponse
     // Gates.
@@ -180,6 +180,7 @@ mod tests {
               "job_id": "42.0",
               "job_type": "cron",
               "payload_bytes": 0,
+              "problems": [],
               "revision": 1,
               "run": {
                 "attempts": [

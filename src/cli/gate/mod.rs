@@ -75,8 +75,11 @@ struct GateRef {
     node_group: String,
 }
 
-/// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`] or [`STEP_OPTIONS_LEVEL`].
+/// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`] or a later one.
 pub(super) async fn require_job_support(client: &JobClient, job: &pb::Job) -> CommandResult {
+    if job.uses_health_fields() {
+        client.require_feature_level(pb::Job::HEALTH_LEVEL, pb::Job::HEALTH_FIELDS).await?;
+    }
     if job.on_demand() {
         client.require_feature_level(ON_DEMAND_LEVEL, "on-demand jobs").await?;
     }

@@ -22,7 +22,7 @@ const RUNS_MAX: i32 = 1000;
 ///
 /// A rejected step counts as failed. If several children of the step are waiting, the command
 /// decides the first one, or the one that --index names. Exits 6 if nothing is waiting for an
-/// approval, or 3 if the step does not exist.
+/// approval, 3 if the step does not exist, or 5 if the step names approvers and you are not one.
 ///
 /// A job id stands for the job's newest run. Give the run id if the job's input or steps have
 /// changed since that run started, or if runs with different input are waiting.
@@ -45,7 +45,7 @@ pub(super) struct Approve {
     /// Reject the step instead of approving it
     #[arg(long)]
     reject: bool,
-    /// Reason to record in the job log
+    /// Reason to record with the decision; `raftsman job steps` shows it
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
 }

@@ -80,7 +80,7 @@ impl Backfill {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         require_workflows(&client, "backfills").await?;
-        let job = client.get(self.target.job_ref()).await?;
+        let job = client.get(self.target.job_ref(&client).await?).await?;
         let zone = self.tz.clone().or_else(|| zone_of(&job));
         let (from, to) = range(self.from, self.to, zone.as_deref())?;
         let request = pb::BackfillRequest {

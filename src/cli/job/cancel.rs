@@ -8,7 +8,7 @@ use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{enum_name, job_state};
 use super::outcome::print;
-use super::target::Target;
+use super::target::{Target, target};
 
 /// Cancel a job and ask its running executions to stop
 ///
@@ -33,14 +33,8 @@ pub(super) struct Cancel {
 impl Cancel {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let target = match self.target.job_ref() {
-            JobRef::Id(id) => pb::cancel_request::Target::JobId(id),
-            JobRef::Task { node_group, task_id } => {
-                pb::cancel_request::Target::Task(pb::TaskKey { node_group, task_id })
-            }
-        };
-        let request =
-            pb::CancelRequest { target: Some(target), idempotency: new_idempotency(), reason: self.reason };
+        let target = target!(cancel_request, self.target.job_ref(&client).await?);
+        let request = pb::CancelRequest { target, idempotency: new_idempotency(), reason: self.reason };
         let response = client.call(request, async |via, request| jobs(via).cancel(request).await).await?;
         let (outcome, final_state) = (response.outcome(), job_state(response.finished_as()));
         if outcome != pb::CancelOutcome::NotFound {

@@ -31,7 +31,7 @@ impl Delete {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let CommonFlags { expected_revision, reason } = self.flags;
-        let target = target!(delete_request, self.target);
+        let target = target!(delete_request, self.target.job_ref(&client).await?);
         let request = pb::DeleteRequest { target, expected_revision, reason, idempotency: new_idempotency() };
         let response = client.call(request, async |via, request| jobs(via).delete(request).await).await?;
         let outcome = response.outcome();

@@ -5,8 +5,9 @@ use raftsman_protocol::{display_message, pb};
 
 use super::super::common::connect::schedules;
 use super::super::common::json;
-use super::super::common::output::labels_text;
+use super::super::common::output::{counted, labels_text};
 use super::super::common::pagination::page_size;
+use super::shortened;
 use super::workflow_flags::TOLERATE_ALL;
 use crate::gate::text::limits_text;
 use crate::job_files::in_largest_unit;
@@ -82,7 +83,6 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("May spawn:", spec.may_spawn.iter().map(spawn_target_text).collect::<Vec<_>>().join(", ")),
         ("Gate:", spec.gate.as_ref().map(gate_text).unwrap_or_default()),
         ("Key:", spec.gate.as_ref().map(|gate| gate.key.clone()).unwrap_or_default()),
-        ("Waiting:", gate_wait_text(job)),
         ("Debounce:", spec.debounce.map(debounce_text).unwrap_or_default()),
         ("Schedule:", schedule_text(&spec)),
         ("Calendar:", calendar_text(&spec)),
@@ -90,11 +90,27 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Spread:", spread_text(&spec)),
         ("Next run:", json::time(job.next_time)),
         ("Notifies:", spec.notify.map(notify_text).unwrap_or_default()),
+        ("Payload:", preview(&spec.payload, "payload")),
+        ("Result:", job.run.as_ref().map(|run| preview(&run.result, "result")).unwrap_or_default()),
         ("Last success:", json::time(summary.last_success_time)),
         ("Last failure:", failure.unwrap_or_default()),
         ("Last error:", display_message(error)),
+        ("Waiting:", display_message(&job.why_waiting)),
     ];
-    lines.into_iter().filter(|(_, value)| !value.is_empty()).collect()
+    let problems = job.problems.iter().flat_map(|problem| {
+        [("Problem:", display_message(&problem.description)), ("Fix:", problem.remedy.clone())]
+    });
+    lines.into_iter().chain(problems).filter(|(_, value)| !value.is_empty()).collect()
+}
+
+/// Returns the start of a payload or result. `field` is the value of `--raw` that prints all of it.
+fn preview(bytes: &[u8], field: &str) -> String {
+    let size = counted(bytes.len(), "byte", "bytes");
+    match std::str::from_utf8(bytes) {
+        Ok(text) if shortened(bytes) == text.trim_end() => text.trim_end().to_owned(),
+        Ok(_) => format!("{} ({size}; see --raw {field})", shortened(bytes)),
+        Err(_) => format!("{size} of binary data; see --raw {field}"),
+    }
 }
 
 fn parent_text(parent: &pb::Parent) -> String {
@@ -176,12 +192,6 @@ fn gate_text(gate: &pb::JobGate) -> String {
     format!("{}{}", gate.name, declared.unwrap_or_default())
 }
 
-/// Returns the wait reason of a job that a gate holds back, which would otherwise look like any ready job.
-fn gate_wait_text(job: &pb::StoredJob) -> String {
-    let is_held = job.waiting.as_ref().is_some_and(|waiting| waiting.gate.is_some());
-    if is_held { display_message(&job.why_waiting) } else { String::new() }
-}
-
 fn debounce_text(debounce: pb::Debounce) -> String {
     let max_wait = debounce.max_wait.map(|wait| format!(", at most {} after the first", duration_text(wait)));
     let delay = duration_text(debounce.delay.unwrap_or_default());
@@ -220,6 +230,7 @@ fn notify_text(notify: pb::NotifyPolicy) -> String {
         notify.on_failure.unwrap_or(true).then_some(failure),
         notify.running_longer_than.map(|limit| format!("after running for {}", duration_text(limit))),
         notify.no_success_for.map(|limit| format!("after {} without a success", duration_text(limit))),
+        notify.finish_within.map(|limit| format!("unless finished within {}", duration_text(limit))),
     ];
     let mut conditions: Vec<String> = conditions.into_iter().flatten().collect();
     if conditions.is_empty() {
@@ -254,6 +265,13 @@ mod tests {
         assert!(!is_failing(&cron_job(pb::RunState::Executing, Some(0))));
         let cancelled = pb::JobState::Cancelled.into();
         assert!(!is_failing(&pb::StoredJob { state: cancelled, ..cron_job(pb::RunState::Dead, Some(1)) }));
+    }
+
+    #[test]
+    fn long_or_binary_data_is_not_printed_in_full() {
+        assert_eq!(preview(b"done\n", "result"), "done");
+        assert!(preview(&[b'x'; 500], "payload").ends_with("x… (500 bytes; see --raw payload)"));
+        assert_eq!(preview(&[0xff, 0], "result"), "2 bytes of binary data; see --raw result");
     }
 
     #[test]

@@ -41,12 +41,16 @@ impl Explain {
             step = step_name(&nested.status).to_owned();
             id = nested.run_id;
         }
-        let target = Some(if id.contains('/') { RunId(id) } else { JobId(id) });
+        let (is_run, is_step) = (id.contains('/'), !step.is_empty());
+        let target = Some(if is_run { RunId(id) } else { JobId(id) });
         let request = pb::ExplainRequest { target, step };
-        let response =
+        let mut response =
             client.read(request, async |via, request| workflows(via).explain(request).await).await?;
         let output = global.output();
         if matches!(output.format, Format::Table | Format::Wide) {
+            // The problems are those of the whole job, so they are left out if they are beside the question.
+            let run_id = &response.run_id;
+            response.problems.retain(|problem| !is_step && (!is_run || problem.run_id == *run_id));
             return Ok(write_raw(text(&response).as_bytes())?);
         }
         let row = Row { id: explained_id(&response).into(), cells: Vec::new(), json: to_json(&response) };
@@ -85,7 +89,21 @@ fn text(response: &pb::ExplainResponse) -> String {
             }
         }
     }
+    for problem in response.problems.iter().filter(|problem| !is_explained(problem, response)) {
+        lines.push(format!("- {}", display_message(&problem.description)));
+        if !problem.command.starts_with("raftsman job explain ") {
+            lines.push(format!("  Fix: {}", problem.remedy));
+        }
+    }
     lines.iter().map(|line| printable(line) + "\n").collect()
+}
+
+/// Whether a cause already gives the problem's command, or describes the same condition of the same run.
+fn is_explained(problem: &pb::Problem, response: &pb::ExplainResponse) -> bool {
+    response.causes.iter().any(|cause| {
+        cause.remedy.contains(&format!("`{}`", problem.command))
+            || problem.run_id == response.run_id && problem.code == cause.code
+    })
 }
 
 #[cfg(test)]
@@ -93,16 +111,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_cause_is_followed_by_its_remedy_and_is_escaped() {
+    fn causes_and_further_problems_have_their_remedies_and_are_escaped() {
         let waiting = pb::Cause {
             step: "settle".into(),
             description: "No TaskTracker is online.".into(),
-            remedy: "Start one.".into(),
+            remedy: "Start one with `raftsman worker run`.".into(),
             related_run_id: "43.1/0".into(),
             ..Default::default()
         };
         let failed = pb::Cause { description: "It said \u{1b}[2J\nno.".into(), ..Default::default() };
+        let problem = |command: &str| pb::Problem {
+            description: "An earlier run is dead.".into(),
+            command: command.into(),
+            remedy: format!("run `{command}`"),
+            ..Default::default()
+        };
         let response = pb::ExplainResponse {
+            problems: vec![problem("raftsman worker run"), problem("raftsman job retry 42.0/2")],
             run_id: "42.0/3".into(),
             summary: "The run is executing.".into(),
             causes: vec![waiting, failed],
@@ -111,9 +136,11 @@ mod tests {
         expect_test::expect![[r#"
             42.0/3: The run is executing.
             - Step settle: No TaskTracker is online.
-              Fix: Start one.
+              Fix: Start one with `raftsman worker run`.
               See run: 43.1/0
             - It said \u{1b}[2J no.
+            - An earlier run is dead.
+              Fix: run `raftsman job retry 42.0/2`
         "#]]
         .assert_eq(&text(&response));
     }

@@ -42,7 +42,7 @@ const COLUMNS: [Column; 6] = [
 impl History {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let target = target!(list_revisions_request, self.target);
+        let target = target!(list_revisions_request, self.target.job_ref(&client).await?);
         let request = pb::ListRevisionsRequest { target, ..Default::default() };
         let response =
             client.read(request, async |via, request| schedules(via).list_revisions(request).await).await?;

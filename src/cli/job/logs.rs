@@ -4,23 +4,28 @@ use std::collections::BTreeSet;
 
 use clap::ValueEnum;
 use prost::Message as _;
-use raftsman_client::{JobClient, JobRef};
+use raftsman_client::JobClient;
 use raftsman_protocol::{display_message, pb};
 
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::job_log_level::Level;
 use super::super::common::json::{self, JsonObject};
-use super::super::common::output::{Column, Format, Output, Row, Shape, column, counted, print_stderr, wide};
+use super::super::common::output::{
+    Column, Format, Output, Row, Shape, column, counted, print_stderr, warn, wide,
+};
 use super::super::common::pagination::{page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
-use super::NODE_GROUP_DEFAULT;
-use super::target::job_or_run_id;
+use super::step_tree::get_steps;
+use super::target::{TaskSelector, any_id};
 
 /// Show the job log: lifecycle events and output from job code
 ///
 /// Shows the log of one job or one run, or searches all jobs. Runs are ordered by finish time,
 /// with unfinished runs last. The lines of a run are in chronological order.
+///
+/// --children adds the lines of a run's shards and steps, merged by time. A job then stands for
+/// its newest run.
 ///
 /// --follow streams new lines, also across leader changes. Without a job, it starts from now
 /// unless you pass --since.
@@ -28,21 +33,25 @@ use super::target::job_or_run_id;
 /// Examples:
 ///   raftsman job logs 42.0 -f
 ///   raftsman job logs 42.0/3 --level warn -o jsonl
+///   raftsman job logs 42.0 --children --type biz
 ///   raftsman job logs -g trade --failed --since 15m --newest
 ///   raftsman job logs -g trade --text "order 4711"
 ///   raftsman job logs --type fixed-dead --tasktracker w3 -f
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Logs {
-    /// Job id (42.0) or run id (42.0/3). Default: all jobs
-    #[arg(value_name = "JOB", value_parser = job_or_run_id)]
+    /// Job id (42.0), run id (42.0/3) or task id. Default: all jobs
+    #[arg(value_name = "JOB", value_parser = any_id, group = "which")]
     job: Option<String>,
-    /// Select the job by its task id instead of its job id
-    #[arg(long, value_name = "TASK_ID", conflicts_with = "job")]
+    /// Select the job by this task id, even if it looks like a job id
+    #[arg(long, value_name = "TASK_ID", group = "which")]
     task_id: Option<String>,
-    /// Only jobs in this node group; with --task-id, the node group of that job
-    #[arg(short = 'g', long, value_name = "GROUP", conflicts_with = "job")]
+    /// Only jobs in this node group; with a task id, the node group of that job
+    #[arg(short = 'g', long, value_name = "GROUP")]
     node_group: Option<String>,
+    /// Include the lines of the run's shards and steps, also of nested and returned ones
+    #[arg(long, requires = "which")]
+    children: bool,
     /// Only lines of this type; repeatable
     #[arg(long = "type", value_enum, ignore_case = true, value_name = "TYPE")]
     types: Vec<LineType>,
@@ -142,8 +151,10 @@ impl Logs {
         let mut output = global.output();
         let is_single_job = !filter.job_id.is_empty() || !filter.run_id.is_empty();
         if !self.follow {
-            let entries = self.search(&client, filter).await?;
-            return Ok(output.print(Shape::Many, &COLUMNS, &rows(output.format, &entries))?);
+            let (entries, gaps) = self.search(&client, filter.clone()).await?;
+            output.print(Shape::Many, &COLUMNS, &rows(output.format, &entries))?;
+            report_omissions(global, &client, &filter, &gaps).await;
+            return Ok(());
         }
         let mut tail = client.tail_logs(filter.clone(), "");
         // Start the stream before the search, so that no line is lost between the stored lines and the new
@@ -151,11 +162,12 @@ impl Logs {
         let first_message = tail.next().await?;
         let mut shown = BTreeSet::new();
         if is_single_job || self.since.is_some() {
-            let stored = self.search(&client, filter).await?;
+            let (stored, gaps) = self.search(&client, filter.clone()).await?;
             let overlaps_stream =
                 |entry: &&pb::JobLogEntry| json::timestamp(entry.time) >= json::timestamp(first_message.time);
             shown = stored.iter().filter(overlaps_stream).map(dedup_key).collect();
             show(&mut output, &stored)?;
+            report_omissions(global, &client, &filter, &gaps).await;
         }
         loop {
             let mut message = tail.next().await.map_err(Failure::from)?;
@@ -182,14 +194,21 @@ impl Logs {
             text: self.text.clone().unwrap_or_default(),
             ..pb::LogFilter::default()
         };
-        match (&self.job, &self.task_id) {
-            (Some(run), _) if run.contains('/') => filter.run_id.clone_from(run),
-            (Some(job), _) => filter.job_id.clone_from(job),
-            (None, Some(task)) => {
-                let group = self.node_group.as_deref().unwrap_or(NODE_GROUP_DEFAULT);
-                filter.job_id = client.get(JobRef::task(group, task)).await?.job_id;
-            }
-            (None, None) => filter.node_group = self.node_group.clone().unwrap_or_default(),
+        if self.job.is_none() && self.task_id.is_none() {
+            filter.node_group = self.node_group.clone().unwrap_or_default();
+            return Ok(filter);
+        }
+        let selector = TaskSelector { task_id: self.task_id.clone(), node_group: self.node_group.clone() };
+        let id = selector.id(self.job.as_deref(), client).await?;
+        filter.include_children = self.children;
+        if id.contains('/') {
+            filter.run_id = id;
+        } else if self.children {
+            let newest = get_steps(client, &id).await?.run;
+            filter.run_id =
+                newest.ok_or_else(|| Failure::NotFound(format!("job {id} has no run yet")))?.run_id;
+        } else {
+            filter.job_id = id;
         }
         Ok(filter)
     }
@@ -198,7 +217,7 @@ impl Logs {
         &self,
         client: &JobClient,
         filter: pb::LogFilter,
-    ) -> Result<Vec<pb::JobLogEntry>, Failure> {
+    ) -> Result<(Vec<pb::JobLogEntry>, pb::ChildLogGaps), Failure> {
         let mut request = pb::SearchLogsRequest {
             filter: Some(filter),
             time: time_range(self.since, self.until)?,
@@ -206,17 +225,70 @@ impl Logs {
             page_size: page_size(self.limit, 0),
             ..Default::default()
         };
-        let mut entries = Vec::new();
+        let (mut entries, mut gaps) = (Vec::new(), pb::ChildLogGaps::default());
         loop {
             let page = client.search_logs(request.clone()).await?;
+            match page.child_gaps {
+                Some(of_page) => {
+                    gaps.expired += of_page.expired;
+                    gaps.out_of_scope += of_page.out_of_scope;
+                    gaps.incomplete |= of_page.incomplete;
+                    gaps.continued_by = of_page.continued_by;
+                }
+                None if self.children => {
+                    let problem =
+                        "the JobTracker is too old for --children; upgrade it, or read each child's log";
+                    return Err(Failure::Conflict(problem.into()));
+                }
+                None => {}
+            }
             entries.extend(page.entries);
             if !wants_more(self.limit, entries.len(), &page.next_page_token) {
-                return Ok(entries);
+                return Ok((entries, gaps));
             }
             request.page_size = page_size(self.limit, entries.len());
             request.page_token = page.next_page_token;
         }
     }
+}
+
+/// Says on stderr which lines of a run's children the output lacks.
+async fn report_omissions(
+    global: &GlobalOptions,
+    client: &JobClient,
+    filter: &pb::LogFilter,
+    gaps: &pb::ChildLogGaps,
+) {
+    let id = if filter.run_id.is_empty() { &filter.job_id } else { &filter.run_id };
+    if filter.include_children {
+        gap_warnings(id, gaps).into_iter().for_each(warn);
+    } else if !id.is_empty()
+        // The log is still right if this hint cannot be given.
+        && let Ok(pb::GetStepsResponse { run: Some(run), steps, .. }) = get_steps(client, id).await
+        && !steps.is_empty()
+    {
+        let command = global.suggested_command(format_args!("job logs {} --children", run.run_id));
+        print_stderr(format_args!("the output of this run's children is not shown; see `{command}`"));
+    }
+}
+
+fn gap_warnings(run_id: &str, gaps: &pb::ChildLogGaps) -> Vec<String> {
+    let (children, retry) = (|count| counted(count, "child", "children"), &gaps.continued_by);
+    let warnings = [
+        (gaps.expired > 0).then(|| format!("the log of {} has expired, or part of it", children(gaps.expired))),
+        (gaps.out_of_scope > 0)
+            .then(|| format!("the log of {} is outside the scope of your token", children(gaps.out_of_scope))),
+        gaps.incomplete.then(|| {
+            format!(
+                "some children are left out, because the log is too large; find a child with \
+                 `raftsman job steps {run_id}`, and read its own log"
+            )
+        }),
+        (!retry.is_empty()).then(|| {
+            format!("the children that run {retry} has replaced are left out; see `raftsman job logs {retry} --children`")
+        }),
+    ];
+    warnings.into_iter().flatten().collect()
 }
 
 fn rows(format: Format, entries: &[pb::JobLogEntry]) -> Vec<Row<JsonObject>> {
@@ -257,13 +329,17 @@ fn row(entry: &pb::JobLogEntry) -> Row<JsonObject> {
     let subject = if entry.run_id.is_empty() { &entry.job_id } else { &entry.run_id };
     let is_job_output = entry.r#type() == pb::JobLogType::Biz;
     let text = if is_job_output { entry.text.clone() } else { display_message(&entry.text) };
+    let task = match entry.child_path.as_str() {
+        "" => entry.task_id.clone(),
+        path => format!("{}/{path}", entry.task_id),
+    };
     Row {
         id: subject.clone(),
         cells: vec![
             json::time(entry.time),
             json::enum_name(entry.level().as_str_name(), "LOG_LEVEL_").into(),
             json::enum_name(entry.r#type().as_str_name(), "JOB_LOG_TYPE_").into(),
-            entry.task_id.clone(),
+            task,
             subject.clone(),
             text,
             entry.node_group.clone(),

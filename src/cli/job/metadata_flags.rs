@@ -32,6 +32,9 @@ pub(super) struct MetadataFlags {
     /// Periodic jobs: notify when no run has succeeded for this long; `none` turns this off
     #[arg(long, value_name = "DURATION|none", value_parser = duration_or_none)]
     notify_no_success_for: Option<OptionalDuration>,
+    /// Notify when a run has not finished this long after its scheduled time; `none` turns this off
+    #[arg(long, value_name = "DURATION|none", value_parser = duration_or_none)]
+    notify_finish_within: Option<OptionalDuration>,
 }
 
 impl MetadataFlags {
@@ -43,6 +46,7 @@ impl MetadataFlags {
             on_recovery: self.notify_on_recovery,
             running_longer_than: self.notify_running_longer_than.and_then(OptionalDuration::to_wire),
             no_success_for: self.notify_no_success_for.and_then(OptionalDuration::to_wire),
+            finish_within: self.notify_finish_within.and_then(OptionalDuration::to_wire),
         };
         pb::Job {
             description: self.description.clone().unwrap_or_default(),
@@ -64,6 +68,7 @@ impl MetadataFlags {
             ("notify.on_recovery", self.notify_on_recovery.is_some()),
             ("notify.running_longer_than", self.notify_running_longer_than.is_some()),
             ("notify.no_success_for", self.notify_no_success_for.is_some()),
+            ("notify.finish_within", self.notify_finish_within.is_some()),
         ];
         paths.into_iter().filter(|(_, is_given)| *is_given).map(|(path, _)| path.to_owned()).collect()
     }

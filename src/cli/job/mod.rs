@@ -16,6 +16,7 @@ mod history;
 mod logs;
 mod metadata_flags;
 mod outcome;
+mod problems;
 mod resume;
 mod retry;
 mod rollback;
@@ -64,11 +65,13 @@ enum Subcommands {
     Runs(show::Runs),
     Steps(steps::Steps),
     Explain(explain::Explain),
+    Problems(problems::Problems),
+    Approvals(problems::Approvals),
     Wait(wait::Wait),
     Update(Box<update::Update>),
     History(history::History),
     Rollback(rollback::Rollback),
-    // The aliases keep abbreviations working that `explain` and `backfill` would make ambiguous.
+    // The aliases keep abbreviations working that `explain`, `approvals` and `backfill` would make ambiguous.
     #[command(aliases = ["e", "ex", "exp"])]
     Export(job_files::ExportArgs),
     Cancel(cancel::Cancel),
@@ -78,6 +81,7 @@ enum Subcommands {
     Suspend(suspend::Suspend),
     Resume(resume::Resume),
     Trigger(trigger::Trigger),
+    #[command(aliases = ["a", "ap", "app", "appr", "appro", "approv"])]
     Approve(approve::Approve),
     Backfill(backfill::Backfill),
     Delete(delete::Delete),
@@ -96,6 +100,8 @@ impl JobCommand {
             Subcommands::Runs(runs) => runs.run(global).await,
             Subcommands::Steps(steps) => steps.run(global).await,
             Subcommands::Explain(explain) => explain.run(global).await,
+            Subcommands::Problems(problems) => problems.run(global).await,
+            Subcommands::Approvals(approvals) => approvals.run(global).await,
             Subcommands::Wait(wait) => wait.run(global).await,
             Subcommands::Update(update) => update.run(global).await,
             Subcommands::History(history) => history.run(global).await,

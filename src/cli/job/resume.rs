@@ -31,7 +31,7 @@ impl Resume {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let CommonFlags { expected_revision, reason } = self.flags;
-        let target = target!(resume_request, self.target);
+        let target = target!(resume_request, self.target.job_ref(&client).await?);
         let request = pb::ResumeRequest { target, expected_revision, reason, idempotency: new_idempotency() };
         let response = client.call(request, async |via, request| jobs(via).resume(request).await).await?;
         let (outcome, final_state) = (response.outcome(), job_state(response.finished_as()));

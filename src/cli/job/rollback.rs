@@ -35,7 +35,7 @@ impl Rollback {
         let client = global.connect.client().await?;
         let CommonFlags { expected_revision, reason } = self.flags;
         let request = pb::RollbackJobRequest {
-            target: target!(rollback_job_request, self.target),
+            target: target!(rollback_job_request, self.target.job_ref(&client).await?),
             revision: self.to,
             expected_revision,
             reason,

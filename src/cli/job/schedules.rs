@@ -1,5 +1,6 @@
 //! `raftsman job schedules`: lists periodic jobs with their health and recent results.
 
+use clap::ValueEnum;
 use raftsman_protocol::{display_message, pb};
 
 use super::super::GlobalOptions;
@@ -13,14 +14,19 @@ use super::details::{calendar_text, schedule_text, spread_text, window_text};
 use super::metadata_flags::MetadataFilter;
 use super::shortened;
 
+/// The feature level from which every JobTracker filters by health and problems, and sorts.
+const HEALTH_LEVEL: u32 = 15;
+
 /// List cron and repeat jobs with their health and recent results
 ///
 /// Failing and overdue jobs come first. RECENT shows up to 20 runs, oldest first: `+` succeeded,
-/// `F` failed, `D` dead and `C` cancelled.
+/// `F` failed, `D` dead and `C` cancelled. PROBLEM is the code of the most urgent problem, which
+/// `raftsman job get` describes.
 ///
 /// Examples:
 ///   raftsman job schedules -g reports
 ///   raftsman job schedules --failed-since 12h
+///   raftsman job schedules --health failing --health overdue --sort duration
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Schedules {
@@ -33,11 +39,67 @@ pub(super) struct Schedules {
     /// for 12 hours ago
     #[arg(long, value_name = "TIME")]
     failed_since: Option<TimeBound>,
+    /// Only jobs with this health; repeatable
+    #[arg(long, value_enum, ignore_case = true)]
+    health: Vec<Health>,
+    /// Only jobs that have a problem
+    #[arg(long)]
+    problems: bool,
+    /// Order of the jobs
+    #[arg(long, value_enum, ignore_case = true, value_name = "ORDER", default_value_t)]
+    sort: Sort,
     #[command(flatten)]
     limit: Limit,
 }
 
-const COLUMNS: [Column; 17] = [
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Health {
+    Failing,
+    Overdue,
+    Suspended,
+    Healthy,
+}
+
+impl From<Health> for pb::ScheduleHealth {
+    fn from(health: Health) -> pb::ScheduleHealth {
+        match health {
+            Health::Failing => pb::ScheduleHealth::Failing,
+            Health::Overdue => pb::ScheduleHealth::Overdue,
+            Health::Suspended => pb::ScheduleHealth::Suspended,
+            Health::Healthy => pb::ScheduleHealth::Healthy,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+enum Sort {
+    /// Failing jobs first, then overdue, suspended and healthy ones
+    #[default]
+    Health,
+    /// By node group and task id
+    Name,
+    /// The job that runs next comes first
+    Next,
+    /// The job that finished a run most recently comes first
+    #[value(alias = "last_result")]
+    LastResult,
+    /// The job whose last run took longest comes first
+    Duration,
+}
+
+impl From<Sort> for pb::ScheduleOrder {
+    fn from(sort: Sort) -> pb::ScheduleOrder {
+        match sort {
+            Sort::Health => pb::ScheduleOrder::Health,
+            Sort::Name => pb::ScheduleOrder::Name,
+            Sort::Next => pb::ScheduleOrder::NextTime,
+            Sort::LastResult => pb::ScheduleOrder::LastResult,
+            Sort::Duration => pb::ScheduleOrder::Duration,
+        }
+    }
+}
+
+const COLUMNS: [Column; 18] = [
     column("JOB"),
     column("TASK_ID"),
     column("NODE_GROUP"),
@@ -54,12 +116,17 @@ const COLUMNS: [Column; 17] = [
     wide("SPREAD"),
     wide("GATE"),
     wide("KEY"),
+    column("PROBLEM"),
     column("LAST_ERROR"),
 ];
 
 impl Schedules {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
+        if !self.health.is_empty() || self.problems || self.sort != Sort::Health {
+            // An older JobTracker would ignore these fields.
+            client.require_feature_level(HEALTH_LEVEL, "--health, --problems and --sort").await?;
+        }
         let limit = self.limit.rows_to_request();
         let mut request = pb::ListSchedulesRequest {
             node_group: self.node_group.unwrap_or_default(),
@@ -67,6 +134,9 @@ impl Schedules {
             owner: self.metadata.owner.unwrap_or_default(),
             tags: self.metadata.tags,
             failed_since_time: time_range(self.failed_since, None)?.and_then(|span| span.from_time),
+            health: self.health.iter().map(|health| pb::ScheduleHealth::from(*health).into()).collect(),
+            only_problems: self.problems,
+            order: pb::ScheduleOrder::from(self.sort).into(),
             ..Default::default()
         };
         let mut rows = Vec::new();
@@ -112,6 +182,7 @@ fn schedule_row(status: &pb::ScheduleStatus) -> Row<JsonObject> {
             spread,
             gate.name,
             gate.key,
+            job.problems.first().map(|problem| problem.code.clone()).unwrap_or_default(),
             shortened(display_message(&summary.last_error).as_bytes()),
         ],
         json: json::to_json(status),

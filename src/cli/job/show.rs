@@ -13,20 +13,22 @@ use super::super::common::pagination::{Limit, page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
 use super::super::group::warn_if_unknown;
 use super::metadata_flags::MetadataFilter;
-use super::target::{Target, job_id};
+use super::target::{Target, job_id, target};
 use super::{JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row, task_cell};
 
 /// The feature level from which every JobTracker knows the filter `held`.
 const HELD_FILTER_LEVEL: u32 = 12;
 
-/// Show a job with its schedule, next run and last error
+/// Show a job with its payload, result, wait reason and problems
+///
+/// A task id is looked up in all node groups. If several have it, choose one with -g.
 ///
 /// -o json includes the whole specification and the active or last run. --no-headers prints only
 /// the job's row.
 ///
 /// Examples:
 ///   raftsman job get 42.0 -o json
-///   raftsman job get --task-id ship-1 -g trade
+///   raftsman job get ship-1 -g trade
 ///   raftsman job get 42.0 --raw payload > order.json
 #[derive(Debug, clap::Args)]
 #[command(visible_alias = "describe", verbatim_doc_comment)]
@@ -264,7 +266,7 @@ impl From<JobType> for pb::JobType {
 impl Get {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let job = client.get(self.target.job_ref()).await?;
+        let job = self.target.get(&client).await?;
         match self.raw {
             Some(RawField::Payload) => return Ok(write_raw(&job.spec.unwrap_or_default().payload)?),
             Some(RawField::Result) => return Ok(write_raw(&job.run.unwrap_or_default().result)?),
@@ -437,9 +439,12 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Js
     let run = job.run.clone().unwrap_or_default();
     let attempt = run.attempts.last().cloned().unwrap_or_default();
     let id = if run.run_id.is_empty() { job.job_id.clone() } else { run.run_id.clone() };
-    let started = json::timestamp(attempt.dispatch_time);
-    let until = json::timestamp(attempt.end_time.or(now));
-    let elapsed = started.zip(until).map(|(from, until)| until.since(from).to_string());
+    let (started, until) = match run.has_steps {
+        true => (run.start_time, run.end_time),
+        false => (attempt.dispatch_time, attempt.end_time),
+    };
+    let span = json::timestamp(started).zip(json::timestamp(until.or(now)));
+    let elapsed = span.map(|(from, until)| until.since(from).to_string());
     Row {
         id: id.clone(),
         cells: vec![
@@ -450,7 +455,7 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Js
             json::job_state(job.state()).into(),
             json::time(run.due_time.or(job.next_time)),
             attempt.tasktracker,
-            json::time(attempt.dispatch_time),
+            json::time(started),
             elapsed.unwrap_or_default(),
             json::time(run.end_time),
             details::type_text(job),
@@ -464,16 +469,11 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Js
 impl Runs {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let target = match self.target.job_ref() {
-            JobRef::Id(id) => pb::list_runs_request::Target::JobId(id),
-            JobRef::Task { node_group, task_id } => {
-                pb::list_runs_request::Target::Task(pb::TaskKey { node_group, task_id })
-            }
-        };
+        let target = target!(list_runs_request, self.target.job_ref(&client).await?);
         // The oldest run comes first, and the last ones are wanted.
         let limit = self.limit.rows_to_request();
         let page_size = page_size(0, 0);
-        let mut request = pb::ListRunsRequest { target: Some(target), page_size, ..Default::default() };
+        let mut request = pb::ListRunsRequest { target, page_size, ..Default::default() };
         let mut runs = Vec::new();
         loop {
             let page = client.list_runs(request.clone()).await?;

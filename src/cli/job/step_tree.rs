@@ -229,7 +229,7 @@ fn step_lines(response: &pb::GetStepsResponse, workflow: &str, parent: Option<&L
             run_id: status.child.as_ref().map(child_run_id).unwrap_or_default(),
             workflow: workflow.into(),
             step: name.into(),
-            detail: display_message(detail),
+            detail: with_decision(status.decision.as_ref(), detail),
             kind: status.step.as_ref().map(|step| step.kind.clone()).unwrap_or_default(),
             after: status.predecessors.join(","),
         };
@@ -268,10 +268,20 @@ fn child_line(child: &pb::Child, step: &Line, now: Option<prost_types::Timestamp
         state: json::run_state(child.state()),
         duration: elapsed(child.create_time, child.end_time.or(now)),
         run_id: child_run_id(child),
-        detail: display_message(&child.error),
+        detail: with_decision(child.decision.as_ref(), &child.error),
         ..Line::default()
     };
     (line, below_child(&step.workflow, &step.step, child))
+}
+
+/// Puts the decision about an approval before a step's or child's message. A rejection replaces the message, which only
+/// says that the child was cancelled.
+fn with_decision(decision: Option<&pb::ApprovalDecision>, message: &str) -> String {
+    match decision {
+        None => display_message(message),
+        Some(decision) if message.is_empty() || !decision.approved => decision.describe(),
+        Some(decision) => format!("{}; {}", decision.describe(), display_message(message)),
+    }
 }
 
 /// Formats the counts of a step, such as `37/200, 8 active, 1 failed or cancelled`. The first number counts successful

@@ -52,7 +52,7 @@ pub(super) struct Steps {
     limit: Limit,
 }
 
-const CHILD_COLUMNS: [Column; 8] = [
+const CHILD_COLUMNS: [Column; 9] = [
     column("INDEX"),
     column("RUN"),
     column("KEY"),
@@ -61,6 +61,7 @@ const CHILD_COLUMNS: [Column; 8] = [
     column("RESULT"),
     column("ERROR"),
     wide("ENDED"),
+    wide("DECISION"),
 ];
 
 impl Steps {
@@ -190,6 +191,7 @@ fn child_row(child: &pb::Child, now: Option<prost_types::Timestamp>) -> Row<Json
             shortened(&child.result),
             display_message(&child.error),
             json::time(child.end_time),
+            child.decision.as_ref().map(pb::ApprovalDecision::describe).unwrap_or_default(),
         ],
     }
 }

@@ -33,7 +33,7 @@ impl Suspend {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let CommonFlags { expected_revision, reason } = self.flags;
-        let target = target!(suspend_request, self.target);
+        let target = target!(suspend_request, self.target.job_ref(&client).await?);
         let request =
             pb::SuspendRequest { target, expected_revision, reason, idempotency: new_idempotency() };
         let response = client.call(request, async |via, request| jobs(via).suspend(request).await).await?;

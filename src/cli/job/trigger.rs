@@ -77,12 +77,13 @@ impl Trigger {
         if overrides.is_some() {
             client.require_overrides_support().await?;
         }
+        let job_ref = self.target.job_ref(&client).await?;
         let prints_run_id = global.output == Format::Id
             && !self.wait
-            && client.get(self.target.job_ref()).await?.spec.is_some_and(|spec| spec.on_demand());
+            && client.get(job_ref.clone()).await?.spec.is_some_and(|spec| spec.on_demand());
         let named = self.request_id.map(|request_id| pb::Idempotency { request_id, ..Default::default() });
         let CommonFlags { expected_revision, reason } = self.flags;
-        let target = target!(trigger_request, self.target);
+        let target = target!(trigger_request, job_ref);
         let request = pb::TriggerRequest {
             target,
             expected_revision,

@@ -20,7 +20,7 @@ use super::super::job_files::parse_steps;
 use super::gate_flags::GateFlags;
 use super::metadata_flags::MetadataFlags;
 use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_param};
-use super::target::Target;
+use super::target::{Target, target};
 use super::timing_flags::TimingFlags;
 use super::workflow_flags::{WorkflowFlags, require_support};
 
@@ -244,26 +244,21 @@ impl Changes {
 
 impl Update {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
-        let target = match self.target.job_ref() {
-            JobRef::Id(id) => pb::update_request::Target::JobId(id),
-            JobRef::Task { node_group, task_id } => {
-                pb::update_request::Target::Task(pb::TaskKey { node_group, task_id })
-            }
-        };
         let (mut expected_revision, reason) = (self.revision, self.reason.clone());
         let changes_cron = self.cron.is_some();
-        let (job_ref, gating) = (self.target.job_ref(), self.gating.clone());
+        let (selected, gating) = (self.target.clone(), self.gating.clone());
         let mut changes = self.changes()?;
         if changes.paths.is_empty() {
             return Err(Failure::usage("--priority", "or another field to change is required; see --help"));
         }
         let client = global.connect.client().await?;
+        let job_ref = selected.job_ref(&client).await?;
         if changes.paths.iter().any(|path| GATES_LEVEL_PATHS.contains(&path.as_str())) {
             client.require_feature_level(GATES_LEVEL, JOB_FIELDS).await?;
         }
         if !gating.is_empty() {
             // The API replaces the whole gate, so the update must fail if the job changes after this read.
-            let current = client.get(job_ref).await?;
+            let current = client.get(job_ref.clone()).await?;
             if expected_revision == 0 {
                 expected_revision = current.revision;
             }
@@ -271,7 +266,7 @@ impl Update {
         }
         require_support(&client, &changes.job).await?;
         let request = pb::UpdateRequest {
-            target: Some(target),
+            target: target!(update_request, job_ref),
             job: Some(changes.job),
             update_mask: Some(prost_types::FieldMask { paths: changes.paths }),
             expected_revision,

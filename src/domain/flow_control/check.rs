@@ -9,6 +9,8 @@ use crate::{Children, FieldError, GateHold, JobGate, JobSpec, JobType, OnConflic
 const GATES_LEVEL: u32 = 10;
 /// The same for `only_if`, `optional` and `secrets`.
 const STEP_OPTIONS_LEVEL: u32 = 13;
+/// The same for `approvers`.
+const APPROVERS_LEVEL: u32 = 15;
 
 impl JobSpec {
     /// The lowest feature level that knows all extension fields of the job and of its steps; 0 if it uses none.
@@ -106,8 +108,11 @@ impl Workflow {
         self.steps.iter().any(uses_gate)
     }
 
-    /// The feature level that the gates and options of the steps need; 0 if there are none.
+    /// The feature level that the gates, options and approvers of the steps need; 0 if there are none.
     pub fn level(&self) -> u32 {
+        if self.uses_approvers() {
+            return APPROVERS_LEVEL;
+        }
         if self.uses_step_options() {
             return STEP_OPTIONS_LEVEL;
         }

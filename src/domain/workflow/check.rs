@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::limits::{
-    BACKFILL_TIMES_MAX, CHILDREN_MAX, DEFINITION_BYTES_MAX, DEPTH_MAX, KEY_BYTES_MAX, PARALLEL_DEFAULT,
-    PARALLEL_MAX, SPAWN_TARGETS_MAX, STEPS_MAX,
+    APPROVER_BYTES_MAX, APPROVERS_MAX, BACKFILL_TIMES_MAX, CHILDREN_MAX, DEFINITION_BYTES_MAX, DEPTH_MAX,
+    KEY_BYTES_MAX, PARALLEL_DEFAULT, PARALLEL_MAX, SPAWN_TARGETS_MAX, STEPS_MAX,
 };
 use super::{
     Children, FanOut, ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM, SpawnTarget, Step, Workflow,
@@ -239,6 +239,7 @@ impl Step {
     fn errors<'a>(&'a self, inherited: &Inherited<'a>, origin: Origin) -> Vec<FieldError> {
         let mut errors = self.combination_errors(inherited, origin);
         errors.extend(self.gate_errors());
+        errors.extend(approvers_error(&self.approvers));
         errors.extend(self.only_if.as_ref().and_then(|condition| condition.error()));
         if let Some(names) = self.secrets.as_ref().filter(|names| names.len() > PARAMS_MAX) {
             let problem = format!("has {} names; at most {PARAMS_MAX} are allowed", names.len());
@@ -317,6 +318,11 @@ impl Step {
                 "has no key; use it with items, or give the job a sticky_key and make the enclosing steps sticky",
             ),
             (
+                !self.approvers.is_empty() && !self.approval,
+                "approvers",
+                "applies only to a step that needs an approval; set approval too",
+            ),
+            (
                 self.need_feedback && !inherited.has_submit_node_group,
                 "need_feedback",
                 "requires the job's submit_node_group; name the JobClient group that receives the feedback",
@@ -354,6 +360,18 @@ fn check_fan_out(fan_out: &FanOut, errors: &mut Vec<FieldError>) {
     } else if *tolerate > CHILDREN_MAX && *tolerate != FanOut::TOLERATE_ALL {
         add("tolerate", format!("is {tolerate}; must be between 0 and {CHILDREN_MAX}, or -1 for all"));
     }
+}
+
+fn approvers_error(names: &[String]) -> Option<FieldError> {
+    if names.len() > APPROVERS_MAX {
+        let problem = format!("has {} names; at most {APPROVERS_MAX} are allowed", names.len());
+        return Some(FieldError::new("approvers", problem));
+    }
+    let is_valid =
+        |name: &String| (1..=APPROVER_BYTES_MAX).contains(&name.len()) && !name.chars().any(char::is_control);
+    let index = names.iter().position(|name| !is_valid(name))?;
+    let problem = format!("is not a name; give 1 to {APPROVER_BYTES_MAX} bytes of printable text");
+    Some(FieldError::new(format!("approvers[{index}]"), problem))
 }
 
 fn spawn_targets_error(targets: &[SpawnTarget]) -> Option<FieldError> {

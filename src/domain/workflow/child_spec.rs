@@ -35,6 +35,7 @@ impl Step {
             after: _,
             when: _,
             approval: _,
+            approvers: _,
             fan_out: _,
             only_if: _,
             optional: _,

@@ -53,6 +53,10 @@ pub mod limits {
     pub const CONDITION_BYTES_MAX: usize = 1024;
     /// The maximum number of names in the field path of a condition. Each costs one pass over the result.
     pub const FIELD_DEPTH_MAX: usize = 8;
+    /// The maximum number of approvers of a step. A refusal names all of them.
+    pub const APPROVERS_MAX: usize = 32;
+    /// The longest name of an approver in bytes, which is enough for any email address.
+    pub const APPROVER_BYTES_MAX: usize = 256;
 }
 
 /// The param with a child's index among the children of its step, starting at 0.
@@ -127,6 +131,9 @@ pub struct Step {
     /// The secret params that the children receive, sorted and unique. `None` stands for all of them.
     #[serde(skip)]
     pub secrets: Option<Vec<String>>,
+    /// The names of the only callers who may approve or reject the children. If empty, every caller may.
+    #[serde(skip)]
+    pub approvers: Vec<String>,
 }
 
 /// The condition on its predecessors under which a step runs.
@@ -237,6 +244,13 @@ impl Workflow {
         })
     }
 
+    /// Whether any step, including nested ones, names its approvers.
+    pub fn uses_approvers(&self) -> bool {
+        self.steps.iter().any(|step| {
+            !step.approvers.is_empty() || step.workflow.as_deref().is_some_and(Workflow::uses_approvers)
+        })
+    }
+
     /// The number of nested levels of steps. It is 0 without steps.
     pub fn depth(&self) -> u32 {
         let of_step = |step: &Step| 1 + step.workflow.as_ref().map_or(0, |nested| nested.depth());
@@ -302,12 +316,19 @@ impl Step {
             only_if: None,
             optional: false,
             secrets: None,
+            approvers: Vec::new(),
         }
     }
 
     /// The steps that must end before this one is evaluated. A name can occur more than once.
     pub fn predecessors(&self) -> impl Iterator<Item = &StepName> {
-        self.after.iter().chain(self.items_from()).chain(&self.payload_from).chain(self.condition_source())
+        self.after.iter().chain(self.data_sources())
+    }
+
+    /// The predecessors whose items or result the step uses.
+    #[doc(hidden)]
+    pub fn data_sources(&self) -> impl Iterator<Item = &StepName> {
+        self.items_from().into_iter().chain(&self.payload_from).chain(self.condition_source())
     }
 
     /// The step whose items this one fans out over.
@@ -354,8 +375,8 @@ impl Step {
             _ => 0,
         };
         let nested = self.workflow.as_ref().map_or(0, |nested| nested.bytes());
-        let secrets: usize = self.secrets.iter().flatten().map(String::len).sum();
-        let options = self.only_if.as_deref().map_or(0, Condition::bytes) + secrets;
+        let names: usize = self.secrets.iter().flatten().chain(&self.approvers).map(String::len).sum();
+        let options = self.only_if.as_deref().map_or(0, Condition::bytes) + names;
         self.payload.as_ref().map_or(0, Bytes::len) + texts.sum::<usize>() + times + nested + options
     }
 }

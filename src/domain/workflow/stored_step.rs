@@ -1,6 +1,6 @@
 //! The stored form of a step.
 //!
-//! A step's gate and options were added after its positional format was fixed. They therefore share the tag of the last
+//! A step's gate, options and approvers were added after its positional format was fixed. They therefore share the tag of the last
 //! field, whose first two values are those of an `Option`, and a step without them keeps its bytes and its hash.
 
 use std::fmt;
@@ -25,6 +25,14 @@ enum Tail {
         optional: bool,
         secrets: Option<Vec<String>>,
     },
+    WithApprovers {
+        workflow: Option<Arc<Workflow>>,
+        gate: Option<Box<JobGate>>,
+        only_if: Option<Box<Condition>>,
+        optional: bool,
+        secrets: Option<Vec<String>>,
+        approvers: Vec<String>,
+    },
 }
 
 /// The fields that the derived encoding of [`Step`] covers.
@@ -45,6 +53,14 @@ impl<'de> Deserialize<'de> for Head<Step> {
 impl Serialize for Step {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let tail = match (self.workflow.clone(), self.gate.clone()) {
+            (workflow, gate) if !self.approvers.is_empty() => Tail::WithApprovers {
+                workflow,
+                gate,
+                only_if: self.only_if.clone(),
+                optional: self.optional,
+                secrets: self.secrets.clone(),
+                approvers: self.approvers.clone(),
+            },
             (workflow, gate) if self.has_options() => Tail::WithOptions {
                 workflow,
                 gate,
@@ -70,6 +86,9 @@ impl<'de> Deserialize<'de> for Step {
             Tail::WithOptions { workflow, gate, only_if, optional, secrets } => {
                 Step { workflow, gate, only_if, optional, secrets, ..step }
             }
+            Tail::WithApprovers { workflow, gate, only_if, optional, secrets, approvers } => {
+                Step { workflow, gate, only_if, optional, secrets, approvers, ..step }
+            }
         })
     }
 }
@@ -87,19 +106,25 @@ impl Hash for Step {
         if self.has_options() {
             (&self.only_if, self.optional, &self.secrets).hash(state);
         }
+        if !self.approvers.is_empty() {
+            self.approvers.hash(state);
+        }
     }
 }
 
-/// Shows the options only if they are used, so that they change no golden file.
+/// Shows the options and the approvers only if they are used, so that they change no golden file.
 impl fmt::Debug for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = f.debug_struct("Step");
         macro_rules! show {
             ($($always:ident)*; $($option:ident)*) => {
-                let Step { $($always,)* $($option,)* } = self;
+                let Step { $($always,)* $($option,)* approvers } = self;
                 $(shown.field(stringify!($always), $always);)*
                 if self.has_options() {
                     $(shown.field(stringify!($option), $option);)*
+                }
+                if !approvers.is_empty() {
+                    shown.field("approvers", approvers);
                 }
             };
         }

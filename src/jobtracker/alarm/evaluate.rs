@@ -6,7 +6,7 @@
 //! recover an alarm until it has been observing for the rule's whole window.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use raftsman_domain::{AlarmRule, AlarmSubject, Millis, Timestamp};
 use raftsman_state_machine::schema::alarm::{AlarmReading, AlarmRow};
@@ -26,6 +26,8 @@ pub(super) struct Finding {
     pub(super) subject: AlarmSubject,
     pub(super) level: FindingLevel,
     pub(super) reading: AlarmReading,
+    /// How long the condition must be true before the alarm is raised.
+    pub(super) delay: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +82,7 @@ impl Evaluator {
         let keys: BTreeSet<AlarmKey> = found.keys().cloned().collect();
         let mut changes = Vec::new();
         for (key, finding) in found {
-            changes.extend(self.raise_if_due(now, options, key, finding, known));
+            changes.extend(self.raise_if_due(now, key, finding, known));
         }
         let is_raised_without_finding =
             |(key, row): &(&AlarmKey, &AlarmRow)| row.is_raised() && !keys.contains(*key);
@@ -94,7 +96,6 @@ impl Evaluator {
     fn raise_if_due(
         &mut self,
         now: EvaluationTime,
-        options: &AlarmOptions,
         key: AlarmKey,
         found: Finding,
         known: &AlarmRows,
@@ -105,7 +106,7 @@ impl Evaluator {
             (None, FindingLevel::Near) => false,
             (None, FindingLevel::Breached) => {
                 let since = *self.breached_since.entry(key.clone()).or_insert(now.monotonic);
-                now.monotonic.saturating_duration_since(since) >= options.raise_delay(key.0)
+                now.monotonic.saturating_duration_since(since) >= found.delay
             }
         };
         let (rule, subject) = key;

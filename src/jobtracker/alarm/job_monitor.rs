@@ -1,31 +1,29 @@
-//! The leader's evaluation of the rules about jobs. It sweeps executions and periodic jobs a page at a time,
-//! so its cost does not grow with their number, and it checks every raised alarm each time.
+//! The leader's evaluation of the rules about jobs. It sweeps executions, active runs and periodic jobs a page at a time,
+//! so its cost does not grow with their number. Each time, it also checks the jobs that had a problem before.
 //!
 //! The state machine raises `job_failed` and `run_failures` itself. For these rules the leader only proposes
 //! the recoveries that depend on time or on changes to the job.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Instant;
 
-use raftsman_domain::{AlarmId, AlarmRule, ExecutionId, JobId, NodeGroup, RunId};
+use raftsman_domain::{AlarmId, AlarmRule, ExecutionId, JobId, NodeGroup, RunId, Scope, Timestamp};
 use raftsman_state_machine::schema::alarm::AlarmRow;
 use raftsman_state_machine::schema::command::{AlarmChange, AlarmState};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::level::JOB_SETS;
 use raftsman_state_machine::schema::limits::ALARM_CHANGES_MAX;
-use raftsman_state_machine::{BaseError, Indexes, Key, Rows};
+use raftsman_state_machine::{BaseError, Indexes, Rows};
 
 use super::evaluate::{EvaluationTime, Evaluator};
-use super::job_rules::{GracePeriods, JobFinding, JobRules};
-use super::{AlarmOptions, log, view};
-use crate::node_state::alarms::{AlarmKey, AlarmRows};
+use super::job_rules::JobRules;
+use super::{AlarmOptions, job_findings, log, view};
+use crate::health::{Condition, Health, Problem, Search};
+use crate::node_state::alarms::AlarmRows;
 
-/// How many executions, workflows and periodic jobs one evaluation examines. Each costs one or two row reads.
+/// How many executions, workflows, active runs and periodic jobs one evaluation examines. Most cost a few row reads.
 const PAGE_ROWS_MAX: usize = 2000;
-/// How many new alarms one evaluation proposes. The rest of the command is left for recoveries, which are what
-/// makes room in a full rule.
-const NEW_ALARMS_MAX: usize = ALARM_CHANGES_MAX / 2;
 
 /// A change of an alarm, with the job that raised it or, for a recovery, the job that was seen in it.
 pub(super) type JobChange = (AlarmChange, Option<AlarmJob>);
@@ -40,9 +38,15 @@ pub(super) struct JobMonitor {
     last_workflow: Option<(NodeGroup, RunId)>,
     /// The last periodic job of the previous page, or `None` at the start of a sweep.
     last_periodic: Option<JobId>,
+    /// The last active run of the previous page, or `None` at the start of a sweep.
+    last_waiting: Option<RunId>,
+    /// The jobs that had a problem at the previous evaluation, which must not wait for the next sweep.
+    troubled: BTreeSet<JobId>,
     /// The greatest alarm id at the previous evaluation, or `None` before the first one.
     last_logged: Option<AlarmId>,
-    grace: GracePeriods,
+    /// For each job that the leader has seen suspended or in a paused node group, the time until which it raises no
+    /// `job_stale`. A resumed job thereby has its whole `no_success_for` to succeed.
+    grace: BTreeMap<JobId, Timestamp>,
 }
 
 impl JobMonitor {
@@ -54,7 +58,9 @@ impl JobMonitor {
             last_workflow: None,
             last_periodic: None,
             last_logged: None,
-            grace: GracePeriods::new(),
+            last_waiting: None,
+            troubled: BTreeSet::new(),
+            grace: BTreeMap::new(),
         }
     }
 
@@ -87,7 +93,7 @@ impl JobMonitor {
     /// Returns the changes that are due. A change that is not applied is returned again by a later step.
     pub(super) fn step(
         &mut self,
-        rows: &Rows<'_>,
+        (rows, health): (&Rows<'_>, &Health<'_>),
         executing: &[RunId],
         now: EvaluationTime,
         options: &AlarmOptions,
@@ -103,6 +109,9 @@ impl JobMonitor {
             let is_over = match key.0 {
                 _ if key.1.as_str() == AlarmJob::OVERFLOW_SUBJECT => rules.is_quiet(row),
                 AlarmRule::RunFailures => rules.is_quiet(row),
+                AlarmRule::JobSkipped if key.1.as_str().contains(AlarmJob::SKIPPED_ONE_SHOTS) => {
+                    rules.is_quiet(row)
+                }
                 AlarmRule::JobFailed => rules.is_obsolete(key, row)?,
                 _ => {
                     watched.insert(key.clone(), row.clone());
@@ -112,7 +121,12 @@ impl JobMonitor {
             let (rule, subject) = key.clone();
             changes.extend(is_over.then_some(AlarmChange { rule, subject, to: AlarmState::Recovered }));
         }
-        let found = self.find(&rules, executing, &watched)?;
+        let mut problems = self.search(health, executing, &watched)?;
+        self.grace.retain(|_, until| *until >= now.time);
+        problems.retain(|problem| {
+            problem.condition != Condition::Stale || !self.grace.contains_key(&problem.job)
+        });
+        let found = job_findings::of(&rules, problems, &watched);
         let findings = found.values().map(|(finding, _)| finding.clone()).collect();
         changes.extend(self.evaluator.step(now, options, findings, &watched));
         changes.truncate(ALARM_CHANGES_MAX);
@@ -128,52 +142,26 @@ impl JobMonitor {
         Ok(changes.into_iter().map(with_job).collect())
     }
 
-    /// Evaluates `job_slow` and `job_stale` for the raised alarms and for the next pages.
-    fn find(
+    /// Searches the ready runs, the jobs that are known to have a problem, and the next pages.
+    fn search(
         &mut self,
-        rules: &JobRules<'_>,
+        health: &Health<'_>,
         executing: &[RunId],
         raised: &AlarmRows,
-    ) -> Result<BTreeMap<AlarmKey, JobFinding>, BaseError> {
-        self.grace.retain(|_, until| *until >= rules.now);
-        let mut all = Vec::new();
-        for ((rule, _), row) in raised {
-            match (rule, row.extension.job.as_deref()) {
-                (AlarmRule::JobSlow, Some(AlarmJob { run: Some(run), .. })) => all.extend(rules.slow(*run)?),
-                (AlarmRule::JobStale, Some(job)) => all.extend(rules.stale(job.job, &mut self.grace)?),
-                _ => {}
-            }
+    ) -> Result<Vec<Problem>, BaseError> {
+        let scope = Scope::default();
+        let mut search = Search::new(health, &scope);
+        search.add_ready_runs()?;
+        self.last_periodic = search.add_periodic_jobs(self.last_periodic, PAGE_ROWS_MAX)?;
+        self.last_waiting = search.add_waiting_runs(self.last_waiting, PAGE_ROWS_MAX)?;
+        let alarmed = raised.values().filter_map(|row| Some(row.extension.job.as_ref()?.job));
+        for job in alarmed.chain(self.troubled.iter().copied()).chain(executing.iter().map(|run| run.job)) {
+            search.add_job(job)?;
         }
-        for run in executing {
-            all.extend(rules.slow(*run)?);
-        }
-        for job in self.next_periodic_jobs(rules.rows)? {
-            all.extend(rules.stale(job, &mut self.grace)?);
-        }
-        let (mut found, mut new) = (BTreeMap::new(), 0);
-        for (finding, job) in all {
-            let key = (finding.rule, finding.subject.clone());
-            let is_new = !raised.contains_key(&key);
-            if !found.contains_key(&key) && (!is_new || new < NEW_ALARMS_MAX) {
-                new += usize::from(is_new);
-                found.insert(key, (finding, job));
-            }
-        }
-        Ok(found)
-    }
-
-    fn next_periodic_jobs(&mut self, rows: &Rows<'_>) -> Result<Vec<JobId>, BaseError> {
-        let from = Key::Periodic(self.last_periodic.unwrap_or(JobId::from_u64(0)));
-        let to = Key::Periodic(JobId::from_u64(u64::MAX));
-        let mut page = Vec::new();
-        // No job has the id zero, because log indexes start at one.
-        for row in rows.scan(Bound::Excluded(&from), &to).take(PAGE_ROWS_MAX) {
-            if let (Key::Periodic(job), _) = row? {
-                page.push(job);
-            }
-        }
-        self.last_periodic = page.get(PAGE_ROWS_MAX - 1).copied();
-        Ok(page)
+        let found = search.finish();
+        self.grace.extend(found.grace);
+        self.troubled = found.jobs.into_iter().take(PAGE_ROWS_MAX).collect();
+        Ok(found.problems)
     }
 
     /// Logs the alarms that the state machine has raised since the previous evaluation.

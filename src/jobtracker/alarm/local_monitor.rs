@@ -3,20 +3,14 @@
 
 use std::time::Instant;
 
-use raftsman_domain::{AlarmId, Timestamp};
+use raftsman_domain::Timestamp;
 #[cfg(feature = "server")]
 use raftsman_platform::Probe;
-use raftsman_state_machine::schema::alarm::AlarmRow;
-use raftsman_state_machine::schema::command::{AlarmChange, AlarmState};
 
 use super::evaluate::{EvaluationTime, Evaluator};
 use super::log;
 use super::rules::{self, LocalReadings};
 use crate::JobTracker;
-use crate::node_state::alarms::AlarmRows;
-
-/// Beyond this number of local alarms, the oldest recovered ones are dropped.
-const LOCAL_ALARMS_MAX: usize = 64;
 
 /// Runs until the node stops.
 pub(super) async fn watch(tracker: JobTracker) {
@@ -56,14 +50,15 @@ impl LocalMonitor {
         let local = self.local_readings(tracker, now.monotonic);
         let found = rules::evaluate_node(&local, options);
         let alarms = tracker.alarms();
-        let mut rows = alarms.local.lock();
+        let rows = alarms.local.borrow().current();
         let changes = self.evaluator.step(now, options, found, &rows);
         if changes.is_empty() {
             return;
         }
         changes.iter().for_each(|change| log(change, rows.get(&(change.rule, change.subject.clone()))));
-        changes.into_iter().for_each(|change| apply_local_change(&mut rows, change, now));
-        drop(rows);
+        alarms
+            .local
+            .send_modify(|local| changes.into_iter().for_each(|change| local.apply(change, now.time)));
         alarms.wake_targets();
     }
 
@@ -108,23 +103,5 @@ impl LocalMonitor {
             time_since_leader_contact: tracker.raft().time_since_leader_contact(),
             backup: tracker.backup_age(),
         }
-    }
-}
-
-fn apply_local_change(rows: &mut AlarmRows, change: AlarmChange, now: EvaluationTime) {
-    let key = (change.rule, change.subject);
-    let known = rows.get(&key);
-    let row = match change.to {
-        AlarmState::Raised(reading) => {
-            let id = AlarmId::from_u64(now.time.as_millis());
-            Some(AlarmRow::raise(known, id, reading, now.time))
-        }
-        AlarmState::Recovered => known.and_then(|row| row.recover(now.time, false)),
-    };
-    rows.extend(row.map(|row| (key, row)));
-    while rows.len() > LOCAL_ALARMS_MAX {
-        let over = rows.iter().filter_map(|(key, row)| Some((row.recovered?, key.clone())));
-        let Some((_, oldest)) = over.min() else { return };
-        rows.remove(&oldest);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The leader evaluates the cluster-wide rules and writes state changes to the Raft log, so an alarm keeps
 //! its identity across leader changes. Each node evaluates its local rules (no leader, disk, backups, open files,
-//! memory) itself and holds those alarms in memory. The state machine raises the alarms about failed runs.
+//! memory) itself and keeps those alarms in a file. The state machine raises the alarms about failed runs.
 //! Each notification target has its own task, so an
 //! unresponsive target does not delay the others. `docs/operations/alarms.md` is the guide for on-call
 //! engineers. The options and the in-memory state are in `node_state`, because the node owns them.
@@ -11,12 +11,18 @@ mod calendar_expiry;
 #[cfg(feature = "server")]
 mod delivery;
 mod evaluate;
+mod job_findings;
 mod job_monitor;
 mod job_rules;
+#[cfg(feature = "server")]
+mod local_file;
 mod local_monitor;
 mod member_ages;
+#[cfg(any(test, feature = "test-support"))]
+pub mod offline;
 mod readings;
 mod rules;
+mod texts;
 mod token_expiry;
 mod view;
 mod window;
@@ -27,7 +33,7 @@ use raftsman_domain::Millis;
 use raftsman_state_machine::schema::alarm::AlarmRow;
 use raftsman_state_machine::schema::command::{AlarmChange, AlarmState, SetAlarms};
 use raftsman_state_machine::schema::job_alarm::SetJobAlarms;
-use raftsman_state_machine::{BaseError, Command};
+use raftsman_state_machine::{BaseError, Command, Rows};
 
 use super::JobTracker;
 use super::leader::AdmissionQueue;
@@ -39,14 +45,14 @@ use rules::RecentRuns;
 use window::SlidingWindow;
 
 pub use super::node_state::alarm_options::{
-    AlarmOptions, ChatBot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
+    AlarmOptions, ChatBot, MAIL_TARGET, MailOptions, MailSecurity, ProxyOptions, Thresholds, WebhookOptions,
     default_severity,
 };
 #[cfg(feature = "server")]
 pub use delivery::TestError;
 #[cfg(feature = "server")]
 pub(super) use delivery::is_address;
-pub use view::{AlarmView, SilenceView, TargetView};
+pub use view::{AlarmView, SilenceView, SubjectForm, TargetView};
 
 /// How long the leader waits for alarm changes to commit. After a timeout, the next evaluation produces them
 /// again.
@@ -59,6 +65,8 @@ const WAKE_INTERVAL: Duration = Duration::from_millis(250);
 /// Starts the tasks that evaluate rules and send notifications until the node stops.
 pub(super) fn start(tracker: &JobTracker) {
     tokio::spawn(watch(tracker.clone()));
+    #[cfg(feature = "server")]
+    local_file::start(tracker);
     tokio::spawn(local_monitor::watch(tracker.clone()));
     #[cfg(feature = "server")]
     {
@@ -179,7 +187,10 @@ impl AlarmMonitor {
         }
         let (now, jobs, options) = (AlarmMonitor::now(tracker), &mut self.jobs, &self.options);
         let executing = tracker.with_state(|machine| jobs.next_executions(machine.tables().indexes()));
-        let changes = tracker.read_rows(|_| (), |rows, ()| jobs.step(rows, &executing, now, options)).await?;
+        let step = |rows: &Rows<'_>, load| {
+            jobs.step((rows, &tracker.health(rows, &load, &tracker.index_reader())), &executing, now, options)
+        };
+        let changes = tracker.read_rows(|machine| machine.tables().load_snapshot(), step).await?;
         if changes.is_empty() {
             return Ok(());
         }

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
-use raftsman_domain::{Identity, Millis, NodeGroup, RunId, Timestamp};
+use raftsman_domain::{Identity, Millis, NodeGroup, RunId, TaskId, Timestamp};
 use raftsman_state_machine::schema::command::OfflineReason;
+use raftsman_state_machine::schema::level::HEALTH;
 use raftsman_state_machine::schema::row::{ActiveState, Row, TrackerRow, TrackerState};
 use raftsman_state_machine::{BaseError, Indexes, Key, ReadyGroup, Rows, StateMachine};
 
@@ -14,10 +15,13 @@ use super::calendar_expiry::{self, FiniteCalendar};
 use super::member_ages::MemberAges;
 use super::token_expiry::{self, ExpiringToken};
 use crate::JobTracker;
+use crate::health::{IndexReader, read_indexes};
 
 /// How many ready runs of a group are examined to find the oldest. There is one candidate per kind and
 /// priority.
 const CANDIDATES_MAX: usize = 64;
+/// How many due occurrences of a group are examined to find one that no gate holds back.
+const OCCURRENCES_MAX: usize = 256;
 
 /// The cluster as its leader sees it.
 #[derive(Clone, Debug, Default)]
@@ -46,8 +50,17 @@ pub(super) struct Backlog {
     pub(super) count: usize,
     /// When the longest-waiting run became ready, across all kinds and priorities.
     pub(super) oldest: Option<Timestamp>,
-    /// The earliest occurrence of a periodic job that is due and has not started.
+    /// The earliest occurrence of a periodic job that is due and has not started, although no gate holds it back.
     pub(super) late: Option<(RunId, Timestamp)>,
+    /// The task id of a job that waits.
+    pub(super) example: Option<TaskId>,
+}
+
+/// The ready runs of a group that are read to complete its [`Backlog`].
+struct Candidates {
+    first_due: Vec<RunId>,
+    occurrences: Vec<(Timestamp, RunId)>,
+    first: Option<RunId>,
 }
 
 /// The counts of a group's finished runs, by final state.
@@ -63,7 +76,7 @@ impl ClusterReadings {
         let heads = |machine: &StateMachine| ready(machine.tables().indexes());
         let read = |rows: &Rows<'_>, ready| -> Result<ClusterReadings, BaseError> {
             let mut readings = ClusterReadings {
-                groups: backlogs(rows, ready)?,
+                groups: backlogs(rows, &tracker.index_reader(), ready)?,
                 feedback: feedback(rows)?,
                 ..ClusterReadings::default()
             };
@@ -110,12 +123,19 @@ impl ClusterReadings {
 /// Returns each group's backlog according to the index, with the candidates for its oldest run. A paused
 /// group is left out, because its runs wait on purpose. Workflows do not count, because they need no TaskTracker.
 /// Neither do runs that a gate holds back.
-fn ready(indexes: &Indexes) -> Vec<(NodeGroup, Backlog, Vec<RunId>)> {
+fn ready(indexes: &Indexes) -> Vec<(NodeGroup, Backlog, Candidates)> {
     let of_group = |(group, ready): (&NodeGroup, &ReadyGroup)| {
-        let late = ready.first_occurrence().map(|(due, run)| (run, due));
         let past_gates = indexes.unblocked_runs(group).saturating_sub(ready.len() - ready.gated());
-        let backlog = Backlog { count: ready.dispatchable() + past_gates, oldest: None, late };
-        (group.clone(), backlog, ready.first_due().take(CANDIDATES_MAX).collect())
+        let backlog = Backlog { count: ready.dispatchable() + past_gates, ..Backlog::default() };
+        let candidates = Candidates {
+            first_due: ready.first_due().take(CANDIDATES_MAX).collect(),
+            occurrences: ready.occurrences().take(OCCURRENCES_MAX).collect(),
+            first: ready
+                .first_due()
+                .next()
+                .or_else(|| indexes.ready_after(group, None).next().map(|rank| rank.2)),
+        };
+        (group.clone(), backlog, candidates)
     };
     let open = indexes.ready_groups().filter(|(group, _)| !indexes.is_paused(group));
     open.map(of_group).filter(|(_, backlog, _)| backlog.count > 0).collect()
@@ -123,11 +143,31 @@ fn ready(indexes: &Indexes) -> Vec<(NodeGroup, Backlog, Vec<RunId>)> {
 
 fn backlogs(
     rows: &Rows<'_>,
-    ready: Vec<(NodeGroup, Backlog, Vec<RunId>)>,
+    indexes: IndexReader<'_>,
+    ready: Vec<(NodeGroup, Backlog, Candidates)>,
 ) -> Result<BTreeMap<NodeGroup, Backlog>, BaseError> {
     let mut backlogs = BTreeMap::new();
-    for (group, mut backlog, first_due) in ready {
-        for run in first_due {
+    for (group, mut backlog, candidates) in ready {
+        for (due, run) in candidates.occurrences {
+            let Some(live) = rows.active_run(run)? else { continue };
+            // Until an upgrade is finished, `job_blocked` cannot report the runs at gates.
+            if rows.meta().feature_level < HEALTH
+                || read_indexes(indexes, |indexes| indexes.gates().wait_of(run, &live)).is_none()
+            {
+                backlog.late = Some((run, due));
+                break;
+            }
+        }
+        if let Some(run) = candidates.first
+            && let Some(job) = rows.job_row(run.job)?
+        {
+            let root = job.spec.extension.parent.as_ref().map(|parent| rows.job_row(parent.root.job));
+            // The group's team may not know of a workflow in another node group.
+            let root =
+                Some(root.transpose()?.flatten().unwrap_or(job)).filter(|root| root.spec.node_group == group);
+            backlog.example = root.map(|root| root.spec.task_id.clone());
+        }
+        for run in candidates.first_due {
             if let Some(live) = rows.active_run(run)?
                 && let ActiveState::Ready { since } = live.state
             {
@@ -170,13 +210,18 @@ pub(super) fn exclude_dead_children(
     }
 }
 
-/// Returns each group's counts of finished runs since the cluster was created.
+/// Returns each group's counts of finished runs since the cluster was created, without the failures that steps
+/// tolerate.
 pub(super) fn finished(rows: &Rows<'_>) -> Result<BTreeMap<NodeGroup, FinishedCounts>, BaseError> {
     let (from, to) = (Key::first_group(), Key::first_client());
     let mut groups = BTreeMap::new();
     for row in rows.scan(Bound::Included(&from), &to) {
         if let (Key::Group(group), Row::Group(row)) = row? {
-            let finished = FinishedCounts { succeeded: row.succeeded, failed: row.failed, dead: row.dead };
+            let finished = FinishedCounts {
+                succeeded: row.succeeded,
+                failed: row.failed.saturating_sub(row.extension.tolerated_failed),
+                dead: row.dead.saturating_sub(row.extension.tolerated_dead),
+            };
             groups.insert(group, finished);
         }
     }

@@ -12,6 +12,7 @@ use raftsman_state_machine::schema::alarm::AlarmReading;
 use super::AlarmOptions;
 use super::evaluate::{Finding, FindingLevel};
 use super::readings::{Backlog, ClusterReadings, FinishedCounts};
+use crate::health::{format_duration, shell_word};
 use crate::node_state::backups::BackupAge;
 
 /// The subject of a `clock_skew` alarm when cluster time is ahead of the clocks, as opposed to one clock
@@ -90,7 +91,7 @@ impl Findings<'_> {
             let severity = self.options.severity(rule);
             let (value, threshold) = numbers;
             let reading = AlarmReading { severity, value, threshold, text };
-            self.found.push(Finding { rule, subject, level, reading });
+            self.found.push(Finding { rule, subject, level, reading, delay: self.options.raise_delay(rule) });
         }
     }
 }
@@ -126,8 +127,15 @@ fn backlog_rules(
     let (late_max, name) = (limits.cron_lateness_max, group.as_str());
     let count = integer(backlog.count as u64);
     if numbers.online.get(group).copied().unwrap_or_default() == 0 {
+        let example = backlog.example.iter().map(|task| {
+            format!(
+                "; job {task} is waiting, and `raftsman tasktracker list -g {}` lists the known ones",
+                shell_word(name)
+            )
+        });
         let text = format!(
-            "node group {name} has {count} ready runs and no TaskTracker online; start or reconnect one"
+            "node group {name} has {count} ready runs and no TaskTracker online; start or reconnect one{}",
+            String::from_iter(example)
         );
         findings.add(AlarmRule::NoTaskTracker, name, FindingLevel::Breached, (count, 1), text);
     }
@@ -428,17 +436,6 @@ fn integer(number: u64) -> i64 {
 
 pub(super) fn ms(duration: Millis) -> i64 {
     integer(duration.get())
-}
-
-/// Formats a duration for an alarm text, rounded down to a single unit.
-pub(super) fn format_duration(duration: Millis) -> String {
-    let seconds = duration.get() / 1000;
-    match seconds {
-        0 => format!("{} ms", duration.get()),
-        1..=119 => format!("{seconds} s"),
-        120..=7199 => format!("{} min", seconds / 60),
-        _ => format!("{} h", seconds / 3600),
-    }
 }
 
 #[cfg(test)]

@@ -10,14 +10,14 @@ use raftsman_state_machine::{BaseError, Key};
 use super::AlarmOptions;
 use super::rules::offline_text;
 use crate::JobTracker;
-use crate::node_state::alarms::AlarmRows;
+use crate::node_state::alarms::{AlarmKey, AlarmRows};
 
 /// An alarm, raised or recovered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AlarmView {
     pub rule: AlarmRule,
     pub subject: AlarmSubject,
-    /// Whether the alarm exists only in this node's memory.
+    /// Whether the alarm exists only on this node.
     pub local: bool,
     pub row: AlarmRow,
     /// No notifications are sent for the alarm until this time.
@@ -29,18 +29,53 @@ impl AlarmView {
     /// TaskTrackers.
     pub fn node_group(&self) -> Option<NodeGroup> {
         let subject = self.subject.as_str();
-        let name = match self.rule {
-            AlarmRule::JobFailed | AlarmRule::RunFailures | AlarmRule::JobSlow | AlarmRule::JobStale => {
-                return self.row.extension.job.as_ref().map(|job| job.node_group.clone());
-            }
+        match SubjectForm::of(self.rule) {
+            SubjectForm::Job => self.row.extension.job.as_ref().map(|job| job.node_group.clone()),
+            SubjectForm::NodeGroup => NodeGroup::new(subject).ok(),
+            SubjectForm::TaskTracker => NodeGroup::new(offline_group(subject, &self.row.reading.text)?).ok(),
+            SubjectForm::Other => None,
+        }
+    }
+
+    /// Whether both are occasions of one alarm.
+    pub fn is_same_alarm(&self, other: &AlarmView) -> bool {
+        (self.rule, &self.subject, self.local) == (other.rule, &other.subject, other.local)
+    }
+}
+
+/// How the subjects of a rule name a node group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SubjectForm {
+    /// The subject is the node group.
+    NodeGroup,
+    /// The subject is the node group, a slash, and a task id or the name of a cause that jobs share.
+    Job,
+    /// The subject is the node group, a slash and an identity.
+    TaskTracker,
+    /// The subject belongs to no node group.
+    Other,
+}
+
+impl SubjectForm {
+    pub const fn of(rule: AlarmRule) -> SubjectForm {
+        match rule {
+            AlarmRule::JobFailed
+            | AlarmRule::RunFailures
+            | AlarmRule::JobSlow
+            | AlarmRule::JobStale
+            | AlarmRule::JobBlocked
+            | AlarmRule::ApprovalPending
+            | AlarmRule::StepFailed
+            | AlarmRule::JobLate
+            | AlarmRule::JobSkipped => SubjectForm::Job,
             AlarmRule::NoTaskTracker
             | AlarmRule::BacklogAge
             | AlarmRule::BacklogCount
             | AlarmRule::FailureRatio
             | AlarmRule::DeadRun
             | AlarmRule::CronLateness
-            | AlarmRule::FeedbackBacklog => subject,
-            AlarmRule::TaskTrackerOffline => offline_group(subject, &self.row.reading.text)?,
+            | AlarmRule::FeedbackBacklog => SubjectForm::NodeGroup,
+            AlarmRule::TaskTrackerOffline => SubjectForm::TaskTracker,
             AlarmRule::JobTrackerDown
             | AlarmRule::ClockSkew
             | AlarmRule::NoLeader
@@ -51,9 +86,8 @@ impl AlarmView {
             | AlarmRule::CalendarExpiry
             | AlarmRule::SlowDisk
             | AlarmRule::BackupStale
-            | AlarmRule::TokenExpiry => return None,
-        };
-        NodeGroup::new(name).ok()
+            | AlarmRule::TokenExpiry => SubjectForm::Other,
+        }
     }
 }
 
@@ -74,6 +108,12 @@ pub struct SilenceView {
     pub row: SilenceRow,
 }
 
+impl SilenceView {
+    pub(super) fn covers(&self, rule: AlarmRule, subject: &AlarmSubject) -> bool {
+        self.rule == rule && self.subject.as_ref().is_none_or(|of| of == subject)
+    }
+}
+
 /// A target's delivery statistics on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetView {
@@ -84,24 +124,31 @@ pub struct TargetView {
     pub failed: u64,
     /// The error of the last attempt, or `None` if it succeeded.
     pub error: Option<String>,
+    /// The number of notifications that wait for the target.
+    pub queued: u64,
+    /// The number of earlier occasions that these notifications report only as a count.
+    pub merged: u64,
 }
 
 /// Returns the replicated alarms of the rules that are not about jobs.
 pub(super) fn cluster_rows(tables: &raftsman_state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
-    let (first_job_key, after_job_keys) = job_keys();
-    let mut all = rows(tables, (Key::alarms().0, first_job_key))?;
-    all.extend(rows(tables, (after_job_keys, Key::alarms().1))?);
-    Ok(all)
+    rows_of(tables, AlarmRule::ALL.iter().copied().filter(|rule| !rule.is_about_jobs()))
 }
 
 /// Returns the alarms of the rules about jobs.
 pub(super) fn job_rows(tables: &raftsman_state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
-    rows(tables, job_keys())
+    rows_of(tables, AlarmRule::ABOUT_JOBS)
 }
 
-/// The rules about jobs have consecutive numbers, so their alarms form one key range.
-fn job_keys() -> (Key, Key) {
-    (Key::alarms_of(AlarmRule::JobFailed).0, Key::alarms_of(AlarmRule::JobStale).1)
+fn rows_of(
+    tables: &raftsman_state_machine::Rows<'_>,
+    rules: impl IntoIterator<Item = AlarmRule>,
+) -> Result<AlarmRows, BaseError> {
+    let mut all = AlarmRows::new();
+    for rule in rules {
+        all.extend(rows(tables, Key::alarms_of(rule))?);
+    }
+    Ok(all)
 }
 
 /// Returns the replicated alarms with this node's settings applied. The state machine raises alarms about jobs
@@ -146,17 +193,19 @@ pub(super) fn silences(
 
 /// Returns the latest end time of the silences that cover the alarm.
 fn silenced_until(silences: &[SilenceView], rule: AlarmRule, subject: &AlarmSubject) -> Option<Timestamp> {
-    let covers = |silence: &&SilenceView| {
-        silence.rule == rule && silence.subject.as_ref().is_none_or(|of| of == subject)
-    };
-    silences.iter().filter(covers).map(|silence| silence.row.until).max()
+    silences.iter().filter(|silence| silence.covers(rule, subject)).map(|silence| silence.row.until).max()
 }
 
-fn views(rows: AlarmRows, local: bool, silences: &[SilenceView]) -> impl Iterator<Item = AlarmView> {
+pub(super) fn views(
+    rows: impl IntoIterator<Item = (AlarmKey, AlarmRow)>,
+    local: bool,
+    silences: &[SilenceView],
+) -> impl Iterator<Item = AlarmView> {
     rows.into_iter().map(move |((rule, subject), row)| {
         let as_dead_run =
             row.dead_run_subject(rule).and_then(|group| silenced_until(silences, AlarmRule::DeadRun, &group));
-        let silenced_until = silenced_until(silences, rule, &subject).max(as_dead_run);
+        let as_group = row.group_subject(&subject).and_then(|group| silenced_until(silences, rule, &group));
+        let silenced_until = silenced_until(silences, rule, &subject).max(as_group).max(as_dead_run);
         AlarmView { rule, subject, local, row, silenced_until }
     })
 }
@@ -178,13 +227,14 @@ impl JobTracker {
 
     /// Returns the alarms that exist only on this node.
     pub fn local_alarms(&self, silences: &[SilenceView]) -> Vec<AlarmView> {
-        views(self.alarms().local.lock().clone(), true, silences).collect()
+        let rows = self.alarms().local.borrow().current();
+        views(rows, true, silences).collect()
     }
 
     /// Counts the raised alarms per rule: the local ones, plus the replicated ones if this node is the
     /// leader.
     pub fn raised_alarms(&self) -> Vec<(AlarmRule, usize)> {
-        let mut all = self.alarms().local.lock().clone();
+        let mut all = self.alarms().local.borrow().current();
         if self.leader().is_some() {
             // A disk failure here also fails the next log entry, which stops the node.
             let options = &self.options().alarms;
@@ -197,7 +247,7 @@ impl JobTracker {
 
     /// Like [`JobTracker::raised_alarms`], without reading the tables.
     pub fn raised_local_alarms(&self) -> Vec<(AlarmRule, usize)> {
-        count_raised(&self.alarms().local.lock())
+        count_raised(&self.alarms().local.borrow().current())
     }
 }
 

@@ -2,6 +2,7 @@
 //! `AlarmOptions`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmTarget};
@@ -10,7 +11,7 @@ use reqwest::Url;
 use super::constraints::Constraint;
 use super::{AlarmSettings, Config, SmtpSecurity};
 use crate::alarm::{
-    AlarmOptions, ChatBot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
+    AlarmOptions, ChatBot, MAIL_TARGET, MailOptions, MailSecurity, ProxyOptions, Thresholds, WebhookOptions,
 };
 
 /// The maximum number of webhooks in a cluster.
@@ -30,6 +31,8 @@ pub(super) fn options(config: &Config) -> AlarmOptions {
         thresholds: thresholds(settings),
         webhooks: webhooks(settings),
         webhook_timeout: settings.webhook_timeout.into(),
+        proxy: Some(ProxyOptions { url: settings.proxy.0.clone(), exceptions: settings.no_proxy.clone() })
+            .filter(|proxy| !proxy.url.reveal().is_empty()),
         mail: mail(config),
     }
 }
@@ -109,6 +112,9 @@ pub(super) fn check_list_entries(config: &Config) -> Vec<Constraint> {
         report("alarms.severities", severity(text).err());
     }
     report("alarms.console_url", check_console_url(&settings.console_url).err());
+    for text in &settings.no_proxy {
+        report("alarms.no_proxy", check_proxy_exception(text).err());
+    }
     let mut targets = BTreeSet::new();
     for text in &settings.webhooks {
         report("alarms.webhooks", webhook(text, &mut targets).err());
@@ -147,6 +153,21 @@ fn check_console_url(text: &str) -> Result<(), String> {
         Ok(())
     } else {
         Err("is invalid; expected a URL without a password or `#`, such as https://raftsman.example/".into())
+    }
+}
+
+/// An entry with a port, a scheme or a wildcard would silently match no host.
+fn check_proxy_exception(text: &str) -> Result<(), String> {
+    let is_domain = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    let (address, prefix) = text.split_once('/').unwrap_or((text, "0"));
+    let is_network = match (address.parse::<IpAddr>(), prefix.parse::<u8>()) {
+        (Ok(address), Ok(bits)) => bits <= if address.is_ipv4() { 32 } else { 128 },
+        _ => false,
+    };
+    if is_domain || is_network {
+        Ok(())
+    } else {
+        Err(format!("has {text:?}; expected a domain, an IP address or a network, without a port or `*`"))
     }
 }
 

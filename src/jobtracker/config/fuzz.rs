@@ -7,7 +7,9 @@ use super::{LoadedConfig, resolve};
 pub fn config(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let Some(loaded) = load(text) else { return };
-    let again = load(&to_toml(&loaded)).expect("the effective settings form a valid file");
+    let mut again = load(&to_toml(&loaded)).expect("the effective settings form a valid file");
+    // The effective settings hide the proxy's password.
+    again.config.alarms.proxy = loaded.config.alarms.proxy.clone();
     assert_eq!(again.config, loaded.config, "{text:?}");
 }
 

@@ -34,7 +34,7 @@ use setting::Setting;
 use sources::SourceValue;
 
 pub use reference::default_file;
-pub use setting::{AuthMode, LogFormat, Size, SmtpSecurity};
+pub use setting::{AuthMode, LogFormat, ProxyUrl, Size, SmtpSecurity};
 pub use sources::{ConfigSources, Flag};
 
 /// The name and description of a section, for the reference.
@@ -266,6 +266,12 @@ settings! {
         console_url: String = String::new(),
         /// How long a webhook may take to respond before the attempt counts as failed.
         webhook_timeout: Millis = Millis::from_secs(10),
+        /// The HTTP proxy for all targets but email, such as `http://user:password@proxy.example:3128`. Its user
+        /// and password are never shown. If empty, no proxy is used, even if `HTTPS_PROXY` is set.
+        proxy: ProxyUrl = ProxyUrl::default(),
+        /// The targets' hosts that are reached without `alarms.proxy`. An entry is a domain, which includes its
+        /// subdomains, an IP address, or a network such as `10.0.0.0/8`.
+        no_proxy: Vec<String> = Vec::new(),
         /// The targets to notify for a rule, each as `RULE=NAME+NAME`. `RULE=` notifies no target, and the
         /// name `mail` refers to the recipients in `smtp.to`. A rule without an entry notifies all targets.
         routes: Vec<String> = Vec::new(),
@@ -468,14 +474,16 @@ impl Config {
     }
 
     /// Renamed settings appear under their old keys, so that the hash can be compared across releases. For the
-    /// same reason, `[sso]` and the settings of `slow_disk` are omitted while they have their defaults.
+    /// same reason, `[sso]` and the settings of `slow_disk` and the proxy are omitted while they have their defaults.
     fn hashed_text(&self) -> String {
         let has_sso = self.sso != SsoSettings::default();
         let slow_disk = |alarms: &AlarmSettings| (alarms.slow_disk_latency, alarms.slow_disk_after);
         let has_slow_disk = slow_disk(&self.alarms) != slow_disk(&AlarmSettings::default());
+        let has_proxy = self.alarms.proxy != ProxyUrl::default();
         let is_shared = |key: &str| {
             !["node.", "listen.", "backup."].iter().any(|section| key.starts_with(section))
                 && (has_slow_disk || !key.starts_with("alarms.slow_disk_"))
+                && (has_proxy || !["alarms.proxy", "alarms.no_proxy"].contains(&key))
                 && (has_sso || !key.starts_with("sso."))
         };
         let shared = self.values().into_iter().filter(|(key, _)| is_shared(key));

@@ -10,6 +10,8 @@ use ::config::ValueKind;
 use raftsman_domain::Millis;
 use raftsman_net::tls::Mode as TlsMode;
 use raftsman_protocol::size::parse_size;
+use raftsman_state_machine::schema::target::WriteOnly;
+use reqwest::Url;
 
 /// A type that a setting can have.
 pub(super) trait Setting: Sized {
@@ -120,6 +122,37 @@ impl Setting for String {
     }
     fn toml(&self) -> String {
         quoted(self)
+    }
+}
+
+/// The URL of an HTTP proxy, or an empty text. Its user and password appear in no output.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProxyUrl(pub(super) WriteOnly);
+
+impl Setting for ProxyUrl {
+    fn read(given: &ValueKind) -> Result<ProxyUrl, String> {
+        // An unescaped `/`, `?` or `#` in a password ends the host early, and the rest would be shown.
+        let is_proxy = |url: Url| {
+            let is_only_host = url.path() == "/" && url.query().is_none() && url.fragment().is_none();
+            matches!(url.scheme(), "http" | "https") && is_only_host
+        };
+        match text(given, "a URL") {
+            Ok(url) if url.is_empty() || Url::parse(url).is_ok_and(is_proxy) => {
+                Ok(ProxyUrl(WriteOnly::new(url.to_owned())))
+            }
+            _ => Err("is invalid; expected a URL such as http://proxy.example:3128, in which a user and a password \
+                      are percent-encoded"
+                .into()),
+        }
+    }
+    fn toml(&self) -> String {
+        match Url::parse(self.0.reveal()) {
+            Ok(url) if !url.username().is_empty() || url.password().is_some() => {
+                let host = url.authority().rsplit('@').next().unwrap_or_default();
+                quoted(&format!("{}://***@{host}", url.scheme()))
+            }
+            _ => quoted(self.0.reveal()),
+        }
     }
 }
 

@@ -43,6 +43,24 @@ fn errors_of(file: &str) -> String {
 }
 
 #[test]
+fn proxy_is_validated_and_its_credentials_are_never_shown() {
+    let describe = |proxy: &str, exceptions: &str| {
+        errors_of(&format!("[alarms]\nproxy = \"{proxy}\"\nno_proxy = [{exceptions}]\n"))
+    };
+    let shown = describe("http://ann:hidden@proxy.example:3128", r#"".corp.example", "10.0.0.0/8", "::1""#);
+    assert!(shown.contains(r#"alarms.proxy = "http://***@proxy.example:3128" ("#), "{shown}");
+    for invalid in
+        ["socks5://ann:hidden@proxy.example", "ann:hidden@proxy.example", "http://ann:1/hidden@proxy"]
+    {
+        let error = describe(invalid, "");
+        assert!(error.starts_with("alarms.proxy: is invalid") && !error.contains("hidden"), "{error}");
+    }
+    for invalid in [r#""*.example""#, r#""example:443""#, r#""10.0.0.0/33""#] {
+        assert!(describe("", invalid).starts_with("alarms.no_proxy: has"), "{invalid}");
+    }
+}
+
+#[test]
 fn later_source_overrides_earlier_and_origin_is_shown() {
     let file = "[raft]\nheartbeat = \"50ms\"\nelection_timeout_min = \"300ms\"\n\n[node]\njoin = [\"n1:5871\", \"n2:5871\"]\n";
     let environment = [("RAFTSMAN_RAFT__HEARTBEAT", "60ms"), ("RAFTSMAN_SCHEDULER__RECLAIM_AFTER", "20s")];
@@ -163,7 +181,7 @@ fn invalid_alarm_settings_are_rejected() {
                 failure_percent = 101\ndead_run_window = \"0ms\"\ntasktracker_missed_for = \"1s\"\n\
                 [smtp]\nto = [\"ops\"]\nport = 0\nuser = \"u\"\n";
     expect_test::expect![[r#"
-        alarms.off: unknown rule "backlog"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale, calendar_expiry, slow_disk, backup_stale (raftsman.toml:2)
+        alarms.off: unknown rule "backlog"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale, calendar_expiry, slow_disk, backup_stale, job_blocked, approval_pending, step_failed, job_late, job_skipped (raftsman.toml:2)
         alarms.severities: "bad" is neither "warning" nor "critical" (raftsman.toml:3)
         alarms.webhooks: webhook ops has an invalid URL; expected a URL such as https://ops.example/hook (raftsman.toml:4)
         alarms.webhooks: invalid webhook name mail; a name must not be `mail` or contain `+` (raftsman.toml:4)
@@ -171,7 +189,7 @@ fn invalid_alarm_settings_are_rejected() {
         alarms.webhooks: has "http://h/"; expected NAME=VALUE (raftsman.toml:4)
         alarms.webhook_secrets: unknown target b; configured targets: a (raftsman.toml:5)
         alarms.routes: unknown target mail; configured targets: a (raftsman.toml:6)
-        alarms.routes: unknown rule "dead"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale, calendar_expiry, slow_disk, backup_stale (raftsman.toml:6)
+        alarms.routes: unknown rule "dead"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale, calendar_expiry, slow_disk, backup_stale, job_blocked, approval_pending, step_failed, job_late, job_skipped (raftsman.toml:6)
         alarms.dead_run_window: is 0ms; must be at least 10ms (raftsman.toml:8)
         alarms.failure_percent: is 101; must be 1 to 100 (raftsman.toml:7)
         alarms.tasktracker_missed_for: is 1s; must be more than alarms.tasktracker_offline_after, 30s (raftsman.toml:9)

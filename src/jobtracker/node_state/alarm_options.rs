@@ -7,6 +7,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmTarget, Millis};
+use raftsman_state_machine::schema::target::WriteOnly;
 
 /// How a node evaluates alarm rules and sends notifications.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +30,8 @@ pub struct AlarmOptions {
     pub webhooks: Vec<WebhookOptions>,
     /// How long a webhook may take to respond.
     pub webhook_timeout: Duration,
+    /// The HTTP proxy for all targets but email.
+    pub proxy: Option<ProxyOptions>,
     pub mail: Option<MailOptions>,
 }
 
@@ -70,6 +73,15 @@ pub struct WebhookOptions {
     pub secret_file: Option<PathBuf>,
     /// The kind of chat bot behind the URL, if it is one.
     pub bot: Option<ChatBot>,
+}
+
+/// The HTTP proxy through which notifications are posted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProxyOptions {
+    /// May contain a user and a password.
+    pub url: WriteOnly,
+    /// The domains, addresses and networks that are reached directly.
+    pub exceptions: Vec<String>,
 }
 
 /// A chat or paging service that expects its own message format.
@@ -141,6 +153,7 @@ impl Default for AlarmOptions {
             thresholds: Thresholds::default(),
             webhooks: Vec::new(),
             webhook_timeout: Duration::from_secs(10),
+            proxy: None,
             mail: None,
         }
     }
@@ -199,7 +212,12 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
         | AlarmRule::JobFailed
         | AlarmRule::RunFailures
         | AlarmRule::JobSlow
-        | AlarmRule::JobStale => AlarmSeverity::Warning,
+        | AlarmRule::JobStale
+        | AlarmRule::JobBlocked
+        | AlarmRule::ApprovalPending
+        | AlarmRule::StepFailed
+        | AlarmRule::JobLate
+        | AlarmRule::JobSkipped => AlarmSeverity::Warning,
     }
 }
 
@@ -256,7 +274,12 @@ impl AlarmOptions {
             | AlarmRule::JobFailed
             | AlarmRule::RunFailures
             | AlarmRule::JobSlow
-            | AlarmRule::JobStale => Duration::ZERO,
+            | AlarmRule::JobStale
+            | AlarmRule::JobBlocked
+            | AlarmRule::ApprovalPending
+            | AlarmRule::StepFailed
+            | AlarmRule::JobLate
+            | AlarmRule::JobSkipped => Duration::ZERO,
         }
     }
 
@@ -286,7 +309,12 @@ impl AlarmOptions {
             | AlarmRule::JobFailed
             | AlarmRule::RunFailures
             | AlarmRule::JobSlow
-            | AlarmRule::JobStale => Duration::ZERO,
+            | AlarmRule::JobStale
+            | AlarmRule::JobBlocked
+            | AlarmRule::ApprovalPending
+            | AlarmRule::StepFailed
+            | AlarmRule::JobLate
+            | AlarmRule::JobSkipped => Duration::ZERO,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use raftsman_domain::AlarmTarget;
+use raftsman_domain::{AlarmTarget, Timestamp};
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
 
 use super::alarm_options::{AlarmOptions, ChatBot, MailOptions, WebhookOptions, mail_target};
@@ -29,6 +29,8 @@ pub(crate) struct DeliveryStats {
     pub(crate) sent: u64,
     pub(crate) failed: u64,
     pub(crate) error: Option<String>,
+    /// The target does not need the alarms that recovered before this time.
+    pub(crate) since: Timestamp,
 }
 
 /// Returns the configured targets, followed by the stored ones. A configured target hides a stored one with the

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+#[cfg(feature = "server")]
 use parking_lot::Mutex;
 #[cfg(feature = "server")]
 use raftsman_domain::AlarmTarget;
@@ -12,6 +13,7 @@ use tokio::sync::watch;
 use super::alarm_options::AlarmOptions;
 #[cfg(feature = "server")]
 use super::alarm_targets::DeliveryStats;
+use super::local_alarms::LocalAlarms;
 
 /// Identifies an alarm by its rule and subject.
 pub(crate) type AlarmKey = (AlarmRule, AlarmSubject);
@@ -20,7 +22,8 @@ pub(crate) type AlarmRows = BTreeMap<AlarmKey, AlarmRow>;
 /// A node's in-memory alarm state.
 #[derive(Debug)]
 pub(crate) struct Alarms {
-    pub(crate) local: Mutex<AlarmRows>,
+    /// A change wakes the task that saves them.
+    pub(crate) local: watch::Sender<LocalAlarms>,
     /// Changes whenever a target may have a notification to send.
     pub(crate) changed: watch::Sender<u64>,
     #[cfg(feature = "server")]
@@ -32,7 +35,7 @@ impl Alarms {
         #[cfg(not(feature = "server"))]
         let _ = options;
         Alarms {
-            local: Mutex::default(),
+            local: watch::Sender::new(LocalAlarms::default()),
             changed: watch::Sender::new(0),
             #[cfg(feature = "server")]
             statistics: Mutex::new(

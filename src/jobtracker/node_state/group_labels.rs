@@ -55,6 +55,7 @@ fn add(sum: &mut NodeGroupStatus, group: &NodeGroupStatus) {
     sum.depth.waiting += group.depth.waiting;
     sum.depth.ready += group.depth.ready;
     sum.depth.executing += group.depth.executing;
+    sum.usable_slots += group.usable_slots;
     let since = [sum.depth.ready_since, group.depth.ready_since];
     sum.depth.ready_since = since.into_iter().flatten().min();
     sum.last_minute.wait.merge(&group.last_minute.wait);

@@ -14,6 +14,7 @@ pub(super) mod backups;
 pub(super) mod gate_labels;
 #[cfg(feature = "server")]
 pub(super) mod group_labels;
+pub(super) mod local_alarms;
 #[cfg(feature = "server")]
 pub(super) mod member_secrets;
 #[cfg(feature = "server")]

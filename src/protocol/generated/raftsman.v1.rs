@@ -327,6 +327,11 @@ pub struct Step {
     /// The secret params that the children receive. If unset, they receive all those of the workflow.
     #[prost(message, optional, tag = "33")]
     pub secrets: ::core::option::Option<StepSecrets>,
+    /// Only with `approval`: the callers who may approve or reject the step, at most 32. Each is the name of a token, or the
+    /// name under which the audit log records a person who logged in. If empty, everyone who may resume the child decides.
+    /// Requires feature level 15.
+    #[prost(string, repeated, tag = "34")]
+    pub approvers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The number of children. If no field is set, the step has one child. Otherwise the children get the params
     /// `shard.index` and `shard.total`.
     #[prost(oneof = "step::FanOut", tags = "16, 17, 18, 19, 20, 21")]
@@ -461,6 +466,10 @@ pub struct NotifyPolicy {
     /// Notifies when a periodic job has not succeeded for this long.
     #[prost(message, optional, tag = "5")]
     pub no_success_for: ::core::option::Option<::prost_types::Duration>,
+    /// Notifies when a run has not finished this long after its scheduled time. It does not stop the run. Requires feature
+    /// level 15.
+    #[prost(message, optional, tag = "6")]
+    pub finish_within: ::core::option::Option<::prost_types::Duration>,
 }
 /// Input that replaces the job's own for one run. At most 64 KiB in total.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1764,6 +1773,62 @@ pub struct StoredJob {
     /// GetJob and ListSchedules return it.
     #[prost(string, tag = "21")]
     pub schedule_set: ::prost::alloc::string::String,
+    /// What needs a person's attention, the most urgent first. Only GetJob and ListSchedules return it.
+    #[prost(message, repeated, tag = "22")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
+}
+/// A condition that needs a person: work that has failed, is late, or cannot continue by itself. Deliberate pauses and
+/// ordinary queueing are not problems. `raftsman help alarms` lists the codes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Problem {
+    /// A stable name for programs, such as `gate_halted`. Later releases may add names.
+    #[prost(string, tag = "1")]
+    pub code: ::prost::alloc::string::String,
+    /// The job's node group.
+    #[prost(string, tag = "2")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The job's task id.
+    #[prost(string, tag = "3")]
+    pub task_id: ::prost::alloc::string::String,
+    /// The job id. A problem of a child is reported for the job at the top of its workflow.
+    #[prost(string, tag = "4")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The job's run that has the problem. Empty if the problem concerns the schedule.
+    #[prost(string, tag = "5")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The step that has the problem, as a path such as `deploy/confirm`. Empty if the problem concerns the whole run.
+    #[prost(string, tag = "6")]
+    pub step: ::prost::alloc::string::String,
+    /// The child that waits or has failed. Empty if the problem concerns the run itself.
+    #[prost(string, tag = "7")]
+    pub child_run_id: ::prost::alloc::string::String,
+    /// What is the case, in one sentence.
+    #[prost(string, tag = "8")]
+    pub description: ::prost::alloc::string::String,
+    /// A shell command that resolves the problem or, where none can, shows the details.
+    #[prost(string, tag = "9")]
+    pub command: ::prost::alloc::string::String,
+    /// The time at which the problem began.
+    #[prost(message, optional, tag = "10")]
+    pub since_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Why the run or its child waits, if it does.
+    #[prost(message, optional, tag = "11")]
+    pub waiting: ::core::option::Option<Waiting>,
+    /// The error of the run or step, if it has failed.
+    #[prost(string, tag = "12")]
+    pub error: ::prost::alloc::string::String,
+    /// In ListProblems, the number of runs that have the same cause, of which this problem names one. Otherwise 1.
+    #[prost(uint64, tag = "13")]
+    pub runs: u64,
+    /// The alarm rule that reports the problem. Empty if it raises no alarm.
+    #[prost(string, tag = "14")]
+    pub rule: ::prost::alloc::string::String,
+    /// What to do, in one sentence that ends with `command`.
+    #[prost(string, tag = "15")]
+    pub remedy: ::prost::alloc::string::String,
+    /// For a child that waits, `step` with the index of each child of a fan-out, such as `regions\[2\]/confirm`.
+    #[prost(string, tag = "16")]
+    pub child_path: ::prost::alloc::string::String,
 }
 /// Explains why a waiting, ready or suspended job is not executing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1863,7 +1928,8 @@ pub struct RecentRun {
     /// The time at which the run finished.
     #[prost(message, optional, tag = "3")]
     pub end_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The duration of the run's last execution. Unset if the run never started.
+    /// The duration of the run's last execution or, if the run has steps or shards, of the whole run. Unset if the run never
+    /// started.
     #[prost(message, optional, tag = "4")]
     pub duration: ::core::option::Option<::prost_types::Duration>,
 }
@@ -2187,6 +2253,10 @@ pub struct Run {
     /// it. WorkflowService.GetSteps returns the steps.
     #[prost(bool, tag = "22")]
     pub has_steps: bool,
+    /// The time at which the first of `attempts` was dispatched or, if there is none, at which the run started its steps.
+    /// Unset if the run has not started, and for a workflow that ended before feature level 15.
+    #[prost(message, optional, tag = "30")]
+    pub start_time: ::core::option::Option<::prost_types::Timestamp>,
 }
 /// The progress that a runner reports.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2315,6 +2385,11 @@ pub struct GetLogsRequest {
     /// The consistency level of the read. Defaults to LINEARIZABLE.
     #[prost(enumeration = "Consistency", tag = "6")]
     pub consistency: i32,
+    /// If true, also returns the entries of all descendants of the run: shards, the children of a broadcast, and steps,
+    /// including nested and returned ones. The entries are merged by time. Requires `run_id`. A page can be short or empty
+    /// even if more pages follow.
+    #[prost(bool, tag = "7")]
+    pub include_children: bool,
     /// The job or run whose log to read.
     #[prost(oneof = "get_logs_request::Target", tags = "1, 2")]
     pub target: ::core::option::Option<get_logs_request::Target>,
@@ -2332,6 +2407,23 @@ pub mod get_logs_request {
         RunId(::prost::alloc::string::String),
     }
 }
+/// Reports the children whose entries are missing from a page of a log that includes children.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChildLogGaps {
+    /// The number of children whose entries have expired, or whose output may have. Add up the values of all pages.
+    #[prost(uint32, tag = "1")]
+    pub expired: u32,
+    /// The number of children that are outside the caller's scope. Add up the values of all pages.
+    #[prost(uint32, tag = "2")]
+    pub out_of_scope: u32,
+    /// True if children were left out, because the run has more than 10,000 descendants, or because too many of them
+    /// wrote too much at the same time. Read the log of a single child instead.
+    #[prost(bool, tag = "3")]
+    pub incomplete: bool,
+    /// The retry that has taken over the run's steps, if any. The children that it has replaced are left out.
+    #[prost(string, tag = "4")]
+    pub continued_by: ::prost::alloc::string::String,
+}
 /// Response message for JobService.GetLogs.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetLogsResponse {
@@ -2348,6 +2440,9 @@ pub struct GetLogsResponse {
     /// The log position and cluster time at which the data was read.
     #[prost(message, optional, tag = "4")]
     pub read: ::core::option::Option<ReadMark>,
+    /// Set if the request has `include_children`.
+    #[prost(message, optional, tag = "5")]
+    pub child_gaps: ::core::option::Option<ChildLogGaps>,
 }
 /// Selects job log entries. An entry must match every field that is set.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2379,6 +2474,10 @@ pub struct LogFilter {
     /// Matches entries whose text contains this string, ignoring case. At most 256 characters.
     #[prost(string, tag = "9")]
     pub text: ::prost::alloc::string::String,
+    /// If true, also matches the entries of all descendants of the run, as in GetLogsRequest. Requires `run_id`. To follow
+    /// a running workflow, open TailLogs with this filter first, then read the stored entries with SearchLogs.
+    #[prost(bool, tag = "10")]
+    pub include_children: bool,
 }
 /// Request message for JobService.SearchLogs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2416,6 +2515,9 @@ pub struct SearchLogsResponse {
     /// The log position and cluster time at which the data was read.
     #[prost(message, optional, tag = "3")]
     pub read: ::core::option::Option<ReadMark>,
+    /// Set if the filter has `include_children`.
+    #[prost(message, optional, tag = "4")]
+    pub child_gaps: ::core::option::Option<ChildLogGaps>,
 }
 /// Request message for JobService.TailLogs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2488,6 +2590,16 @@ pub struct JobLogEntry {
     /// False if the entry reports a failure, and otherwise true.
     #[prost(bool, tag = "12")]
     pub success: bool,
+    /// With `include_children`, the step of the child that the entry comes from, as a path such as `regions/deploy`. Empty
+    /// for the entries of the requested run itself.
+    #[prost(string, tag = "13")]
+    pub step: ::prost::alloc::string::String,
+    /// The index of that child within its step.
+    #[prost(uint32, tag = "14")]
+    pub child_index: u32,
+    /// The step and the index on every level, such as `regions\[2\]/deploy\[0\]`.
+    #[prost(string, tag = "15")]
+    pub child_path: ::prost::alloc::string::String,
 }
 /// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -6214,6 +6326,14 @@ pub struct AlarmTarget {
     /// The recipients of an email target.
     #[prost(string, repeated, tag = "11")]
     pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The number of notifications that wait for the target, including those that a silence holds back. It covers the
+    /// cluster-wide alarms and those that are local to the responding JobTracker.
+    #[prost(uint64, tag = "12")]
+    pub queued: u64,
+    /// The number of earlier occurrences of alarms that the waiting notifications report only as a count, because the
+    /// queue was full.
+    #[prost(uint64, tag = "13")]
+    pub merged: u64,
 }
 /// Request message for AlarmService.SilenceAlarm.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6544,7 +6664,8 @@ pub mod alarm_service_client {
             self
         }
         /// Lists active and recently resolved alarms. The list includes cluster-wide alarms and those that are local to the
-        /// responding JobTracker.
+        /// responding JobTracker. A scoped token gets only the alarms and silences within its scope, and the targets whose
+        /// routes are limited to its node groups.
         pub async fn list_alarms(
             &mut self,
             request: impl tonic::IntoRequest<super::ListAlarmsRequest>,
@@ -6569,6 +6690,7 @@ pub mod alarm_service_client {
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence.
+        /// A scoped token must name a subject within its scope.
         pub async fn silence_alarm(
             &mut self,
             request: impl tonic::IntoRequest<super::SilenceAlarmRequest>,
@@ -6592,7 +6714,7 @@ pub mod alarm_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.AlarmService", "SilenceAlarm"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
-        /// Ends a silence early.
+        /// Ends a silence early. A scoped token must name a subject within its scope.
         pub async fn unsilence_alarm(
             &mut self,
             request: impl tonic::IntoRequest<super::UnsilenceAlarmRequest>,
@@ -6705,7 +6827,8 @@ pub mod alarm_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with AlarmServiceServer.
     pub trait AlarmService: std::marker::Send + std::marker::Sync + 'static {
         /// Lists active and recently resolved alarms. The list includes cluster-wide alarms and those that are local to the
-        /// responding JobTracker.
+        /// responding JobTracker. A scoped token gets only the alarms and silences within its scope, and the targets whose
+        /// routes are limited to its node groups.
         fn list_alarms(
             &self,
             request: tonic::Request<super::ListAlarmsRequest>,
@@ -6714,6 +6837,7 @@ pub mod alarm_service_server {
             tonic::Status,
         >> + std::marker::Send;
         /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence.
+        /// A scoped token must name a subject within its scope.
         fn silence_alarm(
             &self,
             request: tonic::Request<super::SilenceAlarmRequest>,
@@ -6721,7 +6845,7 @@ pub mod alarm_service_server {
             tonic::Response<super::SilenceAlarmResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Ends a silence early.
+        /// Ends a silence early. A scoped token must name a subject within its scope.
         fn unsilence_alarm(
             &self,
             request: tonic::Request<super::UnsilenceAlarmRequest>,
@@ -14066,6 +14190,29 @@ pub struct NodeGroup {
     #[prost(message, optional, tag = "34")]
     pub paused: ::core::option::Option<Hold>,
 }
+/// Request message for NodeService.GetUsableSlots.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetUsableSlotsRequest {
+    /// The name of the node group.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+}
+/// Response message for NodeService.GetUsableSlots.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetUsableSlotsResponse {
+    /// The sum of `executing` and `startable`.
+    #[prost(uint32, tag = "1")]
+    pub usable_slots: u32,
+    /// The number of runs that TaskTrackers are executing. Workflows need no slot.
+    #[prost(uint32, tag = "2")]
+    pub executing: u32,
+    /// The number of ready runs that gates, rate limits and a pause would let start if there were enough TaskTrackers.
+    #[prost(uint32, tag = "3")]
+    pub startable: u32,
+    /// The log position and cluster time at which the data was read.
+    #[prost(message, optional, tag = "4")]
+    pub read: ::core::option::Option<ReadMark>,
+}
 /// Request message for NodeService.DeleteNodeGroup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteNodeGroupRequest {
@@ -14324,6 +14471,31 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "ListNodeGroups"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
+        /// Returns how many slots a node group could use now, for autoscalers. The read is always linearizable, so the call fails
+        /// with NO_LEADER instead of reporting an outdated number. It fails with GROUP_NOT_FOUND for an unknown group.
+        pub async fn get_usable_slots(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetUsableSlotsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetUsableSlotsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/GetUsableSlots",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "GetUsableSlots"));
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
         /// Deletes a node group. Fails with GROUP_IN_USE while the group has active jobs, retained runs or online
         /// TaskTrackers.
         pub async fn delete_node_group(
@@ -14511,6 +14683,15 @@ pub mod node_service_server {
             request: tonic::Request<super::ListNodeGroupsRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListNodeGroupsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Returns how many slots a node group could use now, for autoscalers. The read is always linearizable, so the call fails
+        /// with NO_LEADER instead of reporting an outdated number. It fails with GROUP_NOT_FOUND for an unknown group.
+        fn get_usable_slots(
+            &self,
+            request: tonic::Request<super::GetUsableSlotsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetUsableSlotsResponse>,
             tonic::Status,
         >> + std::marker::Send;
         /// Deletes a node group. Fails with GROUP_IN_USE while the group has active jobs, retained runs or online
@@ -14764,6 +14945,51 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::unary::Method::new(ListNodeGroupsSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.NodeService/GetUsableSlots" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetUsableSlotsSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::GetUsableSlotsRequest>
+                    for GetUsableSlotsSvc<T> {
+                        type Response = super::GetUsableSlotsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetUsableSlotsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::get_usable_slots(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(GetUsableSlotsSvc(inner));
                         let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -15462,12 +15688,48 @@ pub struct ListSchedulesRequest {
     /// The consistency level of the read. Defaults to LINEARIZABLE.
     #[prost(enumeration = "Consistency", tag = "8")]
     pub consistency: i32,
+    /// Restricts the results to jobs with one of these values. Empty matches all. SUSPENDED also matches a suspended job
+    /// that is failing or overdue.
+    #[prost(enumeration = "ScheduleHealth", repeated, tag = "9")]
+    pub health: ::prost::alloc::vec::Vec<i32>,
+    /// If true, restricts the results to jobs that have a problem.
+    #[prost(bool, tag = "10")]
+    pub only_problems: bool,
+    /// The order of the results. Defaults to HEALTH.
+    #[prost(enumeration = "ScheduleOrder", tag = "11")]
+    pub order: i32,
+}
+/// Request message for ScheduleService.ListProblems.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListProblemsRequest {
+    /// Restricts the results to this node group. Empty matches all node groups.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// Restricts the results to this code, such as `awaiting_approval`. Empty matches all codes.
+    #[prost(string, tag = "2")]
+    pub code: ::prost::alloc::string::String,
+    /// The consistency level of the read. Defaults to LINEARIZABLE.
+    #[prost(enumeration = "Consistency", tag = "3")]
+    pub consistency: i32,
+}
+/// Response message for ScheduleService.ListProblems.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListProblemsResponse {
+    /// At most 1,000 problems, the most urgent first.
+    #[prost(message, repeated, tag = "1")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
+    /// True if there may be further problems, because a limit of the list or of the search was reached.
+    #[prost(bool, tag = "2")]
+    pub incomplete: bool,
+    /// The log position and cluster time at which the data was read.
+    #[prost(message, optional, tag = "3")]
+    pub read: ::core::option::Option<ReadMark>,
 }
 /// Response message for ScheduleService.ListSchedules.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListSchedulesResponse {
-    /// One page of schedules. The server examines 10,000 periodic jobs at a time, and orders each such group by health,
-    /// node group and task id. A page can be short or empty even if more pages follow; check `next_page_token`.
+    /// One page of schedules. The server examines 10,000 periodic jobs at a time, and orders each such group
+    /// separately. A page can be short or empty even if more pages follow; check `next_page_token`.
     #[prost(message, repeated, tag = "1")]
     pub schedules: ::prost::alloc::vec::Vec<ScheduleStatus>,
     /// The `page_token` for the next page. Empty if this is the last page.
@@ -15532,15 +15794,61 @@ impl ApplyOutcome {
         }
     }
 }
+/// The order of a list of schedules. Jobs that rank equally are ordered by node group and task id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ScheduleOrder {
+    /// The default order, or a value that this version does not recognize.
+    Unspecified = 0,
+    /// Failing jobs first, then overdue, suspended and healthy ones.
+    Health = 1,
+    /// By node group and task id.
+    Name = 2,
+    /// The job that is scheduled next comes first.
+    NextTime = 3,
+    /// The job that finished a run most recently comes first.
+    LastResult = 4,
+    /// The job whose last run took longest comes first.
+    Duration = 5,
+}
+impl ScheduleOrder {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SCHEDULE_ORDER_UNSPECIFIED",
+            Self::Health => "SCHEDULE_ORDER_HEALTH",
+            Self::Name => "SCHEDULE_ORDER_NAME",
+            Self::NextTime => "SCHEDULE_ORDER_NEXT_TIME",
+            Self::LastResult => "SCHEDULE_ORDER_LAST_RESULT",
+            Self::Duration => "SCHEDULE_ORDER_DURATION",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SCHEDULE_ORDER_UNSPECIFIED" => Some(Self::Unspecified),
+            "SCHEDULE_ORDER_HEALTH" => Some(Self::Health),
+            "SCHEDULE_ORDER_NAME" => Some(Self::Name),
+            "SCHEDULE_ORDER_NEXT_TIME" => Some(Self::NextTime),
+            "SCHEDULE_ORDER_LAST_RESULT" => Some(Self::LastResult),
+            "SCHEDULE_ORDER_DURATION" => Some(Self::Duration),
+            _ => None,
+        }
+    }
+}
 /// The health of a periodic job. The first value that applies is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ScheduleHealth {
     /// Unspecified, or a value that this version does not recognize.
     Unspecified = 0,
-    /// A run has ended FAILED or DEAD since the last success.
+    /// A run has ended FAILED or DEAD since the last success, or a step of an active run has failed.
     Failing = 1,
-    /// A run is late or is blocking later occurrences, or the job violates a time limit of its notification policy.
+    /// The job has any other problem: a run is late, blocked or waiting for an approval, an occurrence was dropped, or the
+    /// job violates a time limit of its notification policy. A run that lacks a TaskTracker counts after a minute.
     Overdue = 2,
     /// The job is suspended, or its node group is paused.
     Suspended = 3,
@@ -15842,6 +16150,31 @@ pub mod schedule_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListSchedules"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
+        /// Lists what needs a person among all jobs within the caller's scope, including the pending approvals. Runs that have
+        /// one cause share an entry.
+        pub async fn list_problems(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListProblemsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListProblemsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ListProblems",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListProblems"));
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
     }
 }
 /// Generated server implementations.
@@ -15917,6 +16250,15 @@ pub mod schedule_service_server {
             request: tonic::Request<super::ListSchedulesRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListSchedulesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Lists what needs a person among all jobs within the caller's scope, including the pending approvals. Runs that have
+        /// one cause share an entry.
+        fn list_problems(
+            &self,
+            request: tonic::Request<super::ListProblemsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListProblemsResponse>,
             tonic::Status,
         >> + std::marker::Send;
     }
@@ -16301,6 +16643,51 @@ pub mod schedule_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::unary::Method::new(ListSchedulesSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.ScheduleService/ListProblems" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListProblemsSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListProblemsRequest>
+                    for ListProblemsSvc<T> {
+                        type Response = super::ListProblemsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListProblemsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::list_problems(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(ListProblemsSvc(inner));
                         let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -18691,6 +19078,27 @@ pub struct StepStatus {
     /// True if the step's first active child waits for an approval.
     #[prost(bool, tag = "14")]
     pub awaiting_approval: bool,
+    /// The decision about the step's only child, or about an approval that a retry skipped. Unset until there is one. A step
+    /// with several children has a decision on each of them.
+    #[prost(message, optional, tag = "15")]
+    pub decision: ::core::option::Option<ApprovalDecision>,
+}
+/// Who approved or rejected a step, when and why. It is recorded from feature level 15 on. An approval that expires, or
+/// that ends with its workflow, has no decision.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ApprovalDecision {
+    /// True if the step was approved, and false if it was rejected.
+    #[prost(bool, tag = "1")]
+    pub approved: bool,
+    /// The caller, as the audit log names it. Empty if the caller was not authenticated.
+    #[prost(string, tag = "2")]
+    pub by: ::prost::alloc::string::String,
+    /// The reason that was given in the request.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    /// The cluster time of the decision.
+    #[prost(message, optional, tag = "4")]
+    pub time: ::core::option::Option<::prost_types::Timestamp>,
 }
 /// A child job of a step.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18722,6 +19130,9 @@ pub struct Child {
     /// True if the child has started steps of its own.
     #[prost(bool, tag = "9")]
     pub has_steps: bool,
+    /// Set once a child that needs an approval has been approved or rejected.
+    #[prost(message, optional, tag = "10")]
+    pub decision: ::core::option::Option<ApprovalDecision>,
 }
 /// Request message for WorkflowService.ListChildren.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18802,6 +19213,9 @@ pub struct ExplainResponse {
     /// The position in the log at which the state was read.
     #[prost(message, optional, tag = "5")]
     pub read: ::core::option::Option<ReadMark>,
+    /// The problems of the job, as GetJob reports them.
+    #[prost(message, repeated, tag = "6")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
 }
 /// One reason why a run or step is waiting, was skipped, started late or failed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -75,7 +75,7 @@ pub(super) fn has_same_work(old: &JobSpec, new: &JobSpec) -> bool {
         // The cases vary these.
         workflow: _, sharding: _, parent: _, gate: _, debounce: _, shift: _, start: _, spread: _, on_demand: _,
         // These have no state that an edit could lose.
-        actor: _, route: _, may_spawn: _,
+        actor: _, route: _, may_spawn: _, finish_within: _,
     } = &**extension;
     (calendar, end) == (&old.extension.calendar, &old.extension.end)
 }
@@ -88,7 +88,7 @@ fn has_approval(step: &Step) -> bool {
         secrets: _,
         // These are copied to children, which an edit of their root does not touch.
         node_group: _, content_type: _, payload: _, payload_from: _, params: _, priority: _, run_timeout: _,
-        start_deadline: _, labels: _, sticky: _, may_spawn: _, need_feedback: _, gate: _,
+        start_deadline: _, labels: _, sticky: _, may_spawn: _, need_feedback: _, gate: _, approvers: _,
     } = step;
     *approval || workflow.iter().flat_map(|nested| &nested.steps).any(has_approval)
 }

@@ -1,9 +1,10 @@
-//! Records which targets were notified of which alarms. The next leader resends every notification that is
-//! not recorded here.
+//! Records which targets were notified of which alarms, and which occasions no target needs any more. The next leader
+//! resends every notification that is not recorded here.
 
-use crate::schema::command::AlarmsNotified;
-use crate::schema::key::Key;
-use crate::schema::level::JOB_SETS;
+use crate::lifecycle::alarm_queue;
+use crate::schema::alarm_delivery::AlarmOccasion;
+use crate::schema::command::{AlarmDelivery, AlarmsNotified};
+use crate::schema::level::{HEALTH, JOB_SETS};
 use crate::schema::limits::ALARM_TARGETS_MAX;
 use crate::schema::reply::Reply;
 use crate::schema::row::Row;
@@ -12,21 +13,17 @@ use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &AlarmsNotified) -> Result<Reply, BaseError> {
-    let stored_targets_max = if change.feature_level() >= JOB_SETS { TARGETS_MAX } else { 0 };
-    for notification in &command.deliveries {
-        let Some(alarm) = change.alarm(notification.rule, &notification.subject)? else { continue };
-        if let Some(row) = alarm.record_notification_of(
-            notification.id,
-            &notification.target,
-            notification.transition,
-            change.now(),
-            ALARM_TARGETS_MAX + stored_targets_max,
-        ) {
-            change.put_untyped(
-                Key::Alarm(notification.rule, notification.subject.clone()),
-                Row::Alarm(Box::new(row)),
-            )?;
+    let targets_max = ALARM_TARGETS_MAX + if change.feature_level() >= JOB_SETS { TARGETS_MAX } else { 0 };
+    for AlarmDelivery { rule, subject, id, target, transition } in &command.deliveries {
+        let occasion = AlarmOccasion { rule: *rule, subject: subject.clone(), id: *id };
+        if let Some((key, row)) = alarm_queue::find(change, &occasion)?
+            && let Some(row) = row.record_notification_of(*id, target, *transition, change.now(), targets_max)
+        {
+            change.put_untyped(key, Row::Alarm(Box::new(row)))?;
         }
+    }
+    if change.feature_level() >= HEALTH {
+        command.extension.finished.iter().try_for_each(|occasion| alarm_queue::finish(change, occasion))?;
     }
     Ok(Reply::Done)
 }

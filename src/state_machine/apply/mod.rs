@@ -65,6 +65,10 @@ use super::tables::transaction::Change;
 
 /// Applies one command. Only a storage failure is an error; a rejection is an ordinary reply.
 pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError> {
+    common::approver_guard::around(change, command, route)
+}
+
+fn route(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError> {
     match command {
         Command::ClientOpen(open) => client_open::apply(change, open),
         Command::Submit(submit) => submit::apply(change, submit),

@@ -77,6 +77,9 @@ fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -
         manual_run::create(change, run.job, &job, ActiveRunExtension::default())?
     };
     if let Ok(new) = created {
+        if !steps.skip.is_empty() {
+            workflow::decision::note_skip(change, new, &retry.reason)?;
+        }
         change.log_operation(
             run,
             LoggedOperation::Retried(new),

@@ -1,9 +1,10 @@
 //! Raises, updates and recovers alarms. Each rule has a bounded number of subjects. At the limit, a new
 //! subject evicts the one that recovered longest ago, and is ignored if the alarms of all subjects are still
-//! raised.
+//! raised, or if the queue of notifications has no room for the evicted one.
 
 use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject};
 
+use crate::lifecycle::alarm_queue;
 use crate::schema::alarm::{AlarmReading, AlarmRow};
 use crate::schema::command::{AlarmState, SetAlarms};
 use crate::schema::key::Key;
@@ -37,7 +38,10 @@ fn raise(
         Some(row) => row.id,
         None => AlarmId(change.new_id()),
     };
-    let row = AlarmRow::raise(existing.as_deref(), id, reading.clone(), change.now());
+    let mut row = AlarmRow::raise(existing.as_deref(), id, reading.clone(), change.now());
+    if let Some(replaced) = existing.filter(|row| !row.is_raised()) {
+        alarm_queue::on_replaced(change, (rule, subject), *replaced, &mut row)?;
+    }
     change.put_untyped(Key::Alarm(rule, subject.clone()), Row::Alarm(Box::new(row)))
 }
 
@@ -52,14 +56,12 @@ fn make_room(change: &mut Change<'_>, rule: AlarmRule) -> Result<bool, BaseError
         _ => None,
     });
     let Some((_, oldest)) = recovered.min() else { return Ok(false) };
-    change.delete(oldest)?;
-    Ok(true)
+    alarm_queue::evict(change, oldest)
 }
 
 fn recover(change: &mut Change<'_>, rule: AlarmRule, subject: &AlarmSubject) -> Result<(), BaseError> {
     let Some(existing) = change.alarm(rule, subject)? else { return Ok(()) };
-    let is_silenced = change.is_silenced(rule, subject)?;
-    match existing.recover(change.now(), is_silenced) {
+    match alarm_queue::recover(change, rule, subject, &existing)? {
         Some(row) => change.put_untyped(Key::Alarm(rule, subject.clone()), Row::Alarm(Box::new(row))),
         None => Ok(()),
     }

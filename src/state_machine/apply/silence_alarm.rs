@@ -4,6 +4,7 @@
 use crate::schema::alarm::SilenceRow;
 use crate::schema::command::SilenceAlarm;
 use crate::schema::key::Key;
+use crate::schema::level::HEALTH;
 use crate::schema::reply::Reply;
 use crate::schema::row::Row;
 use crate::tables::base_store::BaseError;
@@ -13,7 +14,12 @@ pub(super) fn apply(change: &mut Change<'_>, silence: &SilenceAlarm) -> Result<R
     let key = Key::Silence(silence.rule, silence.subject.clone());
     match silence.until.filter(|until| *until > change.now()) {
         Some(until) => {
-            let row = SilenceRow { since: change.now(), until, by: silence.by.clone() };
+            // An extended silence keeps its start, so that it still covers the alarms that were raised in it.
+            let extended = change.silence(silence.rule, silence.subject.as_ref())?;
+            let extended =
+                extended.filter(|row| row.until > change.now() && change.feature_level() >= HEALTH);
+            let since = extended.map_or(change.now(), |row| row.since);
+            let row = SilenceRow { since, until, by: silence.by.clone() };
             change.put_untyped(key, Row::Silence(Box::new(row)))?;
         }
         None => change.delete(key)?,

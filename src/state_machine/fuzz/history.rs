@@ -537,9 +537,13 @@ fn alarm(source: &mut Source<'_>, at: u64) -> Command {
                 AlarmId::from_u64(source.number()),
                 source.pick(&[AlarmTransition::Raised, AlarmTransition::Recovered]),
             );
-            Command::AlarmsNotified(AlarmsNotified {
-                deliveries: vec![AlarmDelivery { rule, subject, id, target, transition: event }],
-            })
+            Command::AlarmsNotified(AlarmsNotified::new(vec![AlarmDelivery {
+                rule,
+                subject,
+                id,
+                target,
+                transition: event,
+            }]))
         }
         choice => {
             let value = i64::from(source.byte());

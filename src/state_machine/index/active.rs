@@ -374,6 +374,10 @@ impl Indexes {
         self.dead_runs.ended_since(group, since)
     }
 
+    pub fn groups_with_dead_runs(&self) -> impl Iterator<Item = &NodeGroup> {
+        self.dead_runs.groups()
+    }
+
     pub(crate) fn dead_runs(&self) -> &DeadRuns {
         &self.dead_runs
     }
@@ -547,6 +551,7 @@ impl Indexes {
             | Key::Sampled(_)
             | Key::Deleted(_)
             | Key::Alarm(..)
+            | Key::QueuedAlarm(..)
             | Key::Silence(..)
             | Key::TreeOwner(_)
             | Key::UnusedTree(_)

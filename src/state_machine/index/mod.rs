@@ -7,6 +7,7 @@ pub(crate) mod gates;
 pub(crate) mod pins;
 mod queued_children;
 mod ready;
+pub(crate) mod ready_classes;
 pub(crate) mod retained_runs;
 pub mod routes;
 mod trackers;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_domain::{Kind, RunId, Timestamp};
 
+use super::ready_classes::ReadyClass;
 use super::routes::RoutedRuns;
 use crate::schema::command::RunClass;
 use crate::schema::row::ActiveRun;
@@ -77,7 +78,18 @@ impl ReadyGroup {
 
     /// Returns the earliest occurrence of a periodic job that is ready and has not started.
     pub fn first_occurrence(&self) -> Option<(Timestamp, RunId)> {
-        self.occurrences.first().copied()
+        self.occurrences().next()
+    }
+
+    /// Returns all such occurrences, the earliest first.
+    pub fn occurrences(&self) -> impl Iterator<Item = (Timestamp, RunId)> {
+        self.occurrences.iter().copied()
+    }
+
+    pub(super) fn plain_classes(&self) -> impl Iterator<Item = ReadyClass> {
+        self.kinds
+            .values()
+            .filter_map(|ranks| Some(ReadyClass { first: ranks.first()?.2, runs: ranks.len() }))
     }
 
     /// Whether any ready run is a suspected poison job.

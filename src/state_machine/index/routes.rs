@@ -9,6 +9,7 @@ use raftsman_domain::{Identity, Kind, Labels, NodeGroup, Route, SessionId};
 
 use super::active::Indexes;
 use super::ready::ReadyRank;
+use super::ready_classes::ReadyClass;
 use super::trackers::{Bucket, Member, owner_among};
 use crate::schema::command::RunClass;
 use crate::schema::row::ActiveRun;
@@ -165,6 +166,18 @@ impl Indexes {
 }
 
 impl RoutedRuns {
+    /// The buckets of sticky keys form one class, because each has an owner as long as any TaskTracker matches.
+    pub(super) fn classes(&self) -> impl Iterator<Item = ReadyClass> {
+        fn class<'a>(queues: impl Iterator<Item = &'a Queue>) -> Option<ReadyClass> {
+            let mut sets = queues.flat_map(|queue| queue.sets(None)).peekable();
+            let first = sets.peek()?.first()?.2;
+            Some(ReadyClass { first, runs: sets.map(BTreeSet::len).sum() })
+        }
+        let single = self.labelled.values().chain(self.pinned.values().flat_map(BTreeMap::values));
+        let sticky = self.sticky.values().filter_map(|buckets| class(buckets.values()));
+        single.filter_map(|queue| class(std::iter::once(queue))).chain(sticky)
+    }
+
     pub(super) fn insert(&mut self, rank: ReadyRank, live: &ActiveRun, route: &Route) {
         self.edit(live, route, |ranks| _ = ranks.insert(rank));
     }

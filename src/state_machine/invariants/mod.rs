@@ -59,6 +59,10 @@ pub enum Violation {
     NodeHistory(Identity, Timestamp),
     #[error("alarm {0} of {1}: {2}")]
     Alarm(AlarmRule, AlarmSubject, &'static str),
+    #[error(
+        "the queue of notifications has {1} rows, which exceeds its limit or differs from its count of {0}"
+    )]
+    AlarmQueue(u32, usize),
     #[error("request {0}: its row and its entry in the age index do not match")]
     Request(RequestId),
     #[error("feedback of {0}: {1}")]
@@ -140,5 +144,6 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
     workflows::owned_trees_are_counted(tables, &rows, &mut violations);
     ids::ids_are_unique_and_applied(tables, &rows, &mut violations);
     monitoring::stats_rows_are_counted_and_aligned(tables, &rows, &mut violations);
+    monitoring::alarm_queue_is_bounded_and_counted(tables, &rows, &mut violations);
     Ok(violations)
 }

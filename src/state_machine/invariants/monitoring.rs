@@ -7,7 +7,9 @@ use raftsman_domain::{AlarmRule, NodeGroup};
 use super::runs::dispatched_executions;
 use super::{AllRows, Violation};
 use crate::lifecycle::end::count_final_state;
-use crate::schema::limits::{ALARM_SUBJECTS_MAX, ALARM_TARGETS_MAX};
+use crate::schema::limits::{
+    ALARM_QUEUE_MAX, ALARM_QUEUE_PER_ALARM_MAX, ALARM_SUBJECTS_MAX, ALARM_TARGETS_MAX,
+};
 use crate::schema::row::{FinalState, GroupRow};
 use crate::schema::stats::{MINUTE, minute_of};
 use crate::schema::target::TARGETS_MAX;
@@ -25,6 +27,26 @@ pub(super) fn alarms_are_bounded_and_consistent(rows: &AllRows, violations: &mut
             }
             () if subjects[rule] > ALARM_SUBJECTS_MAX => "its rule has too many subjects",
             _ => continue,
+        };
+        violations.push(Violation::Alarm(*rule, subject.clone(), problem));
+    }
+}
+
+pub(super) fn alarm_queue_is_bounded_and_counted(
+    tables: &Tables,
+    rows: &AllRows,
+    violations: &mut Vec<Violation>,
+) {
+    let (counted, are) =
+        (tables.meta().extension.queued_alarms, rows.queued_alarms.values().flatten().count());
+    if counted as usize != are || are > ALARM_QUEUE_MAX {
+        violations.push(Violation::AlarmQueue(counted, are));
+    }
+    for ((rule, subject), occasions) in &rows.queued_alarms {
+        let problem = match () {
+            () if occasions.len() > ALARM_QUEUE_PER_ALARM_MAX => "it has too many queued occasions",
+            () if occasions.iter().any(|row| row.is_raised()) => "a queued occasion is still raised",
+            () => continue,
         };
         violations.push(Violation::Alarm(*rule, subject.clone(), problem));
     }

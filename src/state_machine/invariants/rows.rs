@@ -56,6 +56,7 @@ pub(super) struct AllRows {
     pub(super) stats: Vec<(Timestamp, Key)>,
     pub(super) sampled: BTreeMap<NodeGroup, GroupRow>,
     pub(super) alarms: BTreeMap<(AlarmRule, AlarmSubject), AlarmRow>,
+    pub(super) queued_alarms: BTreeMap<(AlarmRule, AlarmSubject), Vec<AlarmRow>>,
     pub(super) tokens: BTreeMap<TokenId, Box<TokenRow>>,
     pub(super) members: BTreeMap<(NodeGroup, TaskId), SetMemberRow>,
     pub(super) revisions: BTreeMap<(JobId, u32), Arc<RevisionRow>>,
@@ -141,6 +142,9 @@ impl AllRows {
             }
             (Key::Alarm(rule, subject), Row::Alarm(row)) => {
                 self.alarms.insert((rule, subject), *row);
+            }
+            (Key::QueuedAlarm(rule, subject, _), Row::Alarm(row)) => {
+                self.queued_alarms.entry((rule, subject)).or_default().push(*row);
             }
             (Key::Audit(number), Row::Audit(row)) => drop(self.audit.insert(number, row.at)),
             (Key::Token(id), Row::Token(row)) => drop(self.tokens.insert(id, row)),

@@ -10,7 +10,7 @@ use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, HistoryExtension};
 use crate::schema::finished_index::FinishedBatch;
 use crate::schema::key::Key;
-use crate::schema::level::{EXTENSIONS, JOB_SETS};
+use crate::schema::level::{EXTENSIONS, HEALTH, JOB_SETS};
 use crate::schema::row::{
     ActiveRun, FinalState, GroupRow, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason,
 };
@@ -51,6 +51,8 @@ pub(crate) fn end_run(
         if is_cut_short && live.extension.planned.is_some() { FinalState::Dead } else { end.final_state };
     let is_child = live.extension.child.is_some();
     let gate = gates::on_run_ended(change, (run, &live), final_state)?;
+    let steps_started =
+        live.parent_state().filter(|_| change.feature_level() >= HEALTH).map(|state| state.since);
     let history = HistoryRow {
         revision: live.revision,
         schedule_revision: live.schedule_revision,
@@ -67,7 +69,9 @@ pub(crate) fn end_run(
         extension: live
             .extension
             .allocated()
-            .map(|fields| HistoryExtension { gate, ..history_extension(fields, final_state) }.into())
+            .map(|fields| {
+                HistoryExtension { gate, steps_started, ..history_extension(fields, final_state) }.into()
+            })
             .unwrap_or_default(),
     };
     if let Some(client_group) = &live.feedback_to {
@@ -93,8 +97,14 @@ pub(crate) fn end_run(
     if let Some(original) = live.extension.resolves {
         manual_retry::on_retry_ended(change, run, original, live.executions)?;
     }
+    let is_tolerated = workflow::ending::is_tolerated_failure(change, &live.extension, final_state)?;
     change.count(&live.node_group, |group| {
         group.retained += 1;
+        match final_state {
+            FinalState::Failed if is_tolerated => group.extension.tolerated_failed += 1,
+            FinalState::Dead if is_tolerated => group.extension.tolerated_dead += 1,
+            _ => {}
+        }
         if let Some(action) = end.runner_action {
             group.count_execution(action);
         }

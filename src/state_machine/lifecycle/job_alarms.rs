@@ -12,7 +12,8 @@ use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject, JobId, JobSpec, Jo
 use super::run_summary::{self, RunResult};
 use crate::schema::alarm::AlarmReading;
 use crate::schema::job_alarm::AlarmJob;
-use crate::schema::row::{HistoryRow, StopReason};
+use crate::schema::level::HEALTH;
+use crate::schema::row::{FinalState, HistoryRow, SkipReason, StopReason};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -25,8 +26,15 @@ pub(crate) fn on_run_ended(
     history: &HistoryRow,
     stop: Option<StopReason>,
 ) -> Result<(), BaseError> {
-    let Some(result) = RunResult::of(history, stop) else { return Ok(()) };
     let policy = spec.extension.notify;
+    let Some(result) = RunResult::of(history, stop) else {
+        let is_dropped =
+            matches!(history.final_state, FinalState::Skipped { reason: SkipReason::DeadlinePassed, .. });
+        if is_dropped && policy.on_failure && !spec.is_periodic() && change.feature_level() >= HEALTH {
+            return one_shot_dropped(change, AlarmJob::new(run.job, spec, Some(run)), run);
+        }
+        return Ok(());
+    };
     let failed_job = |error: &str| AlarmJob {
         error: run_summary::without_colours(error),
         ..AlarmJob::new(run.job, spec, Some(run))
@@ -90,6 +98,19 @@ fn one_shot_failed(change: &mut Change<'_>, job: AlarmJob) -> Result<(), BaseErr
     rows::raise(change, AlarmRule::RunFailures, &group, reading, Some(job))
 }
 
+fn one_shot_dropped(change: &mut Change<'_>, job: AlarmJob, run: RunId) -> Result<(), BaseError> {
+    let subject = failure_group::of_skipped(&job);
+    let raised = change.alarm(AlarmRule::JobSkipped, &subject)?.filter(|row| row.is_raised());
+    let count = raised.map_or(0, |row| row.reading.value).saturating_add(1);
+    let others = if count == 1 { String::new() } else { format!(", the latest of {count}") };
+    let text = format!(
+        "job {} in node group {}{others}: run {run} was skipped, because it could not start before its start deadline; \
+         run it now with `raftsman job retry {run}`",
+        job.task_id, job.node_group
+    );
+    rows::raise(change, AlarmRule::JobSkipped, &subject, reading(count, 1, text, ""), Some(job))
+}
+
 /// The severity is the default one, because `apply` must not depend on a node's configuration. A node applies
 /// its `alarms.severities` when it reads the row.
 fn reading(value: i64, threshold: i64, text: String, error: &str) -> AlarmReading {
@@ -102,6 +123,9 @@ impl AlarmJob {
     /// The subject of the alarm that stands for all jobs for which a rule has no room. It contains no slash,
     /// so it differs from the subject of any job.
     pub const OVERFLOW_SUBJECT: &'static str = "other jobs";
+
+    /// Marks the subject of a `job_skipped` alarm that counts one-shot jobs.
+    pub const SKIPPED_ONE_SHOTS: &'static str = "/one-shot jobs#";
 
     /// Describes a job, without an error.
     pub fn new(job: JobId, spec: &JobSpec, run: Option<RunId>) -> AlarmJob {

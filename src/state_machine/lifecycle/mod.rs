@@ -2,6 +2,7 @@
 //! several commands share.
 
 pub(super) mod active;
+pub(super) mod alarm_queue;
 mod backfill;
 pub(super) mod dead_queue;
 pub(super) mod due;

@@ -1,6 +1,6 @@
 //! Classifies the result of a finished run, and records it in the summary of its periodic job.
 
-use raftsman_domain::RunId;
+use raftsman_domain::{Millis, RunId, Timestamp};
 
 use crate::schema::row::{FinalState, HistoryRow, StopReason};
 use crate::schema::run_summary::{ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX, RecentRun, RunSummaryRow};
@@ -50,7 +50,7 @@ pub(crate) fn record(
         number: run.number,
         final_state: history.final_state,
         ended: history.ended,
-        duration: history.attempts.last().map(|attempt| attempt.ended.since(attempt.started)),
+        duration: duration(history),
     };
     summary.recent.truncate(RECENT_RUNS_MAX - 1);
     summary.recent.insert(0, recent);
@@ -68,6 +68,21 @@ pub(crate) fn record(
     }
     change.put_run_summary(run.job, summary)?;
     Ok(failures_before)
+}
+
+/// A run with steps lasts until the last of them has ended. Any other run is measured by its last execution.
+fn duration(history: &HistoryRow) -> Option<Millis> {
+    match history.extension.steps_started {
+        Some(_) => history.started().map(|started| history.ended.since(started)),
+        None => history.attempts.last().map(|attempt| attempt.ended.since(attempt.started)),
+    }
+}
+
+impl HistoryRow {
+    /// The start of the run's first retained execution or, if it had none, of its steps.
+    pub fn started(&self) -> Option<Timestamp> {
+        self.attempts.first().map(|attempt| attempt.started).or(self.extension.steps_started)
+    }
 }
 
 /// Returns the longest prefix of whole characters that fits in `bytes_max`.

@@ -93,9 +93,17 @@ impl Rows<'_> {
     }
 
     pub(super) fn first_active_run(&self, job: JobId) -> Result<Option<RunView>, BaseError> {
+        Ok(self.active_runs_of(job, 1)?.pop())
+    }
+
+    /// Returns up to `limit` active runs of a job, the oldest first.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn active_runs_of(&self, job: JobId, limit: usize) -> Result<Vec<RunView>, BaseError> {
         let (from, to) = (Key::Active(RunId { job, number: 0 }), Key::Active(RunId::of_whole(job)));
-        let first = self.scan(Bound::Included(&from), &to).next().transpose()?;
-        Ok(first.and_then(RunView::of))
+        let rows = self.scan(Bound::Included(&from), &to).take(limit);
+        rows.filter_map(|row| row.map(RunView::of).transpose()).collect()
     }
 }
 

@@ -292,6 +292,21 @@ impl Rows<'_> {
         self.stored_log(RunId::of_whole(job))
     }
 
+    /// Returns the time before which stored lines may have been purged, because of their age or the size of the job log.
+    pub fn job_log_start(&self) -> Result<Timestamp, BaseError> {
+        let meta = self.meta();
+        let by_age = meta.now - meta.limits.job_log_kept;
+        // Purging by size leaves the log just below its limit.
+        if meta.job_log_bytes < meta.limits.job_log_bytes_max / 10 * 9 {
+            return Ok(by_age);
+        }
+        let key = |position| Key::LogAge(position, RunId::default());
+        match self.scan(Bound::Included(&key(Position::MIN)), &key(Position::MAX)).next().transpose()? {
+            Some((_, Row::LogAge(oldest))) => Ok(by_age.max(oldest.at)),
+            Some(_) | None => Ok(meta.now),
+        }
+    }
+
     /// Returns the stored lines about a run.
     fn stored_log(&self, id: RunId) -> Result<Vec<LogView>, BaseError> {
         let (from, to) = (Key::JobLog(id, Position::MIN), Key::JobLog(id, Position::MAX));
@@ -373,7 +388,7 @@ impl RunView {
 impl LogView {
     /// The sort key among the lines of a run. It orders by time and does not change when other lines are
     /// written.
-    pub(crate) fn sort_key(&self) -> (Timestamp, u8, u64) {
+    pub fn sort_key(&self) -> (Timestamp, u8, u64) {
         let only = self.position.or(self.execution.map(|execution| execution.0));
         (self.at, self.rank(), only.map_or(0, Position::as_u64))
     }

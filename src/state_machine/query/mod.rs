@@ -19,4 +19,5 @@ pub(crate) mod step_output;
 pub mod steps;
 pub(crate) mod stop_reason;
 pub mod time_series;
+pub mod usable_slots;
 pub mod work_changes;

@@ -122,12 +122,13 @@ impl Rows<'_> {
     }
 
     /// Returns the child that made a finished workflow fail: the first unsuccessful child of the step that failed first
-    /// or, if that child has failed steps of its own, the child that made it fail.
+    /// or, if that child has failed steps of its own, the child that made it fail. After a timeout, it is a child that
+    /// the timeout interrupted.
     pub fn failed_descendant(&self, run: RunId) -> Result<Option<RunId>, BaseError> {
         let (mut next, mut found) = (self.tree_owned_by(run)?, None);
         while let Some(id) = next
             && let Some(workflow) = self.workflow(id)?
-            && let Some(step) = workflow.first_failed_step()
+            && let Some(step) = workflow.timed_out_step().or_else(|| workflow.first_failed_step())
             && let Some(child) = self.step_children((id, step), Some(ChildOutcome::Failed), 0, 1)?.rows.pop()
         {
             next = child.row.end.as_ref().and_then(|end| end.node).map(|node| WorkflowId { node, ..id });

@@ -2,17 +2,17 @@
 //!
 //! There is one row per rule and subject, so an alarm keeps its identity across leader changes and repeated
 //! evaluations. The row records each notification. A notification that was not recorded is sent again, so
-//! delivery is at least once. Alarms that only one node can detect follow the same lifecycle in that node's
-//! memory.
+//! delivery is at least once. [`super::alarm_delivery`] decides what is due. Alarms that only one node can detect
+//! follow the same lifecycle on that node.
 
 use std::fmt;
 
 use raftsman_domain::extension::Extension;
-use raftsman_domain::{AlarmId, AlarmSeverity, AlarmTarget, Millis, Timestamp};
+use raftsman_domain::{AlarmId, AlarmSeverity, AlarmTarget, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::extension::AlarmExtension;
-use super::limits::{ALARM_NOTIFY_WITHIN, ALARM_TARGETS_MAX};
+use super::limits::ALARM_TARGETS_MAX;
 
 /// A raised or recovered alarm.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -25,8 +25,8 @@ pub struct AlarmRow {
     /// When the alarm's condition was last observed. It is refreshed about once a minute.
     pub seen: Timestamp,
     pub reading: AlarmReading,
-    /// Whether the alarm recovered while it was silenced. A target that was not notified of the start is then
-    /// not notified of the recovery.
+    /// Whether the alarm recovered in a silence that, from feature level 15 on, must also cover its start. A target
+    /// that was not notified of the start is then not notified at all.
     pub silenced: bool,
     /// The last notification of each target, oldest first.
     pub notified: Vec<LastNotification>,
@@ -162,46 +162,11 @@ impl AlarmRow {
         row.notified.drain(..too_many);
         Some(row)
     }
-
-    /// Returns the notification that is due for the target. A raised alarm is repeated after `repeat`, unless
-    /// that is zero.
-    pub fn pending_notification(
-        &self,
-        target: &AlarmTarget,
-        now: Timestamp,
-        repeat: Millis,
-    ) -> Option<PendingNotification> {
-        let notified = self.notified.iter().find(|notified| notified.target == *target);
-        let job = self.extension.job.as_deref();
-        match (self.recovered, notified) {
-            (None, None) => Some(PendingNotification { transition: AlarmTransition::Raised, times: 0 }),
-            (None, Some(notified)) => {
-                let again = !repeat.is_zero() && now.since(notified.at) >= repeat;
-                again.then_some(PendingNotification {
-                    transition: AlarmTransition::Raised,
-                    times: notified.times,
-                })
-            }
-            (Some(_), Some(notified)) => {
-                let pending = PendingNotification { transition: AlarmTransition::Recovered, times: 0 };
-                let is_wanted = job.is_none_or(|job| job.notify_recovery);
-                (is_wanted && notified.transition == AlarmTransition::Raised).then_some(pending)
-            }
-            // The alarm recovered before the target was notified. Report it only while it is recent. An alarm about a
-            // job is first reported as raised, so that the job's next success does not hide its failure.
-            (Some(recovered), None) => {
-                let transition =
-                    if job.is_some() { AlarmTransition::Raised } else { AlarmTransition::Recovered };
-                let pending = PendingNotification { transition, times: 0 };
-                (!self.silenced && now.since(recovered) <= ALARM_NOTIFY_WITHIN).then_some(pending)
-            }
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    use raftsman_domain::JobId;
+    use raftsman_domain::{JobId, Millis};
 
     use super::*;
     use crate::schema::job_alarm::AlarmJob;
@@ -225,7 +190,11 @@ mod tests {
     }
 
     fn pending(row: &AlarmRow, secs: u64) -> Option<AlarmTransition> {
-        row.pending_notification(&ops(), at(secs), Millis::ZERO).map(|pending| pending.transition)
+        first_pending(row, secs, Millis::ZERO).map(|pending| pending.transition)
+    }
+
+    fn first_pending(row: &AlarmRow, secs: u64, repeat: Millis) -> Option<PendingNotification> {
+        row.pending_notifications(&ops(), || true, at(secs), repeat).first().copied()
     }
 
     #[test]
@@ -263,9 +232,9 @@ mod tests {
         let row = raised(1, 10, None)
             .record_notification(AlarmId::from_u64(1), &ops(), AlarmTransition::Raised, at(10))
             .unwrap();
-        assert_eq!(row.pending_notification(&ops(), at(69), REPEAT), None);
+        assert_eq!(first_pending(&row, 69, REPEAT), None);
         assert_eq!(
-            row.pending_notification(&ops(), at(70), REPEAT),
+            first_pending(&row, 70, REPEAT),
             Some(PendingNotification { transition: AlarmTransition::Raised, times: 1 })
         );
         let row = row.record_notification(row.id, &ops(), AlarmTransition::Raised, at(70)).unwrap();
@@ -273,7 +242,7 @@ mod tests {
         let recovered = row.recover(at(80), false).unwrap();
         let recovered =
             recovered.record_notification(row.id, &ops(), AlarmTransition::Recovered, at(81)).unwrap();
-        assert_eq!(recovered.pending_notification(&ops(), at(9_000), REPEAT), None);
+        assert_eq!(first_pending(&recovered, 9_000, REPEAT), None);
         assert_eq!(
             recovered.record_notification(row.id, &ops(), AlarmTransition::Raised, at(82)),
             None,

@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
 use super::calendar::SetCalendar;
-use super::extension::PlanExtension;
+use super::extension::{NotifiedExtension, PlanExtension};
 use super::gate::ChangeGate;
 use super::guard::Guard;
 use super::job_alarm::SetJobAlarms;
@@ -694,10 +694,30 @@ pub enum AlarmState {
 }
 
 /// Records that targets were notified of alarms.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlarmsNotified {
     /// At most [`super::limits::ALARM_CHANGES_MAX`].
     pub deliveries: Vec<AlarmDelivery>,
+    #[serde(skip)]
+    pub extension: NotifiedExtension,
+}
+
+impl AlarmsNotified {
+    pub fn new(deliveries: Vec<AlarmDelivery>) -> AlarmsNotified {
+        AlarmsNotified { deliveries, extension: NotifiedExtension::default() }
+    }
+}
+
+/// Omits an unused extension, because the golden files record this output for commands of earlier releases.
+impl std::fmt::Debug for AlarmsNotified {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut command = f.debug_struct("AlarmsNotified");
+        command.field("deliveries", &self.deliveries);
+        if self.extension != NotifiedExtension::default() {
+            command.field("extension", &self.extension);
+        }
+        command.finish()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

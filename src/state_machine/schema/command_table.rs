@@ -16,8 +16,8 @@ use raftsman_domain::extension::Extension as _;
 use super::command::{JobRef, RequestKey, RetryTarget, RunRef, SetAlarms, Update};
 use super::job_set::JobDefinition;
 use super::level::{
-    AUDIT, BACKUPS, COMPOSITION, DEDUP, EXTENSIONS, FIRST, GATES, JOB_SETS, PURGE, SCHEDULE_SETS, TOKENS,
-    WORKFLOWS,
+    AUDIT, BACKUPS, COMPOSITION, DEDUP, EXTENSIONS, FIRST, GATES, HEALTH, JOB_SETS, PURGE, SCHEDULE_SETS,
+    TOKENS, WORKFLOWS,
 };
 use super::token::SetToken;
 use super::workflow::RetrySteps;
@@ -219,7 +219,8 @@ impl Command {
                 changes.iter().map(|change| level_of_rule(change.rule)).max().unwrap_or(FIRST)
             }
             Command::AlarmsNotified(notified) => {
-                notified.deliveries.iter().map(|notified| level_of_rule(notified.rule)).max().unwrap_or(FIRST)
+                let rules = notified.deliveries.iter().map(|notified| level_of_rule(notified.rule));
+                rules.max().unwrap_or(FIRST).max(notified.extension.level())
             }
             Command::Guarded(guarded) => guarded.inner.level(),
             Command::Retry(retry) => match retry.target {
@@ -331,7 +332,9 @@ impl Command {
 
 /// The feature level from which every node knows the alarm rule.
 fn level_of_rule(rule: AlarmRule) -> u32 {
-    if rule >= AlarmRule::SlowDisk {
+    if rule >= AlarmRule::JobBlocked {
+        HEALTH
+    } else if rule >= AlarmRule::SlowDisk {
         BACKUPS
     } else if rule >= AlarmRule::CalendarExpiry {
         GATES

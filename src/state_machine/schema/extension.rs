@@ -6,9 +6,10 @@ use std::sync::Arc;
 use raftsman_domain::extension::extension;
 use raftsman_domain::{CalendarName, Millis, Position, Route, RunOverrides, ShiftProgress, Timestamp};
 
+use super::alarm_delivery::{AlarmOccasion, DeliveryState, MergedOccasions};
 use super::gate::RunGate;
 use super::job_alarm::AlarmJob;
-use super::workflow::{ChildLink, Resumption, StagedOutput, WorkflowId};
+use super::workflow::{ChildLink, Decision, Resumption, StagedOutput, WorkflowId};
 
 extension! {
     /// Further fields of an [`ActiveRun`](super::row::ActiveRun).
@@ -37,6 +38,8 @@ extension! {
         [tag 11, level 10] delay: Millis = Millis::new(0),
         /// Set until a child is approved: the deadline for that, or [`Timestamp::MAX`] if there is none.
         [tag 25, level 13] approve_by: Option<Timestamp> = None,
+        /// For a retry that skips steps and has not started: who requested it.
+        [tag 26, level 15] skip_decision: Option<Box<Decision>> = None,
     }
 }
 
@@ -98,6 +101,8 @@ extension! {
         [tag 8, level 10] gate: Option<Arc<RunGate>> = None,
         /// For a run of a deleted workflow: the node, slot and index of the next child to delete.
         [tag 20, level 13] deletion_cursor: Option<(Position, u32, u32)> = None,
+        /// When the run started its steps.
+        [tag 21, level 15] steps_started: Option<Timestamp> = None,
     }
 }
 
@@ -106,6 +111,18 @@ extension! {
     pub struct AlarmExtension {
         /// The job that the alarm is about.
         [tag 1, level 8] job: Option<Box<AlarmJob>> = None,
+        /// Whether targets may still need notifications about this occasion.
+        [tag 2, level 15] delivery: DeliveryState = DeliveryState::Untracked,
+        /// The earlier occasions that this one stands for.
+        [tag 3, level 15] merged: Option<Box<MergedOccasions>> = None,
+    }
+}
+
+extension! {
+    /// Further fields of [`AlarmsNotified`](super::command::AlarmsNotified).
+    pub struct NotifiedExtension {
+        /// The recovered occasions that no target needs any more; at most [`super::limits::ALARM_CHANGES_MAX`].
+        [tag 1, level 15] finished: Vec<AlarmOccasion> = Vec::new(),
     }
 }
 
@@ -137,6 +154,10 @@ extension! {
     pub struct GroupExtension {
         /// The total size of the group's rows in the index of finished runs.
         [tag 1, level 11] finished_bytes: u64 = 0,
+        /// How many of the failed runs were children whose failure their step tolerates.
+        [tag 2, level 15] tolerated_failed: u64 = 0,
+        /// The same for the dead runs.
+        [tag 3, level 15] tolerated_dead: u64 = 0,
     }
 }
 
@@ -144,7 +165,7 @@ extension! {
     /// Further fields of the [`MetaRow`](super::row::MetaRow).
     #[derive(Copy)]
     pub struct MetaExtension {
-        /// For each alarm rule about jobs, an upper bound of its rows, without its overflow alarm.
+        /// For each of the first four alarm rules about jobs, an upper bound of its rows, without its overflow alarm.
         [tag 1, level 8] job_alarm_rows: [u32; 4] = [0; 4],
         /// The last id that an alarm about a job got.
         [tag 2, level 8] last_job_alarm_id: Position = Position::MIN,
@@ -154,5 +175,9 @@ extension! {
         [tag 4, level 9] owned_trees: u64 = 0,
         /// The number of gates.
         [tag 5, level 10] gates: u32 = 0,
+        /// Continues `job_alarm_rows` for the later rules about jobs.
+        [tag 6, level 15] later_job_alarm_rows: [u32; 5] = [0; 5],
+        /// The number of earlier occasions of alarms in the queue of notifications.
+        [tag 15, level 15] queued_alarms: u32 = 0,
     }
 }

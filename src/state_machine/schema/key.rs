@@ -83,6 +83,8 @@ pub enum Key {
     /// The override and history of a gate's key. Its three names are boxed, so that other keys stay small.
     GateKey(Box<GateKeyId>),
     Calendar(CalendarName),
+    /// An earlier occasion of an alarm that some target may still need. A later occasion has a greater number.
+    QueuedAlarm(AlarmRule, AlarmSubject, u64),
 }
 
 /// The stored tag of each table.
@@ -129,6 +131,7 @@ pub(crate) mod tag {
     pub(crate) const GATE: u8 = 49;
     pub(crate) const GATE_KEY: u8 = 50;
     pub(crate) const CALENDAR: u8 = 51;
+    pub(crate) const QUEUED_ALARM: u8 = 52;
 }
 
 /// The stored tag of each variant of [`TreePart`].
@@ -185,6 +188,7 @@ impl Key {
             Key::Gate(..) => tag::GATE,
             Key::GateKey(_) => tag::GATE_KEY,
             Key::Calendar(_) => tag::CALENDAR,
+            Key::QueuedAlarm(..) => tag::QUEUED_ALARM,
         }
     }
 
@@ -286,6 +290,11 @@ impl Key {
                 name(out, id.key.as_str());
             }
             Key::Calendar(calendar) => name(out, calendar.as_str()),
+            Key::QueuedAlarm(rule, subject, occasion) => {
+                out.push(rule.number());
+                name(out, subject.as_str());
+                number(out, *occasion);
+            }
         }
     }
 
@@ -317,7 +326,7 @@ impl Key {
         let run = |job| RunId { job: JobId(job), number: 0 };
         let middle = Key::Active(run(Position::new(last / 2, 0)));
         [
-            vec![(Key::first_gate(), Key::end()), (Key::Active(run(Position::MIN)), middle.clone())],
+            vec![(Key::first_gate(), Key::calendars().1), (Key::Active(run(Position::MIN)), middle.clone())],
             vec![
                 (middle, Key::Active(run(Position::MAX))),
                 (Key::Periodic(JobId(Position::MIN)), Key::Periodic(JobId(Position::MAX))),
@@ -405,7 +414,7 @@ impl Key {
 
     /// An upper bound for all keys that this version knows.
     pub fn end() -> Key {
-        Key::calendars().1
+        Key::queued_alarms().1
     }
 
     /// A lower bound for the keys of gates, which are followed by those of gate keys and calendars.
@@ -476,6 +485,21 @@ impl Key {
     pub fn alarms() -> (Key, Key) {
         let first = AlarmRule::ALL.first().expect("at least one alarm rule exists");
         (Key::alarms_of(*first).0, Key::Silence(*first, None))
+    }
+
+    /// Returns the half-open key range of the earlier occasions of an alarm.
+    pub fn queued_alarms_of(rule: AlarmRule, subject: &AlarmSubject) -> (Key, Key) {
+        (Key::QueuedAlarm(rule, subject.clone(), 0), Key::QueuedAlarm(rule, subject.clone(), u64::MAX))
+    }
+
+    /// Returns the half-open key range of the earlier occasions of all alarms.
+    pub fn queued_alarms() -> (Key, Key) {
+        let key = |rule: Option<&AlarmRule>, subject: &str, number| {
+            let subject = AlarmSubject::new(subject).expect("the subject is printable");
+            Key::QueuedAlarm(*rule.expect("at least one alarm rule exists"), subject, number)
+        };
+        let last_subject = "\u{10ffff}".repeat(129);
+        (key(AlarmRule::ALL.first(), "\u{20}", 0), key(AlarmRule::ALL.last(), &last_subject, u64::MAX))
     }
 
     /// Returns the half-open key range of all silences.
@@ -557,6 +581,9 @@ impl Key {
                 Key::GateKey(Box::new(GateKeyId { node_group, gate, key: GateKey::new(rest.name()?).ok()? }))
             }
             tag::CALENDAR => Key::Calendar(CalendarName::new(rest.name()?).ok()?),
+            tag::QUEUED_ALARM => {
+                Key::QueuedAlarm(rest.rule()?, AlarmSubject::new(rest.name()?).ok()?, rest.number()?)
+            }
             _ => return None,
         };
         rest.0.is_empty().then_some(key)
@@ -759,6 +786,11 @@ mod tests {
             any_run().prop_map(Key::TreeOwner),
             any::<u64>().prop_map(|id| Key::UnusedTree(TreeId(Position::from_u64(id)))),
             any_tree_key(),
+            (any_rule(), "[ab]{1,2}", 255..257u64).prop_map(|(rule, s, n)| Key::QueuedAlarm(
+                rule,
+                s.parse().unwrap(),
+                n
+            )),
         ]
     }
 
@@ -782,6 +814,7 @@ mod tests {
             prop_assert_eq!(contains(Key::tree_owners()), key.tag() == tag::TREE_OWNER);
             prop_assert_eq!(contains(Key::unused_trees()), key.tag() == tag::UNUSED_TREE);
             prop_assert_eq!(contains(Key::trees()), key.tag() == tag::TREE);
+            prop_assert_eq!(contains(Key::queued_alarms()), key.tag() == tag::QUEUED_ALARM);
         }
 
         #[test]

@@ -72,8 +72,17 @@ pub const ALARM_CHANGES_MAX: usize = 256;
 pub const ALARM_TARGETS_MAX: usize = 32;
 /// How long a recovered alarm is retained.
 pub const ALARM_RETENTION: Millis = Millis::from_secs(7 * 24 * 3600);
-/// How long after its recovery an alarm is still reported to a target that was not notified when it was
-/// raised.
+/// The maximum number of earlier occasions in the queue of notifications. Each scan for due notifications reads them all.
+pub const ALARM_QUEUE_MAX: usize = 2000;
+/// From this length on, the queue takes only evicted alarms, because those have no later occasion to be merged into.
+pub const ALARM_QUEUE_MERGE_FROM: usize = ALARM_QUEUE_MAX / 2;
+/// The maximum number of earlier occasions of one alarm, so that a flapping alarm neither fills the queue nor floods a
+/// receiver after an outage.
+pub const ALARM_QUEUE_PER_ALARM_MAX: usize = 8;
+/// The maximum duration of a silence. A longer one is likely to be overlooked and to hide real problems.
+pub const SILENCE_MAX: Millis = Millis::from_secs(90 * 24 * 3600);
+/// In a cluster without the queue of notifications, how long after its recovery an alarm is still reported to a target
+/// that was not notified when it was raised.
 pub const ALARM_NOTIFY_WITHIN: Millis = Millis::from_secs(3600);
 /// The maximum length of an alarm's text, in bytes.
 pub const ALARM_TEXT_BYTES_MAX: usize = 512;

@@ -3,6 +3,7 @@
 //! These formats only grow. Never reorder fields or variants.
 
 pub mod alarm;
+pub mod alarm_delivery;
 pub mod audit;
 pub mod codec;
 pub mod command;

@@ -234,7 +234,7 @@ pub enum Rejection {
     UnknownTracker(NodeGroup, Identity),
     /// The TaskTracker is offline, so it cannot be asked to exit.
     TrackerOffline(NodeGroup, Identity),
-    /// The command reaches beyond the scope of the caller's token; the text explains how.
+    /// The command reaches beyond the scope of the caller's token, or needs an approver; the text explains how.
     OutOfScope(String),
     /// The job with this id or task id does not exist, or is outside the scope of the caller's token.
     NoJobInScope(String),

@@ -63,6 +63,7 @@ pub enum Row {
     GroupStats(Box<GroupStats>),
     TrackerStats(Box<TrackerStats>),
     JobTrackerStats(Box<JobTrackerStats>),
+    /// Also stored under [`Key::QueuedAlarm`](super::key::Key::QueuedAlarm).
     Alarm(Box<AlarmRow>),
     Silence(Box<SilenceRow>),
     Meta(Box<MetaRow>),

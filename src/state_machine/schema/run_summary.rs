@@ -29,6 +29,6 @@ pub struct RecentRun {
     pub number: u64,
     pub final_state: FinalState,
     pub ended: Timestamp,
-    /// The duration of the last execution, or `None` if the run never started.
+    /// The duration of the last execution or, for a run with steps, of the whole run. `None` if the run never started.
     pub duration: Option<Millis>,
 }

@@ -80,6 +80,10 @@ extension! {
         [tag 2, level 13] item_findings: BTreeMap<u32, Vec<ItemFindings>> = BTreeMap::new(),
         /// The slots of kept steps whose children stem from another fan-out than the definition now describes.
         [tag 3, level 13] outdated_slots: Vec<u32> = Vec::new(),
+        /// For the approvals that a retry skipped, by slot: who requested that.
+        [tag 4, level 15] skip_decisions: BTreeMap<u32, Decision> = BTreeMap::new(),
+        /// For the steps whose descendants returned steps with approvers, by slot: the names that all those lists have.
+        [tag 5, level 15] returned_approvers: BTreeMap<u32, Vec<String>> = BTreeMap::new(),
     }
 }
 
@@ -184,13 +188,39 @@ pub enum StepState {
 }
 
 /// A parent's own record of a child, which outlives the child's job.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ChildRow {
     pub job: JobId,
     /// The key of the item, or the TaskTracker of a broadcast.
     pub key: String,
     pub created: Timestamp,
     pub end: Option<ChildEnd>,
+    #[serde(skip)]
+    pub extension: ChildExtension,
+}
+
+extension! {
+    /// Further fields of a [`ChildRow`].
+    pub struct ChildExtension {
+        /// Set once a child that needs an approval has been approved or rejected.
+        [tag 1, level 15] decision: Option<Box<Decision>> = None,
+    }
+}
+
+/// Who decided an approval, when and why.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Decision {
+    pub verdict: Verdict,
+    /// The caller's name in the audit log, or empty if the caller was not authenticated.
+    pub by: String,
+    pub reason: String,
+    pub at: Timestamp,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Verdict {
+    Approved,
+    Rejected,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -325,6 +355,12 @@ impl WorkflowRow {
         self.steps.iter().filter(|step| step.state == StepState::Failed).min_by_key(|step| step.ended)
     }
 
+    /// Returns the longest-running step that the workflow's timeout interrupted.
+    pub fn timed_out_step(&self) -> Option<&StepRow> {
+        let interrupted = self.steps.iter().filter(|step| step.state == StepState::Cancelled);
+        interrupted.min_by_key(|step| step.started).filter(|_| self.halt == Some(Halt::Timeout))
+    }
+
     pub fn step(&self, name: &StepName) -> Option<&StepRow> {
         self.steps.iter().find(|step| step.name == *name)
     }
@@ -337,6 +373,19 @@ impl fmt::Debug for WorkflowRow {
         let mut shown = f.debug_struct("WorkflowRow");
         shown.field("run", run).field("started", started).field("steps", steps);
         shown.field("next_slot", next_slot).field("halt", halt).field("returned", returned);
+        if !extension.is_empty() {
+            shown.field("extension", extension);
+        }
+        shown.finish()
+    }
+}
+
+/// Shows the extension only if it is used, so that it changes no golden file.
+impl fmt::Debug for ChildRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ChildRow { job, key, created, end, extension } = self;
+        let mut shown = f.debug_struct("ChildRow");
+        shown.field("job", job).field("key", key).field("created", created).field("end", end);
         if !extension.is_empty() {
             shown.field("extension", extension);
         }

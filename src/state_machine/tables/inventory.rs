@@ -156,6 +156,7 @@ fn table_name(table: u8) -> String {
         tag::GATE => "gates",
         tag::GATE_KEY => "gate_keys",
         tag::CALENDAR => "calendars",
+        tag::QUEUED_ALARM => "queued_alarms",
         other => return format!("table_{other}"),
     }
     .to_owned()

@@ -8,6 +8,8 @@ use super::script::{self, Names};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::command::{AlarmChange, AlarmState};
 use crate::schema::job_alarm::{AlarmJob, SetJobAlarms};
+use crate::schema::level::HEALTH;
+use crate::schema::limits::{ALARM_QUEUE_MAX, ALARM_QUEUE_MERGE_FROM, ALARM_QUEUE_PER_ALARM_MAX};
 use crate::schema::row::{FinalState, Row};
 use crate::schema::run_summary::RunSummaryRow;
 use crate::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
@@ -72,6 +74,16 @@ impl Harness {
         .collect()
     }
 
+    fn queued(&self) -> Vec<AlarmRow> {
+        let (from, to) = Key::queued_alarms();
+        let rows = self.machine.tables().scan(std::ops::Bound::Included(&from), &to);
+        rows.map(|row| match row.unwrap() {
+            (_, Row::Alarm(row)) => *row,
+            other => panic!("{other:?} is not an alarm"),
+        })
+        .collect()
+    }
+
     fn only_alarm(&self, rule: AlarmRule) -> AlarmRow {
         let mut alarms = self.alarms(rule);
         assert_eq!(alarms.len(), 1, "{alarms:?}");
@@ -125,6 +137,19 @@ fn periodic_job_alarms_after_its_failures_in_a_row_and_recovers_on_success() {
     assert_eq!(recent, [FinalState::Succeeded, FinalState::Failed, FinalState::Dead, FinalState::Failed]);
     assert_eq!((summary.failures_in_a_row, summary.last_error.as_str()), (0, "third"));
     harness.check();
+}
+
+#[test]
+fn silence_of_a_node_group_covers_the_alarms_of_its_jobs() {
+    let cases = [(HEALTH, "trade", true), (HEALTH, "stock", false), (HEALTH - 1, "trade", false)];
+    for (level, group, is_covered) in cases {
+        let mut harness = Harness::at_level(level);
+        harness.run(&format!("at 0 silence job_failed {group} until=5000"));
+        harness.run("at 0 submit nightly trade every=1000");
+        harness.execute(0, "failed error=boom");
+        harness.execute(1000, "success");
+        assert_eq!(harness.only_alarm(AlarmRule::JobFailed).silenced, is_covered, "{level} {group}");
+    }
 }
 
 #[test]
@@ -252,5 +277,85 @@ fn full_rule_reports_failures_in_its_overflow_alarm_until_alarms_have_recovered(
     let alarms = harness.alarms(AlarmRule::JobFailed);
     let has = |name: &str| alarms.iter().any(|(subject, _)| subject.as_str() == name);
     assert_eq!((alarms.len(), has("trade/late"), has("trade/t0")), (1000, true, false));
+    harness.check();
+}
+
+#[test]
+fn earlier_failures_are_queued_from_level_15_on_and_the_oldest_are_merged() {
+    for (level, queued) in [(HEALTH - 1, 0), (HEALTH, ALARM_QUEUE_PER_ALARM_MAX)] {
+        let mut harness = Harness::at_level(level);
+        harness.run("at 0 submit nightly trade every=1000");
+        for flap in 0..12 {
+            harness.execute(flap * 2000, &format!("failed error=flap{flap}"));
+            harness.execute(flap * 2000 + 1000, "success");
+        }
+        let rows = harness.queued();
+        assert_eq!(rows.len(), queued);
+        if let Some(oldest) = rows.first() {
+            assert_eq!(oldest.extension.job.as_ref().unwrap().error, "flap3");
+            assert_eq!(oldest.merged_for(&"ops".parse().unwrap()), 3);
+        }
+        harness.check();
+    }
+}
+
+#[test]
+fn alarm_of_a_replaced_job_is_closed_and_queued() {
+    let mut harness = Harness::at_level(HEALTH);
+    for (at, error) in [(0, "old"), (1, "new")] {
+        harness.run(&format!("at {at} submit nightly trade every=1000"));
+        harness.execute(at, &format!("failed error={error}"));
+        harness.run(&format!("at {at} cancel trade/nightly"));
+    }
+    assert_eq!(
+        harness.queued()[0].reading.text,
+        "closed because another job took its place; job nightly in node group trade failed: old"
+    );
+    harness.check();
+}
+
+#[test]
+fn full_queue_merges_into_the_next_occasion_and_keeps_alarms_that_it_cannot_take() {
+    let mut harness = Harness::at_level(HEALTH);
+    let mut flap = |subject: usize| {
+        harness.run(&format!("at 1 raise backlog_age g{subject} + recover backlog_age g{subject}"));
+    };
+    let subjects = ALARM_QUEUE_MERGE_FROM / ALARM_QUEUE_PER_ALARM_MAX;
+    (0..=ALARM_QUEUE_PER_ALARM_MAX).flat_map(|_| 0..subjects).chain([0, 0]).for_each(&mut flap);
+    assert_eq!(harness.queued().len(), ALARM_QUEUE_MERGE_FROM);
+    assert_eq!(harness.alarms(AlarmRule::BacklogAge)[0].1.merged_for(&"ops".parse().unwrap()), 2);
+
+    // Beyond five errors, each new one evicts a recovered alarm.
+    let mut fail = |number: usize| {
+        let error: String = format!("{number:b}").replace('0', "x").replace('1', "y");
+        harness.run(&format!("at 2 submit t{number} trade"));
+        harness.execute(2, &format!("failed error={error}"));
+        let raised = harness.alarms(AlarmRule::RunFailures).into_iter().filter(|(_, row)| row.is_raised());
+        let changes = raised.map(|(subject, row)| {
+            let change = AlarmChange { rule: AlarmRule::RunFailures, subject, to: AlarmState::Recovered };
+            (change, row.extension.job.map(|job| *job))
+        });
+        let commands = vec![Command::SetJobAlarms(SetJobAlarms { changes: changes.collect() })];
+        harness.apply(&LogEntry { at: Timestamp::from_millis(2), commands });
+    };
+    (0..5 + ALARM_QUEUE_MAX - ALARM_QUEUE_MERGE_FROM + 1).for_each(&mut fail);
+    let alarms = harness.alarms(AlarmRule::RunFailures);
+    assert_eq!((harness.queued().len(), alarms.len()), (ALARM_QUEUE_MAX, 6));
+    assert!(alarms[5].0.as_str().ends_with("-other"));
+    harness.check();
+}
+
+#[test]
+fn queued_recovery_outlasts_the_longest_silence_and_other_occasions_last_a_week() {
+    const DAY: u64 = 24 * 3600 * 1000;
+    let mut harness = Harness::at_level(HEALTH);
+    harness.run("at 1 raise backlog_age trade");
+    let told = harness.only_alarm(AlarmRule::BacklogAge).id;
+    harness.run(&format!("at 1 told backlog_age trade {told} ops raised + recover backlog_age trade"));
+    harness.run("at 1 raise dead_run trade + recover dead_run trade + raise dead_run trade");
+    for (day, expected) in [(8, vec![told]), (96, vec![told]), (98, vec![])] {
+        harness.run(&format!("at {} expire", day * DAY));
+        assert_eq!(harness.queued().iter().map(|row| row.id).collect::<Vec<_>>(), expected, "day {day}");
+    }
     harness.check();
 }

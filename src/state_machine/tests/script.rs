@@ -246,7 +246,7 @@ impl<'a> CommandParser<'a> {
             }),
             "raise" => self.alarm(AlarmState::Raised(self.reading())),
             "recover" => self.alarm(AlarmState::Recovered),
-            "told" => Command::AlarmsNotified(AlarmsNotified { deliveries: vec![self.alarm_notification()] }),
+            "told" => Command::AlarmsNotified(AlarmsNotified::new(vec![self.alarm_notification()])),
             "silence" => Command::SilenceAlarm(self.silence()),
             "note" => Command::Note(Note {
                 kind: NoteKind::NodeRemoved,

@@ -4,6 +4,7 @@
 //! node.json   format, node id, cluster id
 //! node.copy   a second copy of it
 //! LOCK        held while a process uses the directory
+//! alarms      the node's local alarms, which the JobTracker writes
 //! log/        the Raft log
 //! synced      how far the log was synced
 //! state/      the tables and their snapshots

@@ -12,7 +12,7 @@ use pb::task_tracker_service_client::TaskTrackerServiceClient;
 use raftsman_connection::{
     Backoff, ClusterConnection, ClusterView, GrpcChannel, LogThrottle, MESSAGE_BYTES_MAX, Target,
 };
-use raftsman_protocol::workflow::{STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_step_options};
+use raftsman_protocol::workflow::{STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_approvers, uses_step_options};
 use raftsman_protocol::{Reason, RpcError, pb};
 use tonic::{Response, Status};
 
@@ -91,10 +91,14 @@ impl WorkflowLink {
                 };
                 let level = retry(connection, context, "send the items or steps", call).await?.feature_level;
                 // An older JobTracker ignores these options. Failing the execution discards the steps.
-                if level < STEP_OPTIONS_LEVEL && uses_step_options(&request.steps) {
+                let features = [
+                    (uses_step_options(&request.steps), STEP_OPTIONS, STEP_OPTIONS_LEVEL),
+                    (uses_approvers(&request.steps), "steps with approvers", pb::Job::HEALTH_LEVEL),
+                ];
+                let missing = features.into_iter().find(|(is_used, _, needed)| *is_used && level < *needed);
+                if let Some((_, feature, needed)) = missing {
                     return Err(LinkError::Rejected(format!(
-                        "{STEP_OPTIONS} need feature level {STEP_OPTIONS_LEVEL}; \
-                         finish the upgrade of the cluster"
+                        "{feature} need feature level {needed}; finish the upgrade of the cluster"
                     )));
                 }
             }

@@ -85,7 +85,7 @@ impl Sandbox {
             return Ok(String::new());
         }
         self.start_missing_tasktrackers();
-        if line.contains("--task-id") && !line.contains("job submit") {
+        if (line.contains("--task-id") || line.contains(" ship-1")) && !line.contains("job submit") {
             self.submit_named_jobs();
         }
         if let Some(setup) = rules::setup(line) {

@@ -19,9 +19,10 @@ fn run_now(dev: &DevCluster, arguments: &str) -> (i32, String) {
 #[test]
 fn metadata_is_submitted_updated_and_cleared() {
     let dev = DevCluster::start();
-    let job = dev
-        .ok("job submit sh --cron @yearly --description Invoices --owner billing --tag money --tag eu \
-         --notify-failures-in-a-row 3 --notify-running-longer-than 10m --notify-no-success-for 400d -o id");
+    let job =
+        dev.ok("job submit sh --cron @yearly --description Invoices --owner billing --tag money --tag eu \
+         --notify-failures-in-a-row 3 --notify-running-longer-than 10m --notify-no-success-for 400d \
+         --notify-finish-within 4h -o id");
     let shown = dev.ok(&format!("job get {job}"));
     for text in ["Invoices", "billing", "eu, money", "(UTC)", "Next run:", "after 3 failures in a row"] {
         assert!(shown.contains(text), "{text} is missing from:\n{shown}");
@@ -36,9 +37,11 @@ fn metadata_is_submitted_updated_and_cleared() {
     assert_eq!((&notify["on_failure"], &notify["on_recovery"]), (&json!(false), &json!(false)));
     assert_eq!(notify["failures_in_a_row"], 3);
     assert!(notify["running_longer_than"].is_string() && notify["no_success_for"].is_null(), "{notify}");
+    assert!(shown.contains("unless finished within 4h") && notify["finish_within"].is_string(), "{shown}");
 
-    dev.ok(&format!("job update {job} --owner= --description= --clear-tags"));
+    dev.ok(&format!("job update {job} --owner= --description= --clear-tags --notify-finish-within none"));
     let cleared = spec(&dev, &job);
+    assert!(cleared["notify"]["finish_within"].is_null(), "{cleared}");
     assert!(cleared["owner"].is_null() && cleared["description"].is_null(), "{cleared}");
     assert_eq!(cleared["tags"], json!([]));
 

@@ -1,4 +1,4 @@
-//! Reads a JobTracker's probes and metrics.
+//! Reads a JobTracker's probes, metrics and HTTP API.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
@@ -13,6 +13,12 @@ pub(crate) fn leads(node: &str) -> bool {
 pub(crate) fn status(node: &str, path: &str) -> u16 {
     let response = get(node, path).unwrap_or_else(|error| panic!("{path} did not respond: {error}"));
     response.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("the response has a status line")
+}
+
+pub(crate) fn json(node: &str, path: &str) -> serde_json::Value {
+    let response = get(node, path).unwrap_or_else(|error| panic!("{path} did not respond: {error}"));
+    let body = response.split_once("\r\n\r\n").filter(|(head, _)| head.starts_with("HTTP/1.1 200"));
+    body.and_then(|(_, body)| serde_json::from_str(body).ok()).unwrap_or_else(|| panic!("{path}: {response}"))
 }
 
 /// Returns the whole response, including its status line.

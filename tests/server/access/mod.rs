@@ -1,5 +1,6 @@
 //! Tests authentication, authorization, TLS and the audit log.
 
+mod approvers;
 mod audit;
 mod browser_requests;
 mod certificates;

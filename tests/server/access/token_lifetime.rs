@@ -23,10 +23,10 @@ const SHORT_CALLS: &str = "GetCaller CreateToken ListTokens RevokeToken ListAlar
     ListFeedback ListFeedbackGroups RetryFeedback DropFeedback OpenClient SubmitJob Submit Cancel Terminate Retry Suspend \
     Resume Trigger Delete Update ListJobs CountJobs ListRuns GetLogs SearchLogs QuerySeries ListGroupStats GetProcess \
     ListSlowEntries GetLogLevel SetLogLevel ListNodes ListNodeEvents ListNodeGroups DeleteNodeGroup PauseGroup ResumeGroup \
-    DrainTaskTracker UndrainTaskTracker SetSlots SelectJobs ActOnJobs Report Complete Return DismissRun \
+    DrainTaskTracker UndrainTaskTracker SetSlots GetUsableSlots SelectJobs ActOnJobs Report Complete Return DismissRun \
     SetTarget DeleteTarget ApplyJobs PruneJobs DeclareSchedules ListJobSet ListRevisions RollbackJob ListSchedules \
     Emit ReadInputs GetSteps ListChildren Explain Backfill ListGates GetGate SetGate SetGateKey ReleaseGateKey DeleteGate \
-    ListCalendars GetCalendar GetCalendarMonth SetCalendar DeleteCalendar ListLoginSessions CheckSingleSignOn";
+    ListCalendars GetCalendar GetCalendarMonth SetCalendar DeleteCalendar ListLoginSessions CheckSingleSignOn ListProblems";
 /// The task id of a job that is submitted after the token has ended.
 const TOO_LATE: &str = "too-late";
 /// Shorter than any wait that [`long_calls`] requests, so that no call passes by reaching its own timeout.

@@ -1,5 +1,6 @@
 //! Tests that no RPC reads or changes anything outside its token's scope, directly or indirectly.
 
+use axum::http::StatusCode;
 use raftsman::domain::Kind;
 use raftsman::protocol::Reason;
 use raftsman::protocol::json::{PROTOCOL, enum_name};
@@ -12,13 +13,14 @@ use crate::support::auth::cluster_with_auth_at_level;
 use crate::support::cluster::Cluster;
 use crate::support::dynamic_client::{DynamicClient, all_calls, long_sessions, text};
 use crate::support::http_client::http;
+use crate::support::receivers::http_receiver;
 
 /// A marker in the params, results and log lines of all jobs outside the scope.
 const SECRET: &str = "classified";
 /// Calls that concern no stored object, or check access themselves.
 const WITHOUT_OBJECT: &str = "Init Subscribe PreviewCron GetCaller OpenClient ListCalendars GetCalendar";
 /// Calls about the whole cluster, which no scoped token may make.
-const CLUSTER_WIDE: &str = "CreateToken ListTokens RevokeToken ListAlarms SilenceAlarm UnsilenceAlarm TestTarget Status \
+const CLUSTER_WIDE: &str = "CreateToken ListTokens RevokeToken TestTarget Status \
     AddNode PromoteNode RemoveNode TransferLeader ExportLog SaveSnapshot Digest GetLimits SetLimits FinishUpgrade \
     ListFeedbackGroups ListSlowEntries GetLogLevel SetLogLevel SetTarget DeleteTarget SetCalendar DeleteCalendar \
     ListLoginSessions CheckSingleSignOn";
@@ -231,6 +233,7 @@ impl ScopeFixture {
             ),
             ("DeclareSchedules", json!({ "job_set": "s" }), FILTERED),
             ("ListJobSet", json!({ "job_set": "s" }), FILTERED),
+            ("ListProblems", json!({}), FILTERED),
             ("ListSchedules", json!({}), FILTERED),
             ("ListSchedules", json!({ "node_group": "payroll" }), DENIED),
             ("SelectJobs", json!({ "filter": { "node_group": group, "kind": kind } }), DENIED),
@@ -259,6 +262,7 @@ impl ScopeFixture {
                 [json!({}), json!({ "node_group": "payroll" })].map(|request| (call, request, DENIED)),
             );
         }
+        cases.push(("GetUsableSlots", json!({ "node_group": "payroll" }), DENIED));
         let victim = json!({ "node_group": group, "identity": "victim" });
         cases.extend(
             ["DrainTaskTracker", "UndrainTaskTracker", "SetSlots"].map(|call| (call, victim.clone(), DENIED)),
@@ -328,6 +332,27 @@ impl ScopeFixture {
         cases
     }
 
+    fn alarm_cases(&self) -> Vec<Case> {
+        // The alarm about the dead job quotes its error.
+        let mut cases = vec![("ListAlarms", json!({}), FILTERED)];
+        let (group, job) = (self.group, format!("{}/waiting", self.group));
+        for (rule, subject) in [
+            ("backlog_age", ""),
+            ("job_failed", ""),
+            ("job_failed", "other jobs"),
+            ("job_failed", job.as_str()),
+            ("job_blocked", job.as_str()),
+            ("dead_run", group),
+            ("tasktracker_offline", format!("{group}/victim").as_str()),
+            ("memory", "trade"),
+        ] {
+            let alarm = json!({ "rule": rule, "subject": subject, "by": "ann" });
+            cases.push(("SilenceAlarm", with(alarm.clone(), json!({ "span": "1h" })), DENIED));
+            cases.push(("UnsilenceAlarm", alarm, DENIED));
+        }
+        cases
+    }
+
     fn feedback_cases(&self) -> Vec<Case> {
         let run = format!("{}/0", self.dead);
         let failed = json!([{ "run_id": run, "attempt": 1 }]);
@@ -351,9 +376,14 @@ impl ScopeFixture {
     }
 
     async fn assert_nothing_outside_is_reached(self) {
-        let cases =
-            [self.job_cases(), self.node_cases(), self.gate_and_calendar_cases(), self.feedback_cases()]
-                .concat();
+        let cases = [
+            self.job_cases(),
+            self.node_cases(),
+            self.gate_and_calendar_cases(),
+            self.alarm_cases(),
+            self.feedback_cases(),
+        ]
+        .concat();
         for call in all_calls() {
             let mut covered = WITHOUT_OBJECT.split_whitespace().chain(cases.iter().map(|case| case.0));
             assert!(covered.any(|name| name == call.name()), "add a case for {}", call.name());
@@ -456,6 +486,26 @@ async fn a_listener_receives_its_own_feedback_from_behind_that_of_other_kinds() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_log_with_children_counts_those_outside_the_scope() {
+    let ScopeFixture { cluster, admin, user, .. } = ScopeFixture::by_group(1, NEWEST).await;
+    let steps = json!([
+        { "name": "inside", "kind": "own" },
+        { "name": "outside", "kind": "own", "node_group": "elsewhere" },
+    ]);
+    let run = admin.submit(own_job("mixed", json!({ "steps": steps }))).await + "/0";
+    let request = json!({ "run_id": run, "include_children": true });
+    wait::until_async("both children to exist", async || {
+        let log = admin.ok("GetLogs", request.clone()).await.to_string();
+        log.contains("inside[0]") && log.contains("outside[0]")
+    })
+    .await;
+    let log = user.ok("GetLogs", request).await;
+    assert!(log.to_string().contains("inside[0]") && !log.to_string().contains("outside[0]"), "{log}");
+    assert_eq!(log["child_gaps"]["out_of_scope"], 1);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_job_that_leaves_the_scope_disappears_from_open_calls() {
     let ScopeFixture { cluster, admin, user, own, .. } = ScopeFixture::by_group(1, NEWEST).await;
     let mut tail =
@@ -480,6 +530,76 @@ async fn a_job_that_leaves_the_scope_disappears_from_open_calls() {
         position >= Some(index)
     })
     .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_team_sees_and_silences_only_its_own_alarms() {
+    let ScopeFixture { cluster, admin, user, .. } = ScopeFixture::by_group(1, NEWEST).await;
+    finish(&admin, "w", own_job("mine", json!({ "retry": { "retries_max": 0 } })), "failed").await;
+    for (group, task) in [("trade/eu", "nightly"), ("trade", "asia/nightly")] {
+        admin.submit(own_job(task, json!({ "node_group": group, "trigger_delay": "1h" }))).await;
+    }
+    for (target, groups) in
+        [("own", json!(["trade"])), ("shared", json!(["trade", "payroll"])), ("all", json!([]))]
+    {
+        let route = json!({ "node_groups": groups, "rules": ["run_failures"] });
+        let (url, _) = http_receiver(|_| StatusCode::OK).await;
+        admin
+            .ok("SetTarget", json!({ "target": target, "format": "WEBHOOK", "url": url, "route": route }))
+            .await;
+    }
+    let failures = json!({ "rule": "run_failures" });
+    wait::until_async("all targets to be notified", async || {
+        !admin.ok("ListAlarms", failures.clone()).await["alarms"][1]["told"][2].is_null()
+    })
+    .await;
+    let silence = async |api: &DynamicClient, rule: &str, subject: &str| {
+        let request = json!({ "rule": rule, "subject": subject, "span": "1h", "by": "ann" });
+        api.call("SilenceAlarm", request).await.err().map(|error| error.reason)
+    };
+    assert_eq!(
+        [silence(&admin, "job_slow", "").await, silence(&admin, "dead_run", "payroll").await],
+        [None; 2]
+    );
+    assert_eq!(silence(&user, "backlog_age", "trade").await, None);
+    assert_eq!(silence(&user, "job_failed", "trade/asia/nightly").await, None);
+    assert_eq!(silence(&user, "job_failed", "trade/eu/weekly").await, DENIED);
+    let nested = json!({ "name": "nested", "role": "OPERATOR", "node_groups": ["trade/eu", "trade/asia"] });
+    let nested = admin.with_new_token(nested).await;
+    assert_eq!(silence(&nested, "job_failed", "trade/eu/nightly").await, None);
+    assert_eq!(silence(&nested, "job_failed", "trade/asia/nightly").await, DENIED);
+    assert_eq!(silence(&nested, "job_blocked", "trade/eu").await, None);
+    assert_eq!(silence(&user, "job_blocked", "trade/eu").await, DENIED);
+    assert_eq!(silence(&user, "job_blocked", "payroll").await, DENIED);
+
+    let all = |list: &Value, field: &str| -> Vec<String> {
+        list.as_array().into_iter().flatten().map(|item| text(&item[field])).collect()
+    };
+    let listed = user.ok("ListAlarms", failures.clone()).await;
+    assert_eq!(all(&listed["silences"], "subject"), ["trade", "trade/asia/nightly"]);
+    assert_eq!(all(&listed["targets"], "name"), ["own"]);
+    assert_eq!(all(&listed["alarms"][0]["told"], "target"), ["own"]);
+    let subjects = all(&listed["alarms"], "subject");
+    assert!(subjects.len() == 1 && subjects[0].starts_with("trade/own#"), "{subjects:?}");
+    user.ok("UnsilenceAlarm", json!({ "rule": "backlog_age", "subject": "trade", "by": "ann" })).await;
+
+    for (kind, visible, refusal) in [("own", &subjects[..], None), ("other", &[], DENIED)] {
+        let token = json!({ "name": kind, "role": "OPERATOR", "node_groups": ["trade"], "kinds": [kind] });
+        let of_kind = admin.with_new_token(token).await;
+        let listed = of_kind.ok("ListAlarms", json!({})).await;
+        assert_eq!(
+            (&all(&listed["alarms"], "subject")[..], all(&listed["targets"], "name").len()),
+            (visible, 0)
+        );
+        assert_eq!(silence(&of_kind, "run_failures", &subjects[0]).await, refusal);
+        assert_eq!(silence(&of_kind, "run_failures", "trade").await, DENIED);
+    }
+    let whole_group = json!({ "rule": "run_failures", "subject": "trade", "by": "ann" });
+    user.ok("UnsilenceAlarm", with(whole_group.clone(), json!({ "subject": subjects[0] }))).await;
+    assert!(user.ok("ListAlarms", failures.clone()).await["alarms"][0]["silenced_until"].is_null());
+    user.ok("SilenceAlarm", with(whole_group, json!({ "span": "1h" }))).await;
+    assert!(!user.ok("ListAlarms", failures).await["alarms"][0]["silenced_until"].is_null());
     cluster.stop().await;
 }
 

@@ -2,6 +2,8 @@
 
 mod delivery;
 mod job_alarms;
+mod local_alarms;
 mod notification_targets;
+mod proxy;
 mod slow_disk;
 mod webhook;

@@ -1,5 +1,6 @@
 //! Tests stored notification targets and the isolation of delivery failures, with receivers on loopback.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -7,6 +8,8 @@ use raftsman::jobtracker::alarm::{AlarmOptions, MailOptions, MailSecurity, Webho
 use raftsman::protocol::pb::alarm_service_client::AlarmServiceClient;
 use raftsman::protocol::{RpcError, pb};
 use raftsman_test_kit::wait;
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
 use tonic::transport::Channel;
 
 use crate::support::cluster::Cluster;
@@ -110,6 +113,33 @@ async fn targets_are_routed_changed_and_deleted_at_run_time() {
     assert_eq!(subjects(&first), ["b"]);
     assert_eq!(subjects(&second), ["c"]);
     assert_eq!(list(&cluster, 0).await.targets.len(), 1);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn target_that_is_deleted_during_a_delivery_gets_nothing_more() {
+    let cluster = start(1, quick_alarms()).await;
+    let witness = add_webhook(&cluster, "witness", &[]).await;
+    raise(&cluster, 0, &["a", "b", "c"]).await;
+    wait_for_alarm(&witness, "c", "raised").await;
+    let (requests, responses) = (Inbox::new(), Arc::new(Semaphore::new(0)));
+    let (received, allowed) = (requests.clone(), Arc::clone(&responses));
+    let app = axum::Router::new().fallback(move || async move {
+        received.add(());
+        drop(allowed.acquire().await);
+    });
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+    let url = format!("http://{}/", listener.local_addr().expect("the listener is bound"));
+    tokio::spawn(async move { axum::serve(listener, app).await });
+    set(&cluster, 0, target("slow", pb::TargetFormat::Webhook, &url, &[])).await;
+    requests.wait_for("the first notification", |()| true).await;
+
+    let request = pb::DeleteTargetRequest { target: "slow".into(), idempotency: None };
+    client(&cluster, 0).await.delete_target(request).await.expect("the name is valid");
+    responses.add_permits(1);
+    raise(&cluster, 0, &["d"]).await;
+    wait_for_alarm(&witness, "d", "raised").await;
+    assert_eq!(requests.all().len(), 1);
     cluster.stop().await;
 }
 

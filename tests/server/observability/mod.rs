@@ -4,3 +4,4 @@ mod health_and_metrics;
 mod monitor;
 mod trace_export;
 mod traces;
+mod usable_slots;

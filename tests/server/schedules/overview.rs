@@ -97,6 +97,18 @@ async fn failing_and_overdue_schedules_come_first_on_stable_pages() {
     assert_eq!(column(&rest["schedules"], "/job/spec/task_id"), json!(["suspended", "a", "b"]));
     assert!(rest["next_page_token"].is_null(), "{rest}");
 
+    api.ok("Suspend", json!({ "task": task("zero") })).await;
+    for (request, expected) in [
+        (json!({ "health": ["SUSPENDED"] }), json!(["zero", "suspended"])),
+        (json!({ "health": ["HEALTHY"] }), json!(["a", "b"])),
+        (json!({ "only_problems": true }), json!(["zero"])),
+        (json!({ "order": "NAME" }), json!(["a", "b", "suspended", "zero"])),
+        (json!({ "order": "LAST_RESULT" }), json!(["zero", "a", "b", "suspended"])),
+    ] {
+        let listed = api.ok("ListSchedules", request.clone()).await;
+        assert_eq!(column(&listed["schedules"], "/job/spec/task_id"), expected, "{request}");
+    }
+
     for (since, expected) in [("2020-01-01T00:00:00Z", json!(["zero"])), ("2199-01-01T00:00:00Z", json!([]))]
     {
         let failed = api.ok("ListSchedules", json!({ "failed_since_time": since })).await;

@@ -71,9 +71,15 @@ impl Cluster {
 
     /// Starts one node on an existing data directory.
     pub(crate) async fn on(dir: TempDir, name: &str) -> Cluster {
+        Cluster::on_with(dir, name, |_| ()).await
+    }
+
+    /// Like [`Cluster::on`], with changed options.
+    pub(crate) async fn on_with(dir: TempDir, name: &str, change: impl FnOnce(&mut NodeOptions)) -> Cluster {
         let mut cluster = Cluster { nodes: Vec::new(), stop_guards: Vec::new(), _dirs: Vec::new() };
         // A single node cannot lose an election to another, and the default timers elect it sooner.
-        let options = NodeOptions { raft: RaftConfig::default(), ..test_options(name, dir.path()) };
+        let mut options = NodeOptions { raft: RaftConfig::default(), ..test_options(name, dir.path()) };
+        change(&mut options);
         cluster.start(options, dir).await;
         cluster
     }

@@ -106,6 +106,8 @@ class JobOptions(TypedDict, total=False):
     """Notifies when an execution runs for longer than this, without stopping it. `None` turns this off."""
     notify_no_success_for: Duration | None
     """Notifies when a periodic job has not succeeded for this long. `None` turns this off."""
+    notify_finish_within: Duration | None
+    """Notifies when a run has not finished this long after its scheduled time. `None` turns this off."""
 
     steps: Steps
     """Makes the job a workflow. Passing `Steps` in place of the kind does the same, with the kind `workflow`."""
@@ -366,7 +368,7 @@ def _retry(values: dict[str, Any]) -> dict[str, Any]:
 
 def _notify(values: dict[str, Any]) -> dict[str, Any]:
     notify = {name.removeprefix("notify_"): value for name, value in values.items() if name.startswith("notify_")}
-    for name in ("running_longer_than", "no_success_for"):
+    for name in ("running_longer_than", "no_success_for", "finish_within"):
         if notify.get(name) is not None:
             notify[name] = format_duration(notify[name])
     return notify

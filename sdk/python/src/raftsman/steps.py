@@ -67,6 +67,8 @@ class StepOptions(TypedDict, total=False):
     """How long each child waits before it becomes due."""
     approval: bool
     """Whether the step waits for `JobHandle.approve`."""
+    approvers: Sequence[str]
+    """The only tokens or people who may approve or reject the step, by name or email address. It implies `approval`."""
     sticky: bool
     """Whether the key of each item, or otherwise the workflow's `sticky_key`, is the sticky key of the child."""
     need_feedback: bool
@@ -235,6 +237,10 @@ def _encode_links(values: dict[str, Any]) -> dict[str, Any]:
         if isinstance(names := values.pop("secrets"), str):
             raise TypeError("secrets takes a list of names, not a string")
         fields["secrets"] = {"names": list(names)}
+    if isinstance(approvers := values.pop("approvers", ()), str):
+        raise TypeError("approvers takes a list of names, not a string")
+    if approvers:
+        fields.update(approval=True, approvers=list(approvers))
     if "delay" in values:
         fields["delay"] = format_duration(values.pop("delay"))
     return fields

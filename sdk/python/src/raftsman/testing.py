@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
 from ._api import _submit
-from ._api._levels import COMPOSITION_LEVEL
+from ._api._levels import HEALTH_LEVEL
 from ._api._request import Request
 from ._api._transport import Transport
 from ._encoding import _serialization
@@ -164,4 +164,4 @@ class _MemoryChannel(StepChannel):
 
     def _request(self, request: Request) -> Any:
         self._emitted.append(request.body or {})
-        return {"feature_level": COMPOSITION_LEVEL}
+        return {"feature_level": HEALTH_LEVEL}

@@ -69,6 +69,7 @@ export const JOB_CHECKS: is.Checks<JobOptions> = is.allNullable({
     onRecovery: is.boolean,
     runningLongerThan: is.duration,
     noSuccessFor: is.duration,
+    finishWithin: is.duration,
   }),
   steps: is.listOf(is.satisfying("a step", isStep, "create one with step(name, definition)")),
   onFailure: is.string,

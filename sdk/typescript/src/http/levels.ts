@@ -12,15 +12,22 @@ export const OVERRIDES: Feature = { level: 8, name: "run overrides" };
 export const WORKFLOWS: Feature = { level: 9, name: "workflows and routing" };
 export const GATES: Feature = { level: 10, name: "gates, debounce, calendars, start and end times, and spread" };
 export const COMPOSITION: Feature = { level: 13, name: "on-demand jobs, step options and stopping with cleanup" };
+export const HEALTH: Feature = { level: 15, name: "approvers and notify.finishWithin" };
 
 const WORKFLOW_FIELDS = ["steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn"];
 const GATE_FIELDS = ["gate", "debounce", "start_time", "end_time", "spread"];
 
 /** Returns the newest feature that encoded jobs or steps use. */
 export function featureOf(jobs: readonly Fields[]): Feature | undefined {
+  if (jobs.some(usesHealth)) return HEALTH;
   if (jobs.some(usesComposition)) return COMPOSITION;
   if (jobs.some(usesGates)) return GATES;
   return jobs.some((job) => WORKFLOW_FIELDS.some((field) => field in job)) ? WORKFLOWS : undefined;
+}
+
+function usesHealth(job: Fields): boolean {
+  const notify = job.notify as Fields | undefined;
+  return Boolean(job.approvers || notify?.finish_within || (job.steps as Fields[] | undefined)?.some(usesHealth));
 }
 
 function usesComposition(job: Fields): boolean {

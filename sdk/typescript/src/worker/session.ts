@@ -228,7 +228,7 @@ export class Session {
       const request = { method: "POST", path: path(route), body: { node_group, identity, execution, ...fields }, signal } as const;
       const { value } = await this.settings.transport.call<Fields>({ ...request, isSingleRound: true });
       // An older leader ignores the options of a step. Failing the execution discards the steps.
-      if (feature === COMPOSITION) checkLevel(feature, Number(value.feature_level ?? 0));
+      if (feature && feature.level >= COMPOSITION.level) checkLevel(feature, Number(value.feature_level ?? 0));
       return value;
     };
     return (route, fields) => {

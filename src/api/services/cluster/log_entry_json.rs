@@ -173,8 +173,15 @@ fn command(command: &Command) -> Value {
             json!({"set_alarms": {"changes": changes}})
         }
         Command::AlarmsNotified(report) => {
-            let report: Vec<Value> = report.deliveries.iter().map(alarm_notification).collect();
-            json!({"alarms_told": {"told": report}})
+            let told: Vec<Value> = report.deliveries.iter().map(alarm_notification).collect();
+            let mut fields = json!({"told": told});
+            if !report.extension.finished.is_empty() {
+                let finished = report.extension.finished.iter();
+                fields["finished"] = finished
+                    .map(|it| json!({"rule": text(it.rule), "subject": text(&it.subject), "id": text(it.id)}))
+                    .collect();
+            }
+            json!({"alarms_told": fields})
         }
         Command::SilenceAlarm(silence) => json!({"silence_alarm": {
             "rule": text(silence.rule), "subject": silence.subject.as_ref().map(text),

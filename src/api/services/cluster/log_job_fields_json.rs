@@ -102,7 +102,7 @@ mod tests {
         let expected = json!({
             "description": "", "owner": null, "tags": [], "notify": notify, "workflow": null, "sharding": null,
             "labels": {}, "sticky_key": null, "may_spawn": [], "gate": null, "calendar": null, "shift": 0,
-            "start": null, "end": null, "spread_ms": 2000,
+            "start": null, "end": null, "spread_ms": 2000, "finish_within_ms": null,
         });
         assert_eq!(Value::Object(patch_fields(&JobPatch::restoring(&spec))), expected);
     }

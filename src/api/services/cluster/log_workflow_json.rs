@@ -79,6 +79,9 @@ fn step(step: &Step) -> Value {
     if let Some(names) = &step.secrets {
         fields["secrets"] = json!(names);
     }
+    if !step.approvers.is_empty() {
+        fields["approvers"] = json!(step.approvers);
+    }
     fields
 }
 

@@ -2,6 +2,7 @@
 
 use raftsman_domain::limits::{DESCRIPTION_BYTES_MAX, TAGS_MAX};
 use raftsman_domain::{FieldError, Identity, Kind, NodeGroup, Owner, Tag, TaskId};
+use raftsman_jobtracker::health::wait_reasons::WaitExplainer;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{parse_id, pb, read_timestamp};
 use raftsman_state_machine::{
@@ -11,7 +12,6 @@ use tonic::{Request, Response, Status};
 
 use super::run_progress;
 use super::views;
-use super::wait_reasons::WaitExplainer;
 use crate::auth::middleware;
 use crate::common::handler_support::{invalid_argument, read_rows};
 use crate::common::pagination::{self, FilterFingerprint};
@@ -62,8 +62,8 @@ async fn one_page(
             let total = noted.total;
             let mut found = rows.list(&list, noted)?;
             found.rows.retain(|entry| scope.has_job(&entry.view.row.spec));
-            let gates = super::wait_reasons::gate_lookup(tracker);
-            let reasons = WaitExplainer::new(rows, &busy).with_gates(&gates);
+            let indexes = tracker.index_reader();
+            let reasons = WaitExplainer::new(rows, &busy, &indexes);
             let jobs: Result<Vec<_>, _> = found.rows.iter().map(|entry| job(&reasons, entry)).collect();
             Ok((jobs?, found.next, total))
         })

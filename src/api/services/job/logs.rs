@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raftsman_domain::{FieldError, Identity, JobId, NodeGroup, RunId, Scope, TaskId};
+use raftsman_domain::{FieldError, Identity, JobId, JobSpec, NodeGroup, RunId, Scope, TaskId};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{Reason, RpcError, parse_id, pb, timestamp};
 use raftsman_state_machine::schema::command::JobRef;
@@ -14,9 +14,9 @@ use raftsman_state_machine::{
 use tokio::sync::mpsc;
 use tonic::{Response, Status};
 
+use super::descendants::ChildPath;
 use super::listing::FilterErrors;
-use super::logs_newest_first;
-use super::views;
+use super::{logs_newest_first, logs_with_children, views};
 use crate::common::handler_support::{invalid_argument, linearize, read_rows, storage_error};
 use crate::common::pagination::{self, FilterFingerprint};
 
@@ -29,6 +29,8 @@ const TAIL_MESSAGES: usize = 4;
 const TEXT_CHARS_MAX: usize = 256;
 /// An idle tail sends a keepalive message at this interval.
 const TAIL_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
+
+const NEEDS_RUN: &str = "applies only to the log of a run; give run_id";
 
 pub(crate) type Tail = mpsc::Receiver<Result<pb::TailLogsResponse, Status>>;
 
@@ -83,6 +85,25 @@ async fn get_page(tracker: &JobTracker, request: pb::GetLogsRequest) -> Result<p
         pb::GetLogsRequest { page_size: 0, page_token: String::new(), consistency: 0, ..request.clone() };
     let (filters, limit) =
         (FilterFingerprint::of("logs", &without_paging), pagination::size(request.page_size));
+    if request.include_children {
+        let LogScope::Run(run) = target else {
+            return Err(invalid_argument(vec![FieldError::new("include_children", NEEDS_RUN)]));
+        };
+        let filter = pb::LogFilter { level_min: request.level_min, ..Default::default() };
+        let (criteria, from) = (LineFilter::parse(filter, None)?, filters.parse_cursor(&request.page_token)?);
+        let merge = |rows: &Rows<'_>, ()| {
+            logs_with_children::page(rows, (run, &criteria), Order::Oldest, from, limit)
+        };
+        let (page, read) = read_rows(tracker, request.consistency, |_| (), merge).await?;
+        let page = page.ok_or_else(|| not_found(tracker, target))?;
+        return Ok(pb::GetLogsResponse {
+            entries: page.entries,
+            next_page_token: page.next.map(|key| filters.token(&key)).unwrap_or_default(),
+            at_end: page.next.is_none(),
+            read,
+            child_gaps: Some(page.gaps),
+        });
+    }
     let after: Option<LogCursor> = filters.parse_cursor(&request.page_token)?;
     let (level_min, scope) = (request.level_min, CallerContext::scope());
     let search = |rows: &Rows<'_>, ()| {
@@ -97,13 +118,15 @@ async fn get_page(tracker: &JobTracker, request: pb::GetLogsRequest) -> Result<p
     let next_page_token = found.next.map(|cursor| filters.token(&cursor)).unwrap_or_default();
     let at_end = next_page_token.is_empty();
     let entries = found.rows.iter().map(entry).collect();
-    Ok(pb::GetLogsResponse { entries, next_page_token, at_end, read: mark })
+    Ok(pb::GetLogsResponse { entries, next_page_token, at_end, read: mark, child_gaps: None })
 }
 
 /// A parsed filter for log lines.
 #[derive(Clone, Debug)]
 pub(crate) struct LineFilter {
     of: LogScope,
+    /// The run in `of`, if the lines of its descendants match too.
+    ancestor: Option<RunId>,
     filter: LogFilter,
     types: Vec<i32>,
     level_min: i32,
@@ -111,7 +134,7 @@ pub(crate) struct LineFilter {
     /// The search text, in lower case.
     text: String,
     /// Checked with each read, since a job can move out of the scope while its log is followed.
-    scope: Scope,
+    pub(super) scope: Scope,
 }
 
 impl LineFilter {
@@ -138,6 +161,13 @@ impl LineFilter {
                 LogScope::All
             }
         };
+        let ancestor = match target {
+            LogScope::Run(run) if filter.include_children => Some(run),
+            LogScope::All | LogScope::Job(_) | LogScope::Run(_) => None,
+        };
+        if filter.include_children && filter.run_id.is_empty() {
+            problems.add("filter.include_children", NEEDS_RUN);
+        }
         for unknown in filter.types.iter().filter(|known| pb::JobLogType::try_from(**known).is_err()) {
             problems.add(
                 "filter.types",
@@ -155,6 +185,7 @@ impl LineFilter {
         let (types, level_min, success) = (filter.types, filter.level_min, filter.success);
         problems.finish(LineFilter {
             of: target,
+            ancestor,
             filter: filter_of,
             types,
             level_min,
@@ -172,6 +203,16 @@ impl LineFilter {
             && (self.text.is_empty() || entry.text.to_lowercase().contains(&self.text))
     }
 
+    /// Whether a line of this job passes all filters besides the job or run.
+    pub(super) fn selects(&self, job: &JobSpec, line: &LogView) -> bool {
+        let LogFilter { node_group, task_id, tracker, at } = &self.filter;
+        node_group.as_ref().is_none_or(|group| *group == job.node_group)
+            && task_id.as_ref().is_none_or(|task| *task == job.task_id)
+            && tracker.as_ref().is_none_or(|identity| line.tracker.as_ref() == Some(identity))
+            && at.contains(line.at)
+            && self.matches(line)
+    }
+
     /// Returns the entry to send to a tail's reader, or `None` if the line does not match.
     fn tail_entry(&self, rows: &Rows<'_>, view: LogView) -> Result<Option<pb::JobLogEntry>, BaseError> {
         let matches_target = match self.of {
@@ -179,21 +220,24 @@ impl LineFilter {
             LogScope::Job(job) => view.run.job == job,
             LogScope::Run(run) => view.run == run,
         };
-        let tracker = self.filter.tracker.as_ref();
-        if !matches_target
-            || tracker.is_some_and(|identity| view.tracker.as_ref() != Some(identity))
-            || !self.matches(&view)
-        {
+        let ancestor = self.ancestor.filter(|run| view.run.job > run.job && !view.run.is_whole());
+        if !(matches_target || ancestor.is_some()) || !self.matches(&view) {
             return Ok(None);
         }
         let Some(job) = rows.job_row(view.run.job)?.filter(|job| self.scope.has_job(&job.spec)) else {
             return Ok(None);
         };
-        let (node_group, task_id) = (job.spec.node_group.clone(), job.spec.task_id.clone());
-        let of_group = self.filter.node_group.as_ref().is_none_or(|group| *group == node_group);
-        let of_task = self.filter.task_id.as_ref().is_none_or(|task| *task == task_id);
-        Ok((of_group && of_task).then(|| entry(&LogLine { view, node_group, task_id })))
+        let path = match ancestor {
+            Some(run) => ChildPath::between(rows, run, &job.spec)?,
+            None => Some(ChildPath::default()),
+        };
+        let path = path.filter(|_| self.selects(&job.spec, &view));
+        Ok(path.map(|path| path.applied_to(entry_of(&job.spec, view))))
     }
+}
+
+pub(super) fn entry_of(job: &JobSpec, view: LogView) -> pb::JobLogEntry {
+    entry(&LogLine { view, node_group: job.node_group.clone(), task_id: job.task_id.clone() })
 }
 
 /// Converts a line to its wire form, including the names of its job.
@@ -250,6 +294,21 @@ async fn search_page(
         pb::SearchLogsRequest { page_size: 0, page_token: String::new(), consistency: 0, ..request.clone() };
     let (filters, limit) =
         (FilterFingerprint::of("search", &without_paging), pagination::size(request.page_size));
+    if let Some(run) = criteria.ancestor {
+        let (order, from) =
+            (pagination::order(request.newest_first), filters.parse_cursor(&request.page_token)?);
+        let merge =
+            |rows: &Rows<'_>, ()| logs_with_children::page(rows, (run, &criteria), order, from, limit);
+        let (page, read) = read_rows(tracker, request.consistency, |_| (), merge).await?;
+        let page = page.ok_or_else(|| not_found(tracker, criteria.of))?;
+        let next_page_token = page.next.map(|key| filters.token(&key)).unwrap_or_default();
+        return Ok(pb::SearchLogsResponse {
+            entries: page.entries,
+            next_page_token,
+            read,
+            child_gaps: Some(page.gaps),
+        });
+    }
     let read = |rows: &Rows<'_>, order, after, limit| {
         let is_visible = is_in_scope(rows, criteria.of, &criteria.scope)?;
         let is_wanted = |line: &LogView| is_visible && criteria.matches(line);
@@ -271,7 +330,12 @@ async fn search_page(
         ((found.rows, found.next.map(|cursor| filters.token(&cursor))), mark)
     };
     let entries = lines.iter().map(entry).collect();
-    Ok(pb::SearchLogsResponse { entries, next_page_token: next.unwrap_or_default(), read: mark })
+    Ok(pb::SearchLogsResponse {
+        entries,
+        next_page_token: next.unwrap_or_default(),
+        read: mark,
+        child_gaps: None,
+    })
 }
 
 /// Streams new lines until the reader disconnects or the node stops.

@@ -1,9 +1,12 @@
 //! `JobService` and `SelectionService`: submit, read and manage jobs, one at a time or in bulk.
 
 pub(crate) mod bulk_guards;
+mod descendants;
 pub(crate) mod listing;
+mod log_merge;
 pub(crate) mod logs;
 pub(crate) mod logs_newest_first;
+mod logs_with_children;
 pub(crate) mod not_found;
 pub(crate) mod operations;
 pub(crate) mod run_progress;
@@ -14,5 +17,4 @@ pub(crate) mod trace_context;
 pub(crate) mod update;
 mod update_mask;
 pub(crate) mod views;
-pub(crate) mod wait_reasons;
 pub(crate) mod workflow_retry;

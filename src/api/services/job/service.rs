@@ -9,6 +9,7 @@ use raftsman_domain::{
     CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, OnConflict, Principal, RunId, Schedule,
     Scope, TaskId, Timestamp,
 };
+use raftsman_jobtracker::health::Health;
 use raftsman_jobtracker::{CallerContext, Committed, JobTracker};
 use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use raftsman_protocol::pb::job_service_server::JobService;
@@ -20,13 +21,12 @@ use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX, SUBMIT_JOBS_MAX};
 use raftsman_state_machine::schema::reply::{CancelReply, SubmitReply};
 use raftsman_state_machine::{
-    BaseError, Command, JobState, JobView, LoadSnapshot, Reply, Rows, RunState, StateMachine,
+    BaseError, Command, Indexes, JobState, JobView, Reply, Rows, RunState, RunView, StateMachine,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::views;
-use super::wait_reasons::{GateLookup, WaitExplainer, gate_lookup};
 use super::{listing, logs, not_found, operations, run_progress, schedule_check, trace_context, update};
 use crate::common::handler_support::{
     commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command, read,
@@ -336,15 +336,20 @@ impl JobHandler {
             None => (None, None),
         };
         let (job, scope) = (parse_job_ref(id, task)?, CallerContext::scope());
+        let has_children =
+            |run: &RunView| matches!(&run.state, RunState::Active(live) if live.parent_state().is_some());
         // Most jobs have only one or two runs and take the fast path.
+        let (now, late_after) = (self.0.now(), self.0.options().alarms.thresholds.cron_lateness_max);
         let fast_path = |machine: &StateMachine| match view(machine.tables(), &job, &scope)? {
-            Some(view) if view.runs_created() > FEW_RUNS => Ok(None),
+            Some(view) if view.runs_created() > FEW_RUNS || view.run.as_ref().is_some_and(has_children) => {
+                Ok(None)
+            }
             Some(view) => {
-                let is_ready = view.state == JobState::Ready;
-                let busy = if is_ready { machine.tables().load_snapshot() } else { Default::default() };
-                let gates = machine.tables().indexes().gates();
-                stored_job(machine.tables(), &busy, &|run, active| gates.wait_of(run, active), &view)
-                    .map(|job| Some(Some(job)))
+                let may_be_ready = view.state == JobState::Ready || view.periodic.is_some();
+                let busy = if may_be_ready { machine.tables().load_snapshot() } else { Default::default() };
+                let indexes = |read: &mut dyn FnMut(&Indexes)| read(machine.tables().indexes());
+                let health = Health::new(machine.tables(), &busy, &indexes, now, late_after);
+                stored_job(machine.tables(), &health, &view).map(|job| Some(Some(job)))
             }
             None => Ok(Some(None)),
         };
@@ -352,7 +357,9 @@ impl JobHandler {
             (Some(found), mark) => (found, mark),
             (None, _) => {
                 let all = |rows: &Rows<'_>, busy| match view(rows, &job, &scope)? {
-                    Some(view) => stored_job(rows, &busy, &gate_lookup(&self.0), &view).map(Some),
+                    Some(view) => {
+                        stored_job(rows, &self.0.health(rows, &busy, &self.0.index_reader()), &view).map(Some)
+                    }
                     None => Ok(None),
                 };
                 read_rows(&self.0, request.consistency, |machine| machine.tables().load_snapshot(), all)
@@ -586,15 +593,10 @@ fn view(rows: &Rows<'_>, job: &JobRef, scope: &Scope) -> Result<Option<JobView>,
 }
 
 /// Converts a job to its wire form, with the counts of its runs' final states.
-fn stored_job(
-    rows: &Rows<'_>,
-    busy: &LoadSnapshot,
-    gates: GateLookup<'_>,
-    view: &JobView,
-) -> Result<pb::StoredJob, BaseError> {
+fn stored_job(rows: &Rows<'_>, health: &Health<'_>, view: &JobView) -> Result<pb::StoredJob, BaseError> {
     let counts = Some(views::counts(&rows.final_state_counts(view.id)?));
-    let reasons = WaitExplainer::new(rows, busy).with_gates(gates);
-    Ok(pb::StoredJob { counts, ..views::job_with_details(rows, &reasons, view)? })
+    let assessment = health.assess(view.id, &view.row, view.periodic.as_deref())?;
+    Ok(pb::StoredJob { counts, ..views::job_with_details(rows, health.waits(), view, &assessment)? })
 }
 
 pub(crate) fn resolve(rows: &Rows<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {

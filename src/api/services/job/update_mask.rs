@@ -75,6 +75,7 @@ mask_paths! {
         "notify.on_recovery",
         "notify.running_longer_than",
         "notify.no_success_for",
+        "notify.finish_within",
     ];
 
     /// The paths that need feature level 9. Each of `shards`, `auto_shards` and `broadcast` replaces the job's sharding.
@@ -172,6 +173,8 @@ pub(super) fn patch(
         Ok(spec) if found.is_empty() => patch_of_paths(&spec, paths),
         parsed => return Err(found.into_iter().chain(parsed.err().into_iter().flatten()).collect()),
     };
+    // Even clearing the field needs its feature level, and the path `notify` of any client covers it.
+    patch.extension.finish_within.take_if(|new| new.or(current.extension.finish_within).is_none());
     let Some(workflow) = &current.extension.workflow else { return Ok(patch) };
     if workflow.steps.is_empty() {
         // The child of a step that only waits shows no steps. Sending that back must not make it executable.
@@ -226,6 +229,7 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, current: &JobSpec) -
             job.notify.get_or_insert_default().running_longer_than = notify.running_longer_than
         }
         "notify.no_success_for" => job.notify.get_or_insert_default().no_success_for = notify.no_success_for,
+        "notify.finish_within" => job.notify.get_or_insert_default().finish_within = notify.finish_within,
         "shards" | "auto_shards" | "broadcast" => job.sharding = values.sharding,
         "gate.name" => job.gate.get_or_insert_default().name = gate.name,
         "gate.key" => job.gate.get_or_insert_default().key = gate.key,
@@ -342,6 +346,7 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
             start: has("start_time").then_some(spec.extension.start),
             end: has("end_time").then_some(spec.extension.end),
             spread: has("spread").then_some(spec.extension.spread),
+            finish_within: part("notify", "finish_within").then_some(spec.extension.finish_within),
         },
     }
 }
@@ -474,8 +479,8 @@ mod tests {
             paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
         });
         expect_test::expect![[r#"
-            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
-            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, notify.finish_within, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn, gate, gate.name, gate.key, gate.limits, gate.key_from_item, cron.calendar, cron.shift, start_time, end_time, spread"#]].assert_eq(&messages.join("\n"));
     }
 
     #[test]

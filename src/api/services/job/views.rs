@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use raftsman_domain::{ExecutionId, JobId, JobSpec, RunId, Timestamp};
+use raftsman_jobtracker::health::Assessment;
+use raftsman_jobtracker::health::wait_reasons::WaitExplainer;
 use raftsman_protocol::workflow::omit_step_payloads;
 use raftsman_protocol::{duration, pb, timestamp};
 use raftsman_state_machine::schema::command::ReclaimReason;
@@ -15,8 +17,6 @@ use raftsman_state_machine::schema::run_summary::{RecentRun, RunSummaryRow};
 use raftsman_state_machine::{
     BaseError, JobState, JobView, LogEvent, LogView, Rows, RunState, RunView, SKIPPED_BY_RESTORE,
 };
-
-use super::wait_reasons::WaitExplainer;
 
 pub(crate) fn final_job_state(final_state: FinalState) -> pb::JobState {
     match final_state {
@@ -116,10 +116,12 @@ fn active_run(id: RunId, active: &ActiveRun) -> pb::Run {
             ..pb::Attempt::default()
         });
     }
+    let steps_started = active.parent_state().map(|state| timestamp(state.since));
     pb::Run {
         run_id: id.to_string(),
         job_id: id.job.to_string(),
         revision: active.revision.into(),
+        start_time: attempts.first().and_then(|first| first.dispatch_time).or(steps_started),
         planned_time: Some(timestamp(active.planned())),
         count: 1,
         state: active_run_state(active).into(),
@@ -155,6 +157,7 @@ fn ended_run(id: RunId, row: &HistoryRow) -> pb::Run {
         due_time: Some(timestamp(row.due)),
         retries: row.retries,
         reclaims: row.reclaims,
+        start_time: row.started().map(timestamp),
         end_time: Some(timestamp(row.ended)),
         result: row.result.clone(),
         error: row.error.clone(),
@@ -241,15 +244,17 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         job_set: String::new(),
         schedule_set: String::new(),
         summary: None,
+        problems: Vec::new(),
         parent: spec.extension.parent.as_deref().map(pb::Parent::from),
     })
 }
 
-/// Like [`job`], with the job's set and run summary, which take two more reads.
+/// Like [`job`], with the job's set, run summary and problems, which take more reads.
 pub(crate) fn job_with_details(
     rows: &Rows<'_>,
     reasons: &WaitExplainer<'_>,
     view: &JobView,
+    assessment: &Assessment,
 ) -> Result<pb::StoredJob, BaseError> {
     let spec = &view.row.spec;
     let member = rows.set_member(&spec.node_group, &spec.task_id)?.filter(|member| member.job == view.id);
@@ -258,6 +263,7 @@ pub(crate) fn job_with_details(
         schedule_set: declarer.map(|declarer| declarer.set.to_string()).unwrap_or_default(),
         job_set: member.and_then(|member| member.set).map(|set| set.to_string()).unwrap_or_default(),
         summary: rows.run_summary(view.id)?.map(|row| run_summary(view.id, &row)),
+        problems: assessment.to_wire(),
         ..job(reasons, view)?
     })
 }

@@ -1,17 +1,20 @@
 //! `ScheduleService.ListSchedules`: lists the active periodic jobs with their health and recent results.
 
-use raftsman_domain::{NodeGroup, Owner};
+use std::sync::Arc;
+
+use raftsman_domain::{JobId, Millis, NodeGroup, Owner, Timestamp};
+use raftsman_jobtracker::health::Health;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{pb, read_timestamp};
-use raftsman_state_machine::query::listing::schedules::{Health, ScheduleCursor, ScheduleListRequest};
-use raftsman_state_machine::{JobFilter, LoadSnapshot, Rows, StateMachine};
+use raftsman_state_machine::query::listing::schedules::{ScheduleCursor, ScheduleListRequest};
+use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
+use raftsman_state_machine::{BaseError, JobFilter, LoadSnapshot, Rows, StateMachine};
 use tonic::{Request, Status};
 
 use crate::auth::middleware;
 use crate::common::handler_support::read_rows;
 use crate::common::pagination::{self, FilterFingerprint};
 use crate::services::job::listing::FilterErrors;
-use crate::services::job::wait_reasons::{WaitExplainer, gate_lookup};
 use crate::services::job::{run_progress, views};
 
 pub(super) async fn list_schedules(
@@ -55,20 +58,25 @@ async fn one_page(
         filter,
         scope: CallerContext::scope(),
         failed_since,
-        now: tracker.now(),
         cursor: filters.parse_cursor::<ScheduleCursor>(&request.page_token)?.unwrap_or_default(),
         limit: pagination::size(page_size),
     };
     let note = |machine: &StateMachine| machine.tables().load_snapshot();
     let read = |rows: &Rows<'_>, busy: LoadSnapshot| {
-        let gates = gate_lookup(tracker);
-        let (page, reasons) = (rows.schedules(&list)?, WaitExplainer::new(rows, &busy).with_gates(&gates));
+        let indexes = tracker.index_reader();
+        let health = tracker.health(rows, &busy, &indexes);
+        let page =
+            rows.schedules(&list, &|id, job, periodic| rank(request, (rows, &health), (id, job, periodic)))?;
         let mut schedules = Vec::new();
         for entry in &page.rows {
             let Some(view) = rows.job_view(entry.job)? else { continue };
-            let mut job = views::job_with_details(rows, &reasons, &view)?;
+            let assessment = health.assess(view.id, &view.row, view.periodic.as_deref())?;
+            let mut job = views::job_with_details(rows, health.waits(), &view, &assessment)?;
             views::omit_payload(&mut job);
-            schedules.push(pb::ScheduleStatus { job: Some(job), health: health(entry.health).into() });
+            schedules.push(pb::ScheduleStatus {
+                job: Some(job),
+                health: health.schedule_health(&assessment).into(),
+            });
         }
         Ok((schedules, page.next))
     };
@@ -80,11 +88,37 @@ async fn one_page(
     Ok(pb::ListSchedulesResponse { schedules, next_page_token, read: mark })
 }
 
-fn health(health: Health) -> pb::ScheduleHealth {
-    match health {
-        Health::Failing => pb::ScheduleHealth::Failing,
-        Health::Overdue => pb::ScheduleHealth::Overdue,
-        Health::Suspended => pb::ScheduleHealth::Suspended,
-        Health::Healthy => pb::ScheduleHealth::Healthy,
+/// Returns the place of a job in the requested order, or `None` if the request's filters of health exclude it.
+fn rank(
+    request: &pb::ListSchedulesRequest,
+    (rows, health): (&Rows<'_>, &Health<'_>),
+    (id, job, periodic): (JobId, &Arc<JobRow>, &PeriodicRow),
+) -> Result<Option<u64>, BaseError> {
+    let is_by_health = matches!(request.order(), pb::ScheduleOrder::Unspecified | pb::ScheduleOrder::Health);
+    let mut state = pb::ScheduleHealth::Healthy;
+    if is_by_health || request.only_problems || !request.health.is_empty() {
+        let assessment = health.assess(id, job, Some(periodic))?;
+        state = health.schedule_health(&assessment);
+        let wants = |state: pb::ScheduleHealth| request.health.contains(&state.into());
+        let has_state = request.health.is_empty()
+            || wants(state)
+            || assessment.is_paused && wants(pb::ScheduleHealth::Suspended);
+        if !has_state || request.only_problems && assessment.problems.is_empty() {
+            return Ok(None);
+        }
     }
+    let last_run =
+        || Ok::<_, BaseError>(rows.run_summary(id)?.and_then(|summary| summary.recent.first().copied()));
+    let descending = |value: Option<u64>| u64::MAX - value.unwrap_or(0);
+    Ok(Some(match request.order() {
+        // The values of the enum are numbered from 1 in this order.
+        pb::ScheduleOrder::Unspecified | pb::ScheduleOrder::Health => state as u64 - 1,
+        pb::ScheduleOrder::Name => 0,
+        pb::ScheduleOrder::NextTime => periodic
+            .next_delayed_time()
+            .filter(|_| job.suspended.is_none())
+            .map_or(u64::MAX, Timestamp::as_millis),
+        pb::ScheduleOrder::LastResult => descending(last_run()?.map(|run| run.ended.as_millis())),
+        pb::ScheduleOrder::Duration => descending(last_run()?.and_then(|run| run.duration).map(Millis::get)),
+    }))
 }

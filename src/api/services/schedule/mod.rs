@@ -11,6 +11,7 @@ mod field_changes;
 pub(super) mod in_memory;
 mod leases;
 mod list_job_set;
+mod list_problems;
 mod list_revisions;
 mod list_schedules;
 mod prune_jobs;
@@ -78,6 +79,13 @@ impl ScheduleService for ScheduleHandler {
         request: Request<pb::RollbackJobRequest>,
     ) -> Result<Response<pb::RollbackJobResponse>, Status> {
         rollback_job::rollback_job(&self.tracker, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn list_problems(
+        &self,
+        request: Request<pb::ListProblemsRequest>,
+    ) -> Result<Response<pb::ListProblemsResponse>, Status> {
+        list_problems::list_problems(&self.tracker, request).await.map(Response::new)
     }
 
     async fn list_schedules(

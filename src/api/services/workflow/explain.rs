@@ -68,11 +68,20 @@ impl Explainer<'_> {
                 // The state of the run matters only to a step that has not ended.
                 causes.retain(|_| !state.has_ended());
                 causes.extend(self.step_causes(context, position)?);
+                causes.extend(self.decision_cause(&context.steps, position)?);
                 summary = format!("step {step} {}", step_phrase(state));
             }
         }
         let run_id = run.map(|run| run.id.to_string()).unwrap_or_default();
-        Ok(Ok(pb::ExplainResponse { job_id: job.id.to_string(), run_id, summary, causes, read: None }))
+        let problems = self.health.assess(job.id, &job.row, job.periodic.as_deref())?.to_wire();
+        Ok(Ok(pb::ExplainResponse {
+            job_id: job.id.to_string(),
+            run_id,
+            summary,
+            causes,
+            read: None,
+            problems,
+        }))
     }
 
     /// Returns what holds back an earlier run of a gated job, because that is why its later occurrences are skipped.
@@ -100,6 +109,7 @@ impl Explainer<'_> {
         if context.steps.progress.as_ref().map(|(_, row)| row.run) == run.map(|run| run.id) {
             for position in 0..context.steps.definition.steps.len() {
                 causes.extend(self.step_causes(context, position)?);
+                causes.extend(self.decision_cause(&context.steps, position)?);
             }
         }
         causes.sort_by_key(|cause| (cause.code != "step_failed", cause.remedy.is_empty()));
@@ -139,7 +149,10 @@ impl Explainer<'_> {
                 format!("it was dismissed; `raftsman job logs {run}` shows why")
             }
             (None, None) => {
-                format!("read `raftsman job logs {run}`, and retry it with `raftsman job retry {run}`")
+                let children = if row.extension.workflow.is_some() { " --children" } else { "" };
+                format!(
+                    "read `raftsman job logs {run}{children}`, and retry it with `raftsman job retry {run}`"
+                )
             }
         };
         let (code, description) = match row.final_state {

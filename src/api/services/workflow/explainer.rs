@@ -1,7 +1,9 @@
-//! Explains why an active run or a job is waiting. The facts come from `job::wait_reasons`, and this file adds the
+//! Explains why an active run or a job is waiting. The facts come from `health::wait_reasons`, and this file adds the
 //! stable names and the remedies.
 
-use raftsman_domain::{Debounce, Identity, JobId, Millis, Principal, RunId, Timestamp};
+use raftsman_domain::{Debounce, Identity, JobId, Millis, NodeGroup, Principal, RunId, Timestamp};
+use raftsman_jobtracker::health::wait_reasons::{WaitDetail, WaitExplanation, label_list};
+use raftsman_jobtracker::health::{Health, IndexReader, read_indexes, shell_word};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::row::{ActiveRun, LoggedOperation};
 use raftsman_state_machine::{
@@ -9,9 +11,6 @@ use raftsman_state_machine::{
 };
 
 use super::gate_causes::gate_cause;
-use crate::services::job::wait_reasons::{
-    GateLookup, WaitDetail, WaitExplainer, WaitExplanation, label_list,
-};
 
 pub(super) const AWAITING_APPROVAL: &str = "awaiting_approval";
 
@@ -19,9 +18,8 @@ pub(super) const AWAITING_APPROVAL: &str = "awaiting_approval";
 pub(super) struct Explainer<'a> {
     pub(super) rows: &'a Rows<'a>,
     load: &'a LoadSnapshot,
-    waits: WaitExplainer<'a>,
-    /// The owner of a sticky key is only in the indexes, so it is looked up on demand.
-    sticky_owner: &'a dyn Fn(&ActiveRun) -> Option<Identity>,
+    indexes: IndexReader<'a>,
+    pub(super) health: Health<'a>,
     /// Only the audit log has the names of operators, and not every caller may read it.
     may_read_audit: bool,
 }
@@ -39,6 +37,11 @@ pub(super) fn related_to(run: Option<RunId>, cause: pb::Cause) -> pb::Cause {
     pb::Cause { related_run_id: run.map(|run| run.to_string()).unwrap_or_default(), ..cause }
 }
 
+fn no_tasktracker(group: &NodeGroup, sentence: String) -> pb::Cause {
+    let group = shell_word(group.as_str());
+    cause("no_tasktracker", sentence, format!("start one with `raftsman tasktracker run -g {group}`"))
+}
+
 /// Appends a detail to a text, unless the detail is empty.
 pub(super) fn with_detail(text: String, detail: &str) -> String {
     if detail.is_empty() { text } else { format!("{text}: {detail}") }
@@ -53,15 +56,15 @@ impl<'a> Explainer<'a> {
     pub(super) fn new(
         rows: &'a Rows<'a>,
         load: &'a LoadSnapshot,
-        sticky_owner: &'a dyn Fn(&ActiveRun) -> Option<Identity>,
-        gates: GateLookup<'a>,
+        indexes: IndexReader<'a>,
+        (now, late_after): (Timestamp, Millis),
         may_read_audit: bool,
     ) -> Explainer<'a> {
         Explainer {
             rows,
             load,
-            waits: WaitExplainer::new(rows, load).with_gates(gates),
-            sticky_owner,
+            indexes,
+            health: Health::new(rows, load, indexes, now, late_after),
             may_read_audit,
         }
     }
@@ -72,14 +75,15 @@ impl<'a> Explainer<'a> {
         job: &JobView,
         (run, active): (RunId, &ActiveRun),
     ) -> Result<Option<pb::Cause>, BaseError> {
-        let Some(WaitExplanation { details, sentence, detail }) = self.waits.explain_run(job, run, active)?
+        let Some(WaitExplanation { details, sentence, detail }) =
+            self.health.waits().explain_run(job, run, active)?
         else {
             return Ok(None);
         };
         if let Some(detail) = detail {
             return self.detailed_cause((run, active), detail, sentence).map(Some);
         }
-        let (id, group, kind) = (job.id, &active.node_group, &active.kind);
+        let (id, group, kind) = (job.id, shell_word(active.node_group.as_str()), &active.kind);
         let trigger = format!("wait, or start it now with `raftsman job trigger {id}`");
         if let Some(Debounce { delay, max_wait }) = job.row.spec.extension.debounce
             && details.reason() == pb::WaitReason::NotDue
@@ -114,11 +118,7 @@ impl<'a> Explainer<'a> {
             pb::WaitReason::GroupPaused => {
                 cause("group_paused", sentence, format!("resume it with `raftsman group resume {group}`"))
             }
-            pb::WaitReason::NoTasktracker => cause(
-                "no_tasktracker",
-                sentence,
-                format!("start one with `raftsman tasktracker run -g {group}`"),
-            ),
+            pb::WaitReason::NoTasktracker => no_tasktracker(&active.node_group, sentence),
             pb::WaitReason::KindNotTaken => {
                 let remedy = format!(
                     "start one that accepts kind {kind}; `raftsman tasktracker list -g {group}` shows the accepted kinds"
@@ -179,10 +179,11 @@ impl<'a> Explainer<'a> {
                     format!("start {identity} again, or give up this child with `raftsman job cancel {id}`");
                 cause("pinned_tasktracker_offline", sentence, remedy)
             }
+            WaitDetail::ShuttingDown => no_tasktracker(group, sentence),
             WaitDetail::Gate(wait) => gate_cause(group, &wait, sentence),
             WaitDetail::PinnedBusy => cause("pinned_tasktracker_busy", sentence, add_slots),
             WaitDetail::Sticky => {
-                let identity = (self.sticky_owner)(active);
+                let identity = read_indexes(self.indexes, |indexes| indexes.sticky_owner(active).cloned());
                 let trackers = self.rows.trackers_of(group, self.load)?;
                 let owner = trackers.iter().find(|tracker| Some(&tracker.identity) == identity.as_ref());
                 let description = owner.map_or(sentence, |owner| {

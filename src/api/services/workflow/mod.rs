@@ -5,6 +5,7 @@ mod backfill;
 mod backfill_times;
 #[cfg(test)]
 mod combinations;
+mod decisions;
 pub(crate) mod execution;
 mod explain;
 mod explain_changes;

@@ -131,6 +131,9 @@ impl Explainer<'_> {
                     "approve it with `raftsman job approve {run} {name}`, or add `--reject` to reject it"
                 );
             }
+            if cause.code == AWAITING_APPROVAL && !step.approvers.is_empty() {
+                cause.description += &format!("; its approvers are {}", step.approvers.join(", "));
+            }
             causes.push(related_to(Some(child.run()), cause));
         }
         if row.next < total && row.active >= parallel {

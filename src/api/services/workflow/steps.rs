@@ -8,6 +8,7 @@ use raftsman_state_machine::query::steps::{ChildOutcome, ChildView};
 use raftsman_state_machine::schema::workflow::StepState;
 use tonic::Status;
 
+use super::decisions;
 use super::explainer::{AWAITING_APPROVAL, Explainer};
 use super::nested_path::NestedChild;
 use super::step_causes::StepsContext;
@@ -107,6 +108,7 @@ fn step_status(
         succeeded: row.succeeded,
         failed: row.failed,
         items: row.items,
+        decision: explainer.step_decision(&context.steps, position)?,
         start_time: row.started.map(timestamp),
         end_time: row.ended.map(timestamp),
         error: if row.state == StepState::ConditionUnmet { String::new() } else { row.error.clone() },
@@ -198,6 +200,7 @@ fn child(step: &Step, view: &ChildView) -> pb::Child {
         result: end.map(|end| end.result.slice(..end.result.len().min(RESULT_BYTES_MAX))).unwrap_or_default(),
         error: end.map(|end| end.error.clone()).unwrap_or_default(),
         has_steps: is_parent || end.is_some_and(|end| end.node.is_some()),
+        decision: view.row.extension.decision.as_deref().map(decisions::to_pb),
     }
 }
 

@@ -5,7 +5,6 @@ use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{Reason, RpcError, parse_id, pb};
 use raftsman_state_machine::query::steps::StepsView;
 use raftsman_state_machine::schema::command::JobRef;
-use raftsman_state_machine::schema::row::ActiveRun;
 use raftsman_state_machine::{BaseError, JobView, Order, Rows, RunView, StateMachine, Tables};
 use tonic::Status;
 
@@ -14,7 +13,6 @@ use super::nested_path::{NestedChild, NestedPath};
 use crate::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
 use crate::services::job::not_found;
 use crate::services::job::service::resolve;
-use crate::services::job::wait_reasons::gate_lookup;
 
 /// The maximum number of active children that are copied from the index.
 const OLDEST_CHILDREN_MAX: usize = 2_000;
@@ -133,11 +131,10 @@ impl Target {
             if let Some(run) = subject.run.as_ref().map(|run| run.id) {
                 subject.children = tracker.with_state(|machine| oldest_children(machine.tables(), run));
             }
-            let sticky_owner = |run: &ActiveRun| {
-                tracker.with_state(|machine| machine.tables().indexes().sticky_owner(run).cloned())
-            };
-            let gates = gate_lookup(tracker);
-            let explainer = Explainer::new(rows, &load, &sticky_owner, &gates, may_read_audit);
+            let (indexes, late_after) =
+                (tracker.index_reader(), tracker.options().alarms.thresholds.cron_lateness_max);
+            let explainer =
+                Explainer::new(rows, &load, &indexes, (tracker.now(), late_after), may_read_audit);
             read(&explainer, &subject).map(Some)
         })
         .await?;

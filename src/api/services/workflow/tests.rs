@@ -17,7 +17,6 @@ use raftsman_state_machine::schema::command::{
 };
 use raftsman_state_machine::schema::level::{GATES, WORKFLOWS};
 use raftsman_state_machine::schema::reply::SubmitReply;
-use raftsman_state_machine::schema::row::ActiveRun;
 use raftsman_state_machine::{
     Command, EmptyBaseStore, JobFilter, JobListRequest, LogEntry, Order, Queue, Reply, StateMachine,
 };
@@ -123,9 +122,17 @@ impl Fixture {
         let tables = self.machine.tables();
         let mut subject = Target::Run(run).find(tables, &Scope::default()).unwrap().unwrap();
         subject.children = oldest_children(tables, run);
-        let (load, owner) = (tables.load_snapshot(), |_: &ActiveRun| None::<Identity>);
-        let gates = |run: RunId, active: &ActiveRun| tables.indexes().gates().wait_of(run, active);
-        let explainer = Explainer::new(tables, &load, &owner, &gates, false);
+        let (load, indexes) =
+            (tables.load_snapshot(), |read: &mut dyn FnMut(&raftsman_state_machine::Indexes)| {
+                read(tables.indexes())
+            });
+        let explainer = Explainer::new(
+            tables,
+            &load,
+            &indexes,
+            (tables.meta().now, raftsman_domain::Millis::from_secs(60)),
+            false,
+        );
         read(&explainer, &subject)
     }
 

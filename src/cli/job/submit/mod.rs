@@ -5,10 +5,11 @@ mod output;
 mod request;
 #[cfg(test)]
 mod tests;
+mod worker_check;
 
 use std::path::Path;
 
-use raftsman_client::SubmitOutcome;
+use raftsman_client::{JobHandle, SubmitOutcome};
 use raftsman_protocol::pb;
 
 use super::step_warnings::step_warnings;
@@ -19,7 +20,8 @@ use crate::common::connect::{jobs, random_request_id};
 use crate::common::failure::{CommandResult, Failure};
 use crate::common::json::enum_name;
 use crate::common::output::{print_stderr, warn};
-use output::{Submitted, explain_schedule};
+use output::{Submitted, explain_outcome};
+use worker_check::WorkerCheck;
 
 pub(super) use flags::{Backoff, Misfire, Submit, backoff, misfire, name_and_value, secret_param};
 pub(super) use request::read_payload;
@@ -42,15 +44,21 @@ impl Submit {
         client.require_metadata_support(std::slice::from_ref(&job)).await?;
         require_support(&client, &job).await?;
         let idempotency = Some(pb::Idempotency { request_id, ..Default::default() });
+        let workers = WorkerCheck::of(&job);
         let request = pb::SubmitRequest { jobs: vec![job], idempotency };
-        let response = client.call(request, async |via, request| jobs(via).submit(request).await).await?;
+        let submit = client.call(request, async |via, request| jobs(via).submit(request).await);
+        let is_stored = |response: &pb::SubmitResponse| {
+            use pb::SubmitOutcome::{Accepted, Replaced};
+            response.results.iter().any(|result| matches!(result.outcome(), Accepted | Replaced))
+        };
+        let response = workers.during(&client, submit, is_stored).await?;
         let committed = response.committed.unwrap_or_default();
         let result = response.results.into_iter().next().unwrap_or_default();
         if let Some(rejection) = result.refusal {
             return Err(parse_error(rejection));
         }
         let outcome = enum_name(result.outcome().as_str_name(), "SUBMIT_OUTCOME_");
-        explain_schedule(schedule.as_ref(), outcome);
+        explain_outcome(&result.job_id, &task_id, schedule.as_ref(), outcome);
         if let Some(waiter) = waiter {
             print_stderr(format!("job {} {}, waiting", result.job_id, outcome.to_lowercase()));
             return waiter.wait_for(&client, &result.job_id).await;
@@ -78,14 +86,17 @@ async fn submit_or_save(
 ) -> CommandResult {
     let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
     let client = global.connect.client_with_fail_store(directory)?;
-    let job = client.submit_job(job).await?;
+    let is_stored =
+        |job: &JobHandle| matches!(job.outcome(), SubmitOutcome::Accepted | SubmitOutcome::Replaced);
+    let workers = WorkerCheck::of(&job);
+    let job = workers.during(&client, client.submit_job(job).into_future(), is_stored).await?;
     let outcome = match job.outcome() {
         SubmitOutcome::Accepted => "ACCEPTED",
         SubmitOutcome::Exists => "EXISTS",
         SubmitOutcome::Replaced => "REPLACED",
         SubmitOutcome::SavedLocally => "SAVED_LOCALLY",
     };
-    explain_schedule(schedule.as_ref(), outcome);
+    explain_outcome(job.id(), &task_id, schedule.as_ref(), outcome);
     let saved = job.outcome() == SubmitOutcome::SavedLocally;
     if let Some(waiter) = waiter.filter(|_| !saved) {
         print_stderr(format!("job {} {}, waiting", job.id(), outcome.to_lowercase()));

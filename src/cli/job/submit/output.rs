@@ -8,11 +8,19 @@ use crate::common::failure::CommandResult;
 use crate::common::output::{Row, Shape, column, print_stderr};
 use crate::cron::explain;
 
-/// Prints a cron schedule in words, unless an existing job kept its own.
-pub(super) fn explain_schedule(schedule: Option<&pb::job::Schedule>, outcome: &str) {
-    if let Some(pb::job::Schedule::Cron(cron)) = schedule
-        && outcome != "EXISTS"
-    {
+/// Says that an existing job was kept, or else prints a cron schedule in words.
+pub(super) fn explain_outcome(
+    job_id: &str,
+    task_id: &str,
+    schedule: Option<&pb::job::Schedule>,
+    outcome: &str,
+) {
+    if outcome == "EXISTS" {
+        print_stderr(format_args!(
+            "job {job_id} already has the task id {task_id:?} and was left unchanged; to replace it, pass \
+             --on-conflict replace, or to add a job, choose another --task-id"
+        ));
+    } else if let Some(pb::job::Schedule::Cron(cron)) = schedule {
         explain(&cron.expression, &cron.time_zone);
     }
 }

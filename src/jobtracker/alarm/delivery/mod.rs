@@ -1,14 +1,17 @@
 //! Delivers alarm notifications. `docs/operations/notifications.md` is the guide for operators.
 //!
-//! The alarm rows serve as the queue, so no notification is lost in memory. One loop (`targets`) reads the targets
-//! and the alarms, matches them (`route`), and asks each target's `schedule` what is due. It then starts one task
-//! per target (`round`), which sends the messages and records their delivery. A slow or failing target therefore
-//! does not delay the others.
+//! The alarm rows and their earlier occasions form the `queue`, so no notification is lost in memory. One loop
+//! (`targets`) reads the targets and the queue, matches them (`route`), and asks each target's `schedule` what is due.
+//! It then starts one task per target (`round`), which sends the messages and records their delivery. A slow or
+//! failing target therefore does not delay the others. `progress` removes what no target needs any more.
 
 mod chat;
 mod mail;
 mod notification;
 mod pagerduty;
+mod progress;
+mod queue;
+mod response;
 mod round;
 mod route;
 mod run_log;
@@ -21,7 +24,7 @@ mod webhook;
 
 use std::time::Duration;
 
-use super::{AlarmOptions, AlarmView, MailOptions, MailSecurity, TargetView};
+use super::{AlarmOptions, AlarmView, MailOptions, MailSecurity, ProxyOptions, TargetView};
 
 pub(crate) use mail::is_address;
 pub use send::TestError;

@@ -2,6 +2,7 @@
 //! `docs/operations/notifications.md` documents both.
 
 use std::fmt::Write as _;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use raftsman_domain::{AlarmRule, AlarmSeverity, AlarmSubject};
@@ -20,8 +21,23 @@ pub(super) const MAIL_LINES_MAX: usize = 100;
 pub(super) struct Notification {
     pub(super) alarm: Arc<AlarmView>,
     pub(super) pending: PendingNotification,
+    /// How many earlier occasions the notification also stands for.
+    pub(super) merged: u64,
     /// The last log lines of the alarm's run, oldest first. They are read just before sending.
     pub(super) log: Vec<String>,
+}
+
+impl Notification {
+    fn text(&self) -> String {
+        let text = self.alarm.text_of(self.pending.transition);
+        match self.merged {
+            0 => text,
+            1 => format!("{text} (1 earlier occasion of this alarm was merged into this notification)"),
+            count => {
+                format!("{text} ({count} earlier occasions of this alarm were merged into this notification)")
+            }
+        }
+    }
 }
 
 /// The node that sends a notification.
@@ -45,6 +61,9 @@ pub(super) struct WebhookBody {
     pub(super) state: &'static str,
     /// How many times the target has already been notified that the alarm is raised.
     repeated: u32,
+    /// How many earlier occasions the notification also stands for. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    merged: Option<NonZeroU64>,
     pub(super) rule: &'static str,
     pub(super) subject: String,
     pub(super) severity: &'static str,
@@ -89,10 +108,11 @@ impl NotificationSource {
             dedup_key,
             state,
             repeated: notification.pending.times,
+            merged: NonZeroU64::new(notification.merged),
             rule: rule.as_str(),
             subject: subject.to_string(),
             severity: row.reading.severity.as_str(),
-            text: row.reading.text.clone(),
+            text: notification.text(),
             value: row.reading.value,
             threshold: row.reading.threshold,
             unit: rule.unit(),
@@ -135,6 +155,7 @@ impl NotificationSource {
             dedup_key: format!("{}/test", self.cluster),
             state: "test",
             repeated: 0,
+            merged: None,
             rule: "test",
             subject: "test".into(),
             severity: AlarmSeverity::Warning.as_str(),
@@ -240,7 +261,7 @@ fn status_label(notification: &Notification) -> &'static str {
 fn write_alarm(text: &mut String, notification: &Notification) {
     let AlarmView { rule, subject, row, .. } = &*notification.alarm;
     let over = row.recovered.map_or(String::new(), |at| format!(", recovered {at}"));
-    writeln!(text, "{} {rule} {subject}: {}", status_label(notification), one_line(&row.reading.text))
+    writeln!(text, "{} {rule} {subject}: {}", status_label(notification), one_line(&notification.text()))
         .expect("writing to a String cannot fail");
     writeln!(text, "    raised {}{over}", row.raised).expect("writing to a String cannot fail");
 }

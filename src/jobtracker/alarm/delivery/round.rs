@@ -3,23 +3,15 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raftsman_state_machine::Command;
-use raftsman_state_machine::schema::command::{AlarmDelivery, AlarmsNotified};
-use raftsman_state_machine::schema::limits::ALARM_TARGETS_MAX;
-use raftsman_state_machine::schema::target::TARGETS_MAX;
-
-use super::SendError;
 use super::notification::Notification;
 use super::schedule::Schedule;
 use super::send::{self, Sent};
+use super::{SendError, progress, stored_state};
 use crate::JobTracker;
-use crate::leader::AdmissionQueue;
 use crate::node_state::alarm_targets::Target;
 
 /// A round starts no message after this time, because its view of the alarms and of the target gets old.
 const DURATION_MAX: Duration = Duration::from_secs(1);
-/// The timeout for recording a delivery. If it expires, the notification may be sent again.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The work of one delivery task.
 pub(super) struct Round {
@@ -39,6 +31,9 @@ impl Round {
             if due.is_empty() {
                 break;
             }
+            if stored_state::has_changed(&self.tracker, &self.target).await {
+                return self.schedule;
+            }
             self.send_next(&mut due).await;
             if self.now() >= ends || !self.schedule.is_ready(self.now()) {
                 break;
@@ -57,11 +52,15 @@ impl Round {
         let recorded = match sent {
             Ok(sent) => {
                 self.count_sent(count, sent, 1);
-                self.record_delivery(&batch).await.map_err(SendError::from)
+                progress::record_delivery(&self.tracker, &self.target.name, &batch)
+                    .await
+                    .map_err(SendError::from)
             }
             Err(error) => Err(error),
         };
         let Err(error) = recorded else { return self.schedule.record_success(&batch) };
+        // The later notifications about these alarms must not overtake the failed ones.
+        due.retain(|later| !batch.iter().any(|failed| failed.alarm.is_same_alarm(&later.alarm)));
         self.count_failure(&error.to_string());
         let given_up = self.schedule.record_failure(&batch, &error, self.now());
         if given_up > 0 {
@@ -74,6 +73,9 @@ impl Round {
 
     async fn retry_deferred_email(&mut self) {
         let Some(deferred) = self.schedule.take_due_email(self.now()) else { return };
+        if stored_state::has_changed(&self.tracker, &self.target).await {
+            return;
+        }
         let attempts = deferred.attempts + 1;
         match send::email(&self.tracker, deferred.email.clone()).await {
             Ok(sent) => self.count_sent(0, sent, attempts),
@@ -81,45 +83,6 @@ impl Round {
                 self.count_failure(&error.to_string());
                 self.schedule.defer(deferred.email, attempts, self.now());
             }
-        }
-    }
-
-    /// Records that the notifications were delivered. Until the record is committed, they may be sent again.
-    async fn record_delivery(&self, batch: &[Notification]) -> anyhow::Result<()> {
-        self.record_local_delivery(batch);
-        let delivery = |Notification { alarm, pending, .. }: &Notification| AlarmDelivery {
-            rule: alarm.rule,
-            subject: alarm.subject.clone(),
-            id: alarm.row.id,
-            target: self.target.name.clone(),
-            transition: pending.transition,
-        };
-        let deliveries: Vec<AlarmDelivery> =
-            batch.iter().filter(|notification| !notification.alarm.local).map(delivery).collect();
-        if !deliveries.is_empty() {
-            let command = Command::AlarmsNotified(AlarmsNotified { deliveries });
-            self.tracker.command(AdmissionQueue::Completion, command, COMMIT_TIMEOUT).await?;
-        }
-        Ok(())
-    }
-
-    fn record_local_delivery(&self, batch: &[Notification]) {
-        let (now, name) = (self.tracker.now(), &self.target.name);
-        let mut rows = self.tracker.alarms().local.lock();
-        for Notification { alarm, pending, .. } in
-            batch.iter().filter(|notification| notification.alarm.local)
-        {
-            let key = (alarm.rule, alarm.subject.clone());
-            let row = rows.get(&key).and_then(|row| {
-                row.record_notification_of(
-                    alarm.row.id,
-                    name,
-                    pending.transition,
-                    now,
-                    ALARM_TARGETS_MAX + TARGETS_MAX,
-                )
-            });
-            rows.extend(row.map(|row| (key, row)));
         }
     }
 

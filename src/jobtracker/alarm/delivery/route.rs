@@ -1,33 +1,29 @@
-//! Decides which notification about an alarm a target should receive. Pure: the time is an input.
+//! Decides which alarms a target receives.
 
 use raftsman_domain::{AlarmRule, Timestamp};
-use raftsman_state_machine::schema::alarm::PendingNotification;
 use raftsman_state_machine::schema::target::TargetRoute;
 
 use super::{AlarmOptions, AlarmView};
 use crate::node_state::alarm_targets::{Origin, Target};
 
-/// Returns the notification that is due. A stored target got its route after `since`.
-pub(super) fn pending(
+/// Whether the target is to learn of the alarm. A stored target does not learn of one that recovered before `since`.
+pub(super) fn is_routed(
     target: &Target,
     since: Timestamp,
     alarm: &AlarmView,
     options: &AlarmOptions,
-    now: Timestamp,
-) -> Option<PendingNotification> {
-    let row = &alarm.row;
-    let pending = row.pending_notification(&target.name, now, options.repeat_every)?;
-    let is_wanted = match (&target.origin, row.recovered) {
-        (Origin::Configured { .. }, _) => options.is_routed_to(&target.name, alarm.rule),
-        (Origin::Stored, None) => is_selected(&target.settings.route, alarm, options),
-        // A target that knows of an alarm learns of its recovery even if the route has changed, so that no
-        // incident stays open.
-        (Origin::Stored, Some(recovered)) => {
-            row.notified.iter().any(|notified| notified.target == target.name)
-                || (recovered > since && is_selected(&target.settings.route, alarm, options))
+) -> bool {
+    // The state machine raises the alarms about jobs even if their rule is disabled.
+    if alarm.rule.is_about_jobs() && !options.is_enabled(alarm.rule) {
+        return false;
+    }
+    match target.origin {
+        Origin::Configured { .. } => options.is_routed_to(&target.name, alarm.rule),
+        Origin::Stored => {
+            alarm.row.recovered.is_none_or(|at| at > since)
+                && is_selected(&target.settings.route, alarm, options)
         }
-    };
-    (is_wanted && alarm.silenced_until.is_none()).then_some(pending)
+    }
 }
 
 fn is_selected(route: &TargetRoute, alarm: &AlarmView, options: &AlarmOptions) -> bool {
@@ -48,7 +44,7 @@ fn is_selected(route: &TargetRoute, alarm: &AlarmView, options: &AlarmOptions) -
 
 #[cfg(test)]
 mod tests {
-    use raftsman_domain::AlarmSeverity;
+    use raftsman_domain::{AlarmSeverity, Millis};
     use raftsman_state_machine::schema::alarm::AlarmTransition;
     use raftsman_state_machine::schema::target::{TargetFormat, TargetRow, WriteOnly};
 
@@ -70,7 +66,8 @@ mod tests {
             TargetRow { format: TargetFormat::Webhook, url, secret, recipients: Vec::new(), route };
         let target = Target { name: "ops".parse().unwrap(), settings, origin: Origin::Stored };
         let (since, now) = (Timestamp::from_millis(since_ms), Timestamp::from_millis(70_000));
-        pending(&target, since, alarm, &AlarmOptions::default(), now).is_some()
+        let is_routed = || is_routed(&target, since, alarm, &AlarmOptions::default());
+        !alarm.row.pending_notifications(&target.name, is_routed, now, Millis::ZERO).is_empty()
     }
 
     #[test]

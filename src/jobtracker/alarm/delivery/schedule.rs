@@ -87,7 +87,7 @@ impl Schedule {
 
     /// Returns the notifications to send now, after waiting `batch_wait` for more. Those that failed least often
     /// come first, so that none blocks the others. Local alarms precede the rest, because their delivery can be
-    /// recorded without a majority.
+    /// recorded without a majority. The notifications about one alarm must be adjacent, and keep their order.
     pub(super) fn select(
         &mut self,
         mut pending: Vec<Notification>,
@@ -100,21 +100,23 @@ impl Schedule {
         if !self.retries.is_empty() {
             let keys: BTreeSet<NotificationKey> = pending.iter().map(key).collect();
             self.retries.retain(|key, _| keys.contains(key));
-            pending.retain(|notification| {
-                let retry = self.retry(notification);
-                retry.rejections < REJECTIONS_MAX && retry.due.is_none_or(|due| due <= now)
-            });
+            pending.retain(|notification| self.retry(notification).rejections < REJECTIONS_MAX);
         }
-        if !pending.is_empty() && *self.batch_ends.get_or_insert(now + batch_wait) > now {
+        let is_due = |notification: &&Notification| self.retry(notification).due.is_none_or(|due| due <= now);
+        let mut alarms: Vec<&[Notification]> = pending
+            .chunk_by(|a, b| a.alarm.is_same_alarm(&b.alarm))
+            .map(|of_alarm| &of_alarm[..of_alarm.iter().take_while(is_due).count()])
+            .filter(|due| !due.is_empty())
+            .collect();
+        if !alarms.is_empty() && *self.batch_ends.get_or_insert(now + batch_wait) > now {
             return Vec::new();
         }
         self.batch_ends = None;
-        pending.sort_by_cached_key(|notification| {
-            let alarm = &notification.alarm;
-            (self.retry(notification).failures, !alarm.local, Reverse(alarm.row.reading.severity))
+        alarms.sort_by_cached_key(|due| {
+            let alarm = &due[0].alarm;
+            (self.retry(&due[0]).failures, !alarm.local, Reverse(alarm.row.reading.severity))
         });
-        pending.truncate(ALARM_CHANGES_MAX);
-        pending
+        alarms.into_iter().flatten().take(ALARM_CHANGES_MAX).cloned().collect()
     }
 
     /// Returns how many of the first notifications may share a message. Batches shrink with each rejection, to
@@ -238,6 +240,20 @@ mod tests {
             (1..REJECTIONS_MAX).map(|_| schedule.record_failure(&pending[..1], &rejected(), now)).sum();
         assert_eq!(given_up, 1);
         assert_eq!(schedule.select(pending.clone(), Duration::ZERO, now + RETRY_AFTER_MAX), pending[1..]);
+    }
+
+    #[test]
+    fn recovery_waits_for_its_rejected_failure_until_that_is_given_up() {
+        let (mut schedule, mut pending, now) = (Schedule::default(), failures(2), SystemClock.monotonic());
+        pending.insert(1, pending[0].clone());
+        pending[1].pending.transition = AlarmTransition::Recovered;
+        schedule.record_failure(&pending[..1], &rejected(), now);
+        assert_eq!(schedule.select(pending.clone(), Duration::ZERO, now), pending[2..]);
+        assert_eq!(schedule.select(pending.clone(), Duration::ZERO, now + SECOND)[1..], pending[..2]);
+        for _ in 1..REJECTIONS_MAX {
+            schedule.record_failure(&pending[..1], &rejected(), now);
+        }
+        assert_eq!(schedule.select(pending.clone(), Duration::ZERO, now), pending[1..]);
     }
 
     #[test]

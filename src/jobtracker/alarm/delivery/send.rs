@@ -106,7 +106,7 @@ fn addressed(target: &Target, (subject, text): (String, String)) -> Email {
 }
 
 async fn post(tracker: &JobTracker, target: &Target, message: Message) -> Result<Sent, SendError> {
-    webhook::post(target, tracker.options().alarms.webhook_timeout, message).await?;
+    webhook::post(target, &tracker.options().alarms, message).await?;
     Ok(Sent::default())
 }
 

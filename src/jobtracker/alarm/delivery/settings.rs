@@ -3,11 +3,13 @@
 
 use std::str::FromStr;
 
-use raftsman_domain::{AlarmRule, AlarmTarget, FieldError};
+use raftsman_domain::{AlarmRule, AlarmTarget, FieldError, Timestamp};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
+use raftsman_state_machine::{BaseError, Rows};
 use reqwest::Url;
 
+use super::queue::{Queue, Recipient};
 use super::{TargetView, is_address, pagerduty, send};
 use crate::JobTracker;
 use crate::node_state::alarm_targets::{self, Origin, Target};
@@ -44,10 +46,23 @@ impl JobTracker {
         Ok(row)
     }
 
-    /// Describes the configured and the given stored targets for the API.
-    pub fn describe_targets(&self, stored: Vec<(AlarmTarget, TargetRow)>) -> Vec<pb::AlarmTarget> {
-        let targets = alarm_targets::all(&self.options().alarms, stored);
-        targets.iter().map(|target| self.describe_target(target)).collect()
+    /// Describes the configured and the stored targets for the API.
+    ///
+    /// # Errors
+    /// Fails if the disk cannot be read.
+    pub fn describe_targets(
+        &self,
+        rows: &Rows<'_>,
+        now: Timestamp,
+    ) -> Result<Vec<pb::AlarmTarget>, BaseError> {
+        let options = &self.options().alarms;
+        let targets = alarm_targets::all(options, rows.targets()?);
+        let mut queue = if targets.is_empty() { Queue::default() } else { Queue::read(rows, options, now)? };
+        queue.add_local(&self.alarms().local.borrow(), &[]);
+        Ok(targets
+            .iter()
+            .map(|target| self.describe_target(target, self.target_view(target, &queue, now)))
+            .collect())
     }
 
     /// Returns the statistics of each target. They cover only deliveries that this node attempted.
@@ -55,27 +70,38 @@ impl JobTracker {
         self.target_views()
     }
 
-    /// Reads the stored targets, and returns the statistics of these and the configured ones.
+    /// Reads the stored targets, and returns the statistics of these and the configured ones. Only the leader counts
+    /// the notifications about the cluster's alarms.
     pub(crate) fn target_views(&self) -> Vec<TargetView> {
+        let (options, now, is_leader) = (&self.options().alarms, self.now(), self.leader().is_some());
+        let read = |rows: &Rows<'_>| -> Result<_, BaseError> {
+            let targets = alarm_targets::all(options, rows.targets()?);
+            let is_needed = is_leader && !targets.is_empty();
+            Ok((targets, if is_needed { Queue::read(rows, options, now)? } else { Queue::default() }))
+        };
         // A disk failure here also fails the next log entry, which stops the node.
-        let stored = self.with_state(|machine| machine.tables().targets()).unwrap_or_default();
-        let targets = alarm_targets::all(&self.options().alarms, stored);
-        targets.iter().map(|target| self.target_view(target)).collect()
+        let (targets, mut queue) = self.with_state(|machine| read(machine.tables())).unwrap_or_default();
+        queue.add_local(&self.alarms().local.borrow(), &[]);
+        targets.iter().map(|target| self.target_view(target, &queue, now)).collect()
     }
 
-    fn target_view(&self, target: &Target) -> TargetView {
+    fn target_view(&self, target: &Target, queue: &Queue, now: Timestamp) -> TargetView {
         let statistics = self.alarms().statistics.lock().get(&target.name).cloned().unwrap_or_default();
+        let pending =
+            queue.pending(Recipient { target, since: statistics.since }, &self.options().alarms, now);
         TargetView {
             name: target.name.clone(),
             kind: if target.settings.format == TargetFormat::Mail { "mail" } else { "webhook" },
             sent: statistics.sent,
             failed: statistics.failed,
             error: statistics.error,
+            queued: pending.len() as u64,
+            merged: pending.iter().map(|notification| notification.merged).sum(),
         }
     }
 
-    fn describe_target(&self, target: &Target) -> pb::AlarmTarget {
-        let (view, settings) = (self.target_view(target), &target.settings);
+    fn describe_target(&self, target: &Target, view: TargetView) -> pb::AlarmTarget {
+        let settings = &target.settings;
         let (has_secret, rules) = match &target.origin {
             Origin::Configured { secret_file } => {
                 (secret_file.is_some(), self.configured_rules(&target.name))
@@ -101,6 +127,8 @@ impl JobTracker {
             host: url.as_ref().and_then(Url::host_str).unwrap_or_default().to_owned(),
             has_secret,
             recipients: settings.recipients.clone(),
+            queued: view.queued,
+            merged: view.merged,
         }
     }
 

@@ -2,11 +2,14 @@
 //! alarms, with the targets and silences that it read last.
 
 use raftsman_domain::{AlarmTarget, Timestamp};
+use raftsman_state_machine::schema::level::HEALTH;
 use raftsman_state_machine::schema::target::TargetRow;
 use raftsman_state_machine::{BaseError, Rows, StateMachine};
 
+use super::queue::Queue;
 use crate::JobTracker;
-use crate::alarm::view::{self, AlarmView, SilenceView};
+use crate::alarm::view::{self, SilenceView};
+use crate::node_state::alarm_targets::{Origin, Target};
 
 /// The stored targets and silences, as of the last read that finished.
 #[derive(Default)]
@@ -15,6 +18,8 @@ pub(super) struct StoredSettings {
     pub(super) silences: Vec<SilenceView>,
     /// The cluster time of the tables at that read.
     pub(super) time: Timestamp,
+    /// Whether the feature level allows the queue of notifications.
+    pub(super) has_queue: bool,
 }
 
 impl StoredSettings {
@@ -25,6 +30,7 @@ impl StoredSettings {
                 targets: tables.targets()?,
                 silences: view::silences(tables, now)?,
                 time: machine.now(),
+                has_queue: machine.feature_level() >= HEALTH,
             })
         };
         let reader = tracker.clone();
@@ -36,13 +42,21 @@ impl StoredSettings {
     }
 }
 
-/// Returns the replicated alarms, or none while the disk is stalled. A later scan or the next leader sends them.
-pub(super) async fn cluster_alarms(
-    tracker: &JobTracker,
-    now: Timestamp,
-) -> Result<Vec<AlarmView>, BaseError> {
+/// Returns the replicated queue, or an empty one while the disk is stalled. A later scan or the next leader sends it.
+pub(super) async fn cluster_queue(tracker: &JobTracker, now: Timestamp) -> Result<Queue, BaseError> {
     let reader = tracker.clone();
-    let read =
-        async move { reader.read_rows(|_| (), |rows: &Rows<'_>, ()| reader.alarms_of(rows, now)).await };
-    Ok(tracker.unless_disk_stalls(read).await.transpose()?.map(|(alarms, _)| alarms).unwrap_or_default())
+    let read = async move {
+        reader.read_rows(|_| (), |rows: &Rows<'_>, ()| Queue::read(rows, &reader.options().alarms, now)).await
+    };
+    Ok(tracker.unless_disk_stalls(read).await.transpose()?.unwrap_or_default())
+}
+
+/// Whether a stored target is known to have been deleted or changed.
+pub(super) async fn has_changed(tracker: &JobTracker, target: &Target) -> bool {
+    if target.origin != Origin::Stored {
+        return false;
+    }
+    let (reader, name) = (tracker.clone(), target.name.clone());
+    let read = async move { reader.read(|machine| machine.tables().target(&name)) };
+    matches!(tracker.unless_disk_stalls(read).await, Some(Ok(row)) if row.as_deref() != Some(&target.settings))
 }

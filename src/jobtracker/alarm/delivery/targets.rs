@@ -4,7 +4,7 @@
 //! whose last round ended before it began, so it sees every delivery that they have recorded.
 //!
 //! Reading the alarms takes a snapshot of the rows, which makes a busy node write its buffer to disk early. A scan
-//! therefore reads them only if a target is ready and this node is the leader.
+//! therefore reads them only on the leader, and only if a target is ready or the queue is due for its cleanup.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,13 +13,14 @@ use std::time::{Duration, Instant};
 use raftsman_domain::{AlarmTarget, Timestamp};
 use raftsman_state_machine::BaseError;
 use raftsman_state_machine::schema::target::TargetFormat;
-use tokio::task::{self, JoinError, JoinSet};
+use tokio::task::{self, JoinError, JoinHandle, JoinSet};
 
 use super::notification::Notification;
+use super::progress;
+use super::queue::{Queue, Recipient};
 use super::round::Round;
 use super::schedule::Schedule;
-use super::stored_state::{StoredSettings, cluster_alarms};
-use super::{AlarmView, route};
+use super::stored_state::{StoredSettings, cluster_queue};
 use crate::JobTracker;
 use crate::node_state::alarm_targets::{self, Target};
 
@@ -85,11 +86,12 @@ struct Scan<'a> {
 
 impl Scan<'_> {
     /// Returns the alarms that this node sends: the cluster's if it is the leader, and its local ones.
-    async fn alarms(&self, stored: &StoredSettings) -> Result<Vec<Arc<AlarmView>>, BaseError> {
-        let mut alarms =
-            if self.is_leader { cluster_alarms(self.tracker, self.time).await? } else { Vec::new() };
-        alarms.extend(self.tracker.local_alarms(&stored.silences));
-        Ok(alarms.into_iter().map(Arc::new).collect())
+    async fn queue(&self, stored: &StoredSettings) -> Result<Queue, BaseError> {
+        let mut queue =
+            if self.is_leader { cluster_queue(self.tracker, self.time).await? } else { Queue::default() };
+        progress::apply_silences(self.tracker, &stored.silences);
+        queue.add_local(&self.tracker.alarms().local.borrow(), &stored.silences);
+        Ok(queue)
     }
 }
 
@@ -99,12 +101,16 @@ struct Targets {
     states: BTreeMap<AlarmTarget, TargetState>,
     /// The cluster time of the previous scan, or zero before the first one.
     scanned: Timestamp,
+    /// When the queue was last cleaned up.
+    cleaned: Option<Instant>,
+    /// The task that commits the last cleanup.
+    cleanup: Option<JoinHandle<anyhow::Result<()>>>,
 }
 
 struct TargetState {
     target: Arc<Target>,
-    /// The cluster time of the last scan that did not see the target with its current route. It is zero for a
-    /// target that exists when the node starts, which therefore gets the notifications that it has missed.
+    /// The cluster time of the last scan that did not see the target. It is zero for a target that exists when
+    /// the node starts, which therefore gets the notifications that it has missed.
     since: Timestamp,
     schedule: Schedule,
     /// The task of the round in progress.
@@ -118,21 +124,28 @@ impl Targets {
     async fn find_due(&mut self, scan: &Scan<'_>) -> Result<Due, BaseError> {
         let options = &scan.tracker.options().alarms;
         self.stored.refresh(scan.tracker, scan.time).await?;
-        self.update(alarm_targets::all(options, self.stored.targets.clone()), self.stored.time);
+        let current = alarm_targets::all(options, self.stored.targets.clone());
+        self.update(current.clone(), self.stored.time);
         let statistics = &scan.tracker.alarms().statistics;
         statistics.lock().retain(|name, _| self.states.contains_key(name));
+        for (name, state) in &self.states {
+            statistics.lock().entry(name.clone()).or_default().since = state.since;
+        }
         let is_ready = |state: &TargetState| state.round.is_none() && state.schedule.is_ready(scan.now);
+        let is_cleanup_due = self.cleaned.is_none_or(|at| scan.now >= at + options.evaluate_every)
+            && self.cleanup.as_ref().is_none_or(JoinHandle::is_finished);
         let mut all_due = Due::new();
-        if !self.states.values().any(is_ready) {
+        if !is_cleanup_due && !self.states.values().any(is_ready) {
             return Ok(all_due);
         }
-        let alarms = scan.alarms(&self.stored).await?;
+        let queue = scan.queue(&self.stored).await?;
+        if is_cleanup_due {
+            self.clean_up(scan, &queue, &current);
+        }
         for (name, state) in self.states.iter_mut().filter(|(_, state)| is_ready(state)) {
-            let pending = alarms.iter().filter_map(|alarm| {
-                let pending = route::pending(&state.target, state.since, alarm, options, scan.time)?;
-                Some(Notification { alarm: Arc::clone(alarm), pending, log: Vec::new() })
-            });
-            let pending: Vec<Notification> = pending.collect();
+            let recipient = Recipient { target: &state.target, since: state.since };
+            let mut pending = queue.pending(recipient, options, scan.time);
+            pending.retain(|notification| notification.alarm.silenced_until.is_none());
             if pending.is_empty() && state.schedule.has_failures() {
                 statistics.lock().entry(name.clone()).or_default().error = None;
             }
@@ -145,6 +158,25 @@ impl Targets {
             }
         }
         Ok(all_due)
+    }
+
+    /// Removes the occasions that no target needs. If the command fails, the next cleanup finds them again.
+    fn clean_up(&mut self, scan: &Scan<'_>, queue: &Queue, current: &[Target]) {
+        self.cleaned = Some(scan.now);
+        let mut recipients = Vec::new();
+        for state in self.states.values() {
+            // A target whose round is in progress may already have a new route.
+            let changed = current.iter().find(|it| it.name == state.target.name && **it != *state.target);
+            let versions = changed.into_iter().chain([&*state.target]);
+            recipients.extend(versions.map(|target| Recipient { target, since: state.since }));
+        }
+        let finished =
+            queue.finished((&recipients, self.stored.time), &scan.tracker.options().alarms, scan.time);
+        progress::finish_local(scan.tracker, &finished);
+        if let Some(command) = progress::finish_command(&finished).filter(|_| self.stored.has_queue) {
+            let tracker = scan.tracker.clone();
+            self.cleanup = Some(tokio::spawn(async move { progress::commit(&tracker, command).await }));
+        }
     }
 
     /// Adds, changes and removes targets. A target whose round is in progress is left to a later scan.
@@ -160,7 +192,9 @@ impl Targets {
                 continue;
             };
             if state.round.is_none() && *state.target != target {
-                if state.target.settings.route != target.settings.route {
+                // Without the queue, a wider route would select the recoveries of the last hour. With it, a new
+                // route must not drop what is waiting.
+                if state.target.settings.route != target.settings.route && !self.stored.has_queue {
                     state.since = since;
                 }
                 state.target = Arc::new(target);

@@ -1,5 +1,4 @@
-//! Posts one message to a target's URL. Any status other than 2xx is a failure, and so is a chat bot's response
-//! that contains an error code. Redirects are not followed, and errors contain neither the URL nor the secret.
+//! Posts one message to a target's URL. Redirects are not followed, and errors contain neither the URL nor a secret.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,26 +6,18 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow};
 use hmac::{Hmac, Mac as _};
 use raftsman_domain::{Clock as _, SystemClock};
-use raftsman_net::http_client::{self, ProxyPolicy, Trust, client};
-use raftsman_protocol::truncate_utf8;
-use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
-use reqwest::{Response, StatusCode, Url};
+use raftsman_net::http_client::{ProxyPolicy, Trust, client};
+use reqwest::header::CONTENT_TYPE;
+use reqwest::{Client, NoProxy, Proxy, Url};
 use sha2::Sha256;
 
 use super::chat::{self, Chat};
 use super::notification::WebhookBody;
-use super::run_log::one_line;
-use super::{SendError, pagerduty};
+use super::{AlarmOptions, ProxyOptions, SendError, pagerduty, response};
 use crate::node_state::alarm_targets::{Origin, Target};
 
 /// The header that holds `sha256=` followed by the hexadecimal HMAC of the body.
 const SIGNATURE_HEADER: &str = "x-raftsman-signature";
-/// Reading a response stops after this many bytes. A chat service's response is a short line.
-const RESPONSE_BYTES_MAX: usize = 16 * 1024;
-/// The maximum length of a service's explanation in an error.
-const REASON_BYTES_MAX: usize = 200;
-/// Shorter parts of a URL, such as `send` or `v2`, are not credentials.
-const CREDENTIAL_BYTES_MIN: usize = 6;
 
 /// The content of one request.
 #[derive(Debug)]
@@ -41,10 +32,11 @@ pub(super) enum Message {
 ///
 /// # Errors
 /// Fails unless the receiver confirms that it accepted the message.
-pub(super) async fn post(target: &Target, timeout: Duration, message: Message) -> Result<(), SendError> {
+pub(super) async fn post(target: &Target, options: &AlarmOptions, message: Message) -> Result<(), SendError> {
     let url: Url = target.settings.url.reveal().parse().context("invalid webhook URL")?;
-    let client = client(&url, &Trust::System, ProxyPolicy::Never)?.timeout(timeout).build();
-    let client = client.context("cannot create the HTTP client")?;
+    let proxy = options.proxy.as_ref().map(|proxy| Url::parse(proxy.url.reveal()));
+    let proxy = proxy.transpose().context("invalid proxy URL")?;
+    let client = client_for(&url, proxy.as_ref().zip(options.proxy.as_ref()), options.webhook_timeout)?;
     let secret = secret_of(target)?;
     let (request, chat) = match message {
         Message::Webhook(body) => {
@@ -68,65 +60,23 @@ pub(super) async fn post(target: &Target, timeout: Duration, message: Message) -
         }
     };
     // The URL may contain a token, so it is removed from errors.
-    let response = request.header(CONTENT_TYPE, "application/json").send().await;
-    let response = response.map_err(|error| anyhow!(error.without_url()))?;
-    check_response(response, chat, |reason| redact(reason, &url, secret.as_deref())).await
+    let sent = request.header(CONTENT_TYPE, "application/json").send().await;
+    let sent = sent.map_err(|error| anyhow!(error.without_url()))?;
+    let urls: Vec<&Url> = proxy.iter().chain([&url]).collect();
+    response::check(sent, chat, |reason| response::redact(reason, &urls, secret.as_deref())).await
 }
 
-async fn check_response(
-    response: Response,
-    chat: Option<Chat>,
-    redact: impl Fn(&str) -> String,
-) -> Result<(), SendError> {
-    let status = response.status();
-    if status.is_success() {
-        return match chat {
-            None | Some(Chat::Slack) => Ok(()),
-            Some(Chat::DingTalk | Chat::Feishu | Chat::WeCom) => {
-                let body = read_body(response).await?;
-                chat::rejection(&body, redact).map_or(Ok(()), Err)
-            }
-        };
+/// Returns a client that reaches the URL directly or through the configured proxy. It ignores the proxies of the environment.
+fn client_for(url: &Url, proxy: Option<(&Url, &ProxyOptions)>, timeout: Duration) -> anyhow::Result<Client> {
+    // The client has root certificates only if this URL needs them.
+    let secured = proxy.map(|(proxy, _)| proxy).filter(|proxy| proxy.scheme() == "https").unwrap_or(url);
+    let mut builder = client(secured, &Trust::System, ProxyPolicy::Never)?.timeout(timeout);
+    if let Some((proxy, options)) = proxy {
+        let proxy =
+            Proxy::all(proxy.clone()).map_err(|_| anyhow!("alarms.proxy is not the URL of an HTTP proxy"))?;
+        builder = builder.proxy(proxy.no_proxy(NoProxy::from_string(&options.exceptions.join(","))));
     }
-    let retry_after =
-        response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-    let mut detail =
-        if status.is_redirection() { "; redirects are not followed".to_owned() } else { String::new() };
-    if chat == Some(Chat::Slack) {
-        // Slack explains an error with a code such as `channel_is_archived`.
-        let body = read_body(response).await.unwrap_or_default();
-        if !body.is_empty() && body.iter().all(|byte| byte.is_ascii_lowercase() || *byte == b'_') {
-            detail = format!(": {}{detail}", redact(&String::from_utf8_lossy(&body)));
-        }
-    }
-    let error = anyhow!("the webhook responded with {status}{detail}");
-    Err(match status {
-        StatusCode::BAD_REQUEST
-        | StatusCode::CONFLICT
-        | StatusCode::PAYLOAD_TOO_LARGE
-        | StatusCode::UNPROCESSABLE_ENTITY => SendError::Rejected(error),
-        _ => SendError::Unavailable { error, retry_after: Duration::from_secs(retry_after.unwrap_or(0)) },
-    })
-}
-
-async fn read_body(mut response: Response) -> anyhow::Result<Vec<u8>> {
-    let body = http_client::read_limited(&mut response, RESPONSE_BYTES_MAX).await;
-    body.map_err(|error| anyhow!(error.without_url()))
-}
-
-/// Removes the secret and the parts of the URL from a service's explanation, which may quote the request.
-fn redact(reason: &str, url: &Url, secret: Option<&[u8]>) -> String {
-    let parts =
-        url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '='])).chain(url.password());
-    let mut credentials: Vec<String> = parts.map(str::to_owned).collect();
-    credentials.extend(url.query_pairs().map(|(_, value)| value.into_owned()));
-    credentials.retain(|part| part.len() >= CREDENTIAL_BYTES_MIN);
-    credentials.extend(secret.map(|secret| String::from_utf8_lossy(secret).into_owned()));
-    credentials.sort_by_key(|credential| std::cmp::Reverse(credential.len()));
-    let reason = credentials
-        .iter()
-        .fold(reason.to_owned(), |reason, credential| reason.replace(credential.as_str(), "***"));
-    truncate_utf8(one_line(&reason), REASON_BYTES_MAX)
+    builder.build().context("cannot create the HTTP client")
 }
 
 fn secret_of(target: &Target) -> anyhow::Result<Option<Vec<u8>>> {
@@ -169,13 +119,6 @@ mod tests {
             signature(b"Jefe", b"what do ya want for nothing?"),
             "sha256=5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"
         );
-    }
-
-    #[test]
-    fn explanation_loses_the_url_and_the_secret() {
-        let url = Url::parse("https://chat.example/send/path-token?key=query%2Btoken").unwrap();
-        let reason = "/send/path-token, query%2Btoken, query+token\nand pw are wrong";
-        assert_eq!(redact(reason, &url, Some(b"pw")), "/send/***, ***, *** and *** are wrong");
     }
 
     #[test]

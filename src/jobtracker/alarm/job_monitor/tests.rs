@@ -10,29 +10,27 @@ use raftsman_state_machine::schema::command::{
     Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, PauseQueue, RaiseLevel, RequestKey,
     ResumeQueue, Submit, TrackerOffline, TrackerOnline,
 };
-use raftsman_state_machine::schema::job_alarm::SetJobAlarms;
 use raftsman_state_machine::{Command, EmptyBaseStore, LogEntry, StateMachine};
 
 use super::*;
+use crate::alarm::offline::OfflineMonitor;
 use crate::alarm::readings;
+
+mod problems;
 
 const NOTHING: [&str; 0] = [];
 
 /// A leader with one TaskTracker, whose alarms recover without delay. Times are in seconds.
 struct Harness {
     machine: StateMachine,
-    monitor: JobMonitor,
-    options: AlarmOptions,
-    start: Instant,
+    monitor: OfflineMonitor,
 }
 
 impl Harness {
     fn new(level: u32) -> Harness {
-        #[expect(clippy::disallowed_methods, reason = "the test only needs an arbitrary starting point")]
-        let start = Instant::now();
         let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
-        let options = AlarmOptions { recover_after: Duration::ZERO, ..AlarmOptions::default() };
-        let mut harness = Harness { machine, monitor: JobMonitor::new(start), options, start };
+        let mut harness = Harness { machine, monitor: OfflineMonitor::default() };
+        harness.monitor.options.recover_after = Duration::ZERO;
         let online = TrackerOnline {
             node_group: "trade".parse().unwrap(),
             identity: "w1".parse().unwrap(),
@@ -73,18 +71,14 @@ impl Harness {
 
     /// Evaluates once, applies the changes and describes them.
     fn evaluate(&mut self, second: u64) -> Vec<String> {
-        let monotonic = self.start + Duration::from_secs(second);
-        let now = EvaluationTime { monotonic, time: Timestamp::from_millis(second * 1000) };
-        let executing = self.monitor.next_executions(self.machine.tables().indexes());
-        let changes = self.monitor.step(self.machine.tables(), &executing, now, &self.options).unwrap();
+        let command = self.monitor.evaluate(&self.machine, Timestamp::from_millis(second * 1000));
+        let Some(Command::SetJobAlarms(set)) = command else { return Vec::new() };
         let describe = |(change, _): &JobChange| match change.to {
             AlarmState::Raised(_) => format!("raise {} {}", change.rule, change.subject),
             AlarmState::Recovered => format!("recover {}", change.rule),
         };
-        let described = changes.iter().map(describe).collect();
-        if !changes.is_empty() {
-            self.apply(second, Command::SetJobAlarms(SetJobAlarms { changes }));
-        }
+        let described = set.changes.iter().map(describe).collect();
+        self.apply(second, Command::SetJobAlarms(set));
         described
     }
 }

@@ -90,7 +90,7 @@ fn cluster(numbers: impl Fn(Timestamp) -> ClusterReadings) -> impl Fn(Timestamp)
 }
 
 fn backlog(count: usize, since: Option<u64>, online: usize) -> ClusterReadings {
-    let backlog = Backlog { count, oldest: since.map(time), late: None };
+    let backlog = Backlog { count, oldest: since.map(time), ..Backlog::default() };
     let groups = BTreeMap::from([(group(), backlog)]);
     ClusterReadings { groups, online: BTreeMap::from([(group(), online)]), ..ClusterReadings::default() }
 }
@@ -180,7 +180,7 @@ fn a_dead_run_is_an_alarm_at_once_and_names_how_many() {
 #[test]
 fn late_occurrence_raises_cron_lateness() {
     let late = |_| {
-        let backlog = Backlog { count: 1, oldest: None, late: Some((RunId::default(), time(0))) };
+        let backlog = Backlog { count: 1, late: Some((RunId::default(), time(0))), ..Backlog::default() };
         ClusterReadings {
             groups: BTreeMap::from([(group(), backlog)]),
             online: BTreeMap::from([(group(), 1)]),

@@ -1,5 +1,6 @@
 //! Code that several commands share: audit records, idempotency, job lookups and the scope check.
 
+pub(super) mod approver_guard;
 pub(super) mod audit_records;
 pub(super) mod idempotency;
 pub(super) mod job_lookup;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raftsman_domain::{NodeGroup, Rate, SessionId};
+use raftsman_domain::{NodeGroup, Rate, SessionId, Timestamp};
 
 use super::GateState;
 use super::key::Turn;
@@ -75,6 +75,11 @@ impl Indexes {
         ungated + self.open_gates(group).map(of_gate).sum::<usize>()
     }
 
+    /// The number of executions that the gates of a node group would let start at `now`, if there were enough TaskTrackers.
+    pub(crate) fn startable_gated_runs(&self, group: &NodeGroup, now: Timestamp) -> usize {
+        self.open_gates(group).map(|gate| gate.startable(now)).sum()
+    }
+
     fn open_gates(&self, group: &NodeGroup) -> impl Iterator<Item = &GateState> {
         let gates = self.gates();
         gates.with_runs.get(group).into_iter().flatten().filter_map(move |name| gates.get(group, name))
@@ -134,6 +139,6 @@ impl GateState {
 }
 
 /// The tokens that a bucket had when it was last written. A bucket that is not throttled allows at least one start.
-fn known_tokens(bucket: &TokenBucket, rate: Option<Rate>) -> usize {
+pub(super) fn known_tokens(bucket: &TokenBucket, rate: Option<Rate>) -> usize {
     rate.map_or(usize::MAX, |rate| bucket.stored_tokens(rate).max(1) as usize)
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use raftsman_domain::{GateKey, GateLimits, RunId, Timestamp};
 
-use super::key::{KeyState, Turn};
+use super::dispatch::known_tokens;
+use super::key::{KeyState, Startable, Turn};
 use super::lane::{Lane, Need};
 use super::{GateTimer, set_member};
 use crate::index::ready::ReadyRank;
@@ -30,6 +31,7 @@ pub(super) struct Totals {
     timers: BTreeSet<(Timestamp, GateKey)>,
     pub(super) permits: usize,
     pub(super) ready_runs: usize,
+    startable: Startable,
     pub(super) active_runs: usize,
     pub(super) active_keys: usize,
     /// The keys that have permits.
@@ -44,6 +46,7 @@ struct Contribution {
     timer: Option<Timestamp>,
     permits: usize,
     ready_runs: usize,
+    startable: Startable,
     active_runs: usize,
     is_halted: bool,
     is_overridden: bool,
@@ -80,6 +83,14 @@ impl GateState {
     pub(super) fn free_permits(&self) -> usize {
         let limit = self.row.as_ref().map_or(Some(0), |row| row.limits.total_concurrency);
         limit.map_or(usize::MAX, |limit| (limit as usize).saturating_sub(self.totals.permits))
+    }
+
+    /// The number of executions that the gate would let start at `now`, if there were enough TaskTrackers.
+    pub(super) fn startable(&self, now: Timestamp) -> usize {
+        let Some(row) = self.row.as_ref().filter(|row| !row.bucket.throttled) else { return 0 };
+        let Startable { with_permit, without_permit } = self.totals.startable;
+        let tokens = known_tokens(&row.bucket.reopened(row.limits.total_rate, now), row.limits.total_rate);
+        tokens.min(with_permit + without_permit.min(self.free_permits()))
     }
 
     /// The lanes that the gate's totals leave open, each with the turns of its open keys.
@@ -137,8 +148,8 @@ impl GateState {
         }))
     }
 
-    /// Replaces the gate's row. New limits in the same mode affect only the keys that have permits or a row, because
-    /// every limit lets an unused key start one run.
+    /// Replaces the gate's row. New limits in the same mode affect only the keys that have permits, a row or several
+    /// ready runs, because every limit lets an unused key start one run.
     pub(super) fn set_row(&mut self, row: Option<Arc<GateRow>>) {
         let old = self.limits();
         self.row = row;
@@ -146,8 +157,12 @@ impl GateState {
         if old == new {
             return;
         }
-        let is_affected =
-            |state: &KeyState| !old.has_mode_of(&new) || state.row.is_some() || state.permits(old.hold) > 0;
+        let is_affected = |state: &KeyState| {
+            !old.has_mode_of(&new)
+                || state.row.is_some()
+                || state.permits(old.hold) > 0
+                || state.ready_runs().len() > 1
+        };
         for (key, state) in self.keys.iter().filter(|(_, state)| is_affected(state)) {
             self.totals.replace(key, Contribution::of(key, state, &old), Contribution::of(key, state, &new));
         }
@@ -220,6 +235,7 @@ impl Contribution {
             timer: state.timer(limits),
             permits: state.permits(limits.hold),
             ready_runs: state.ready_runs().len(),
+            startable: state.startable(limits),
             active_runs: state.runs as usize,
             is_halted: state.halted_by().is_some(),
             is_overridden: !state.limits().is_empty(),
@@ -231,6 +247,9 @@ impl Totals {
     fn replace(&mut self, key: &GateKey, old: Contribution, new: Contribution) {
         self.permits = self.permits - old.permits + new.permits;
         self.ready_runs = self.ready_runs - old.ready_runs + new.ready_runs;
+        let Startable { with_permit, without_permit } = &mut self.startable;
+        *with_permit = *with_permit - old.startable.with_permit + new.startable.with_permit;
+        *without_permit = *without_permit - old.startable.without_permit + new.startable.without_permit;
         self.active_runs = self.active_runs - old.active_runs + new.active_runs;
         self.active_keys =
             self.active_keys - usize::from(old.active_runs > 0) + usize::from(new.active_runs > 0);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{GateHold, GateKey, GateLimits, JobId, KeyLimits, Millis, Position, RunId, Timestamp};
 
+use super::dispatch::known_tokens;
 use super::lane::{Lane, Need};
 use crate::collections::small_set::SmallSet;
 use crate::index::ready::ReadyRank;
@@ -31,8 +32,18 @@ pub(super) struct KeyState {
     /// The runs that have begun. The flag is false while a run executes, so that those come first.
     begun: SmallSet<(bool, RunId)>,
     executing: u32,
+    /// The ready runs that need a TaskTracker: those that have not begun, and those that have.
+    ready_executions: [u32; 2],
     /// The number of active runs in any state.
     pub(super) runs: u32,
+}
+
+/// The executions that the limits of keys would let start now, if there were enough TaskTrackers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Startable {
+    /// Those that hold their permit from an earlier execution.
+    pub(super) with_permit: usize,
+    pub(super) without_permit: usize,
 }
 
 /// The place of a run in the order of its key.
@@ -69,6 +80,7 @@ impl KeyState {
             self.order.insert(place);
         }
         if let Some(lane) = lane {
+            self.ready_executions[usize::from(lane.has_begun)] += u32::from(!lane.is_workflow);
             self.ready.insert((lane, (live.priority, live.due, run)));
         }
     }
@@ -83,6 +95,7 @@ impl KeyState {
             self.order.remove(&place);
         }
         if let Some(lane) = lane {
+            self.ready_executions[usize::from(lane.has_begun)] -= u32::from(!lane.is_workflow);
             self.ready.remove(&(lane, (live.priority, live.due, run)));
         }
     }
@@ -144,6 +157,27 @@ impl KeyState {
     pub(super) fn count_ready(&self, lane: &Arc<Lane>, max: usize) -> usize {
         let from = (Arc::clone(lane), RANK_MIN);
         self.ready.iter_from(Bound::Included(&from)).take(max).take_while(|(of, _)| of == lane).count()
+    }
+
+    /// Counts the executions that the key's own limits let start.
+    pub(super) fn startable(&self, limits: &GateLimits) -> Startable {
+        let [new, begun] = self.ready_executions.map(|count| count as usize);
+        if new + begun == 0 || self.is_throttled() {
+            return Startable::default();
+        }
+        let (holding, mut waiting) =
+            if limits.hold == GateHold::Run { (begun, new) } else { (0, new + begun) };
+        if limits.ordered {
+            let head = self.order.first().and_then(|place| place.ready.as_ref());
+            waiting = usize::from(head.is_some_and(|(lane, ..)| !lane.is_workflow));
+        }
+        let bucket = self.row.as_ref().map(|row| row.bucket).unwrap_or_default();
+        let tokens = known_tokens(&bucket, limits.rate_of(&self.limits()));
+        let with_permit = holding.min(tokens);
+        Startable {
+            with_permit,
+            without_permit: waiting.min(self.free_permits(limits)).min(tokens - with_permit),
+        }
     }
 
     /// Returns the run that the key would start next in each lane, if the gate's totals allow it.

@@ -5,6 +5,7 @@ use raftsman_domain::{GateKey, GateName, KeyLimits, RunId, Timestamp};
 use super::key::KeyState;
 use super::lane::{Lane, Need};
 use super::{GateIndex, GateState};
+use crate::index::ready_classes::ReadyClass;
 use crate::schema::row::{ActiveRun, ActiveState};
 
 /// The number of runs that a view names.
@@ -120,6 +121,32 @@ impl GateState {
             throttled_until: state.timer(&limits).filter(|_| state.runs > 0),
             limits: state.limits(),
         }
+    }
+
+    /// Returns one class if the gate is missing, and otherwise one for each halted key and each open lane.
+    pub(crate) fn ready_classes(&self) -> impl Iterator<Item = ReadyClass> {
+        let of_key = |key: &KeyState| {
+            let (_, (_, _, first)) = key.ready_runs().first()?;
+            Some(ReadyClass { first: *first, runs: key.ready_runs().len() })
+        };
+        let is_missing = self.row().is_none();
+        let keys = self.keys.values().take_while(|_| is_missing && self.totals.ready_runs > 0);
+        let missing = keys.filter_map(|key| of_key(key)).next();
+        let halted = self.totals.halted.iter().filter_map(move |key| of_key(self.keys.get(key)?));
+        let open = self
+            .open_lanes()
+            .filter_map(|(_, turns)| Some(ReadyClass { first: turns.first()?.rank().2, runs: turns.len() }));
+        let missing = missing.map(|class| ReadyClass { runs: self.totals.ready_runs, ..class });
+        missing.into_iter().chain(halted.chain(open).take_while(move |_| !is_missing))
+    }
+
+    /// Describes the halted keys.
+    pub(crate) fn halts(&self, name: &GateName) -> impl Iterator<Item = GateWait> {
+        self.totals.halted.iter().filter_map(|key| {
+            let failed = self.keys.get(key)?.halted_by()?;
+            let (name, key) = (name.clone(), key.clone());
+            Some(GateWait { name, key, cause: GateCause::Halted, runs: vec![failed], until: None })
+        })
     }
 
     /// Returns the first rule that keeps a run from starting, with the runs and the time that it involves.

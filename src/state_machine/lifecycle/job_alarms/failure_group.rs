@@ -47,8 +47,14 @@ pub(super) fn choose(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSub
         _ => None,
     });
     let Some((_, oldest)) = recovered.min() else { return Ok(subject(OTHER_ERRORS)) };
-    rows::evict(change, AlarmRule::RunFailures, oldest)?;
-    Ok(own)
+    Ok(if rows::evict(change, AlarmRule::RunFailures, oldest)? { own } else { subject(OTHER_ERRORS) })
+}
+
+/// Returns the subject of the alarm that counts the one-shot jobs of a node group and owner that were dropped.
+pub(super) fn of_skipped(job: &AlarmJob) -> AlarmSubject {
+    let owner = hash(job.owner.as_ref().map_or("", |owner| owner.as_str()));
+    AlarmSubject::new(format!("{}{}{owner}", job.node_group, AlarmJob::SKIPPED_ONE_SHOTS))
+        .expect("the subject is short")
 }
 
 /// Returns the job's tags that the route of some target names.

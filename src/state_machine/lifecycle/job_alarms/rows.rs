@@ -6,6 +6,7 @@
 
 use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Position};
 
+use crate::lifecycle::alarm_queue;
 use crate::lifecycle::run_summary::excerpt;
 use crate::schema::alarm::{AlarmReading, AlarmRow};
 use crate::schema::job_alarm::AlarmJob;
@@ -46,10 +47,11 @@ pub(crate) fn raise(
     }
     let is_overflow = subject.as_str() == AlarmJob::OVERFLOW_SUBJECT;
     let job_id = job.as_ref().map(|job| job.job);
+    let is_about_a_cause = rule == AlarmRule::RunFailures || rule >= AlarmRule::JobBlocked;
     // The alarm of an earlier job with the same task id must not hide the failure of its successor.
     let is_continued = |row: &&AlarmRow| {
         let is_same_job = row.extension.job.as_ref().map(|job| job.job) == job_id;
-        row.is_raised() && (is_same_job || is_overflow || rule == AlarmRule::RunFailures)
+        row.is_raised() && (is_same_job || is_overflow || is_about_a_cause)
     };
     let continued = existing.as_deref().filter(is_continued);
     let id = continued.map_or_else(|| new_id(change), |row| row.id);
@@ -62,8 +64,23 @@ pub(crate) fn raise(
     }
     if continued.is_none() {
         change.meta_extension().job_alarm_transitions += 1;
+        if let Some(replaced) = existing {
+            let replaced = closed(change, (rule, &subject), *replaced)?;
+            alarm_queue::on_replaced(change, (rule, &subject), replaced, &mut row)?;
+        }
     }
     change.put_untyped(Key::Alarm(rule, subject), Row::Alarm(Box::new(row)))
+}
+
+/// Returns a row as it enters the queue of notifications. One that is still raised belongs to an earlier job.
+fn closed(
+    change: &Change<'_>,
+    (rule, subject): (AlarmRule, &AlarmSubject),
+    row: AlarmRow,
+) -> Result<AlarmRow, BaseError> {
+    let Some(mut row) = alarm_queue::recover(change, rule, subject, &row)? else { return Ok(row) };
+    row.reading.text = one_line(&format!("closed because another job took its place; {}", row.reading.text));
+    Ok(row)
 }
 
 /// Stores `row` as recovered, unless it has recovered already.
@@ -73,11 +90,7 @@ pub(crate) fn recover(
     subject: &AlarmSubject,
     row: &AlarmRow,
 ) -> Result<(), BaseError> {
-    let mut is_silenced = change.is_silenced(rule, subject)?;
-    if let Some(group) = row.dead_run_subject(rule) {
-        is_silenced |= change.is_silenced(AlarmRule::DeadRun, &group)?;
-    }
-    let Some(mut row) = row.recover(change.now(), is_silenced) else { return Ok(()) };
+    let Some(mut row) = alarm_queue::recover(change, rule, subject, row)? else { return Ok(()) };
     row.reading.text = one_line(&row.reading.text);
     change.meta_extension().job_alarm_transitions += 1;
     change.put_untyped(Key::Alarm(rule, subject.clone()), Row::Alarm(Box::new(row)))
@@ -88,11 +101,12 @@ pub(super) fn is_shared(subject: &AlarmSubject) -> bool {
     subject.as_str().ends_with(OTHER_ERRORS)
 }
 
-/// Deletes an alarm of the rule.
-pub(super) fn evict(change: &mut Change<'_>, rule: AlarmRule, key: Key) -> Result<(), BaseError> {
+/// Deletes a recovered alarm of the rule. Returns false if it must stay, because the queue of notifications is full.
+pub(super) fn evict(change: &mut Change<'_>, rule: AlarmRule, key: Key) -> Result<bool, BaseError> {
+    let is_evicted = alarm_queue::evict(change, key)?;
     let count = row_count(change, rule);
-    *count = count.saturating_sub(1);
-    change.delete(key)
+    *count = count.saturating_sub(u32::from(is_evicted));
+    Ok(is_evicted)
 }
 
 /// Counts a new row of the rule. Returns false if there is no room for it.
@@ -129,11 +143,15 @@ fn recount_and_evict(change: &mut Change<'_>, rule: AlarmRule) -> Result<(), Bas
     });
     let mut evictable: Vec<_> = evictable.collect();
     evictable.sort();
-    evictable.into_iter().take(excess).try_for_each(|(_, key)| evict(change, rule, key))
+    evictable.into_iter().take(excess).try_for_each(|(_, key)| evict(change, rule, key).map(drop))
 }
 
 fn row_count<'a>(change: &'a mut Change<'_>, rule: AlarmRule) -> &'a mut u32 {
-    &mut change.meta_extension().job_alarm_rows[usize::from(rule.number() - AlarmRule::JobFailed.number())]
+    let meta = change.meta_extension();
+    let counts = meta.job_alarm_rows.iter_mut().chain(&mut meta.later_job_alarm_rows);
+    let (count, _) =
+        counts.zip(AlarmRule::ABOUT_JOBS).find(|(_, of)| *of == rule).expect("a rule about jobs");
+    count
 }
 
 /// Returns an id from the top of the entry's ordinals. All other ids count up from zero, so an alarm does not
@@ -157,6 +175,13 @@ fn one_line(text: &str) -> String {
 }
 
 impl AlarmRow {
+    /// For an alarm about a job, returns the job's node group, whose silence of the same rule also covers the alarm.
+    /// The overflow alarm has none, because it reports the jobs of all node groups.
+    pub fn group_subject(&self, subject: &AlarmSubject) -> Option<AlarmSubject> {
+        let job = self.extension.job.as_ref().filter(|_| subject.as_str() != AlarmJob::OVERFLOW_SUBJECT)?;
+        AlarmSubject::new(job.node_group.as_str()).ok()
+    }
+
     /// For an alarm about failed runs, returns the subject of the `dead_run` silence that also covers it.
     pub fn dead_run_subject(&self, rule: AlarmRule) -> Option<AlarmSubject> {
         let is_about_failures = matches!(rule, AlarmRule::JobFailed | AlarmRule::RunFailures);

@@ -11,6 +11,7 @@ use super::control::{self, Control};
 use super::steps::Progress;
 use crate::lifecycle::end::RunEnd;
 use crate::query::step_output::result_position;
+use crate::schema::level::HEALTH;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState, StopReason};
 use crate::schema::workflow::{Halt, ParentState, StepState, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
@@ -130,9 +131,7 @@ fn run_end(
         (_, Some(StopReason::Terminate), _) => RunEnd::without_result(FinalState::Failed, "terminated"),
         (_, _, Control::Stop) => RunEnd::without_result(FinalState::Cancelled, "cancelled"),
         (Some(Halt::Parent | Halt::Requested), ..) => super::halt::run_end(row),
-        (Some(Halt::Timeout), ..) => {
-            RunEnd::without_result(FinalState::Dead, "the workflow did not finish within its run timeout")
-        }
+        (Some(Halt::Timeout), ..) => RunEnd::without_result(FinalState::Dead, timeout_text(change, row)),
         (Some(Halt::Failure(_)) | None, ..) => RunEnd::without_result(FinalState::Dead, failure_text(row)),
     })
 }
@@ -150,6 +149,19 @@ fn workflow_result(
             Ok(change.child(id, row.slot, 0)?.end.as_ref().map(|end| end.result.clone()).unwrap_or_default())
         }
         Some(_) | None => Ok(Bytes::new()),
+    }
+}
+
+/// Names a step that the timeout interrupted.
+fn timeout_text(change: &Change<'_>, row: &WorkflowRow) -> String {
+    let text = "the workflow did not finish within its run timeout";
+    let Some(step) = row.timed_out_step().filter(|_| change.feature_level() >= HEALTH) else {
+        return text.to_owned();
+    };
+    match row.steps.iter().filter(|step| step.state == StepState::Cancelled).count() - 1 {
+        0 => format!("{text}; step {} had not ended", step.name),
+        1 => format!("{text}; step {} and 1 other step had not ended", step.name),
+        others => format!("{text}; step {} and {others} other steps had not ended", step.name),
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use raftsman_domain::workflow::limits::DEPTH_MAX;
 use raftsman_domain::{Millis, RunId, Workflow};
 
-use super::{control, enabled_steps, output, retry};
+use super::{approvers, control, decision, enabled_steps, output, retry};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::gates;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState};
@@ -66,7 +66,13 @@ pub(super) fn from_ready(
             let overridden = live.extension.overrides.as_ref().map(|overrides| overrides.applied_to(&spec));
             let job = overridden.as_ref().unwrap_or(&spec);
             choices.rerun.extend(enabled_steps::newly_enabled(&definition, &*change.workflow(id)?, job));
-            (id, retry::resumed_row(change, (run, id), &definition, &choices)?)
+            let mut row = retry::resumed_row(change, (run, id), &definition, &choices)?;
+            if let Some((skip, resumption)) =
+                live.extension.skip_decision.take().zip(live.extension.resumption.as_ref())
+            {
+                decision::record_skips(&mut row, &definition, &resumption.steps.skip, &skip);
+            }
+            (id, row)
         }
         None => {
             let node = change.new_id();
@@ -92,6 +98,7 @@ pub(super) fn from_returned_steps(
     items: ItemBatch,
 ) -> Result<(), BaseError> {
     let definition = change.definition(id)?;
+    approvers::note_returned(change, live.extension.child.as_deref(), &definition)?;
     let row = new_row(change, run, &definition, Some(items));
     become_parent(change, (run, live), (id, row), None)
 }

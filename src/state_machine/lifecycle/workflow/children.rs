@@ -65,11 +65,9 @@ impl Progress<'_> {
             super::failed_children::on_replaced(change, self.id.tree, earlier.as_deref())?;
             let job = self.create_job(change, (position, index), spec, resumed)?;
             let key = item.map(|item| item.key.clone()).unwrap_or_default();
-            change.put_child(
-                self.id,
-                (slot, index),
-                ChildRow { job, key, created: change.now(), end: None },
-            )?;
+            let child =
+                ChildRow { job, key, created: change.now(), end: None, extension: Default::default() };
+            change.put_child(self.id, (slot, index), child)?;
             let row = &mut self.row.steps[position];
             (row.active, row.created) = (row.active + 1, row.created.max(index + 1));
         }

@@ -5,6 +5,7 @@ use raftsman_domain::RunId;
 
 use super::{output, tree_full_error};
 use crate::schema::extension::ActiveRunExtension;
+use crate::schema::level::HEALTH;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState, HistoryRow};
 use crate::schema::workflow::{ChildEnd, ChildLink, ChildRow, ItemBatch, WorkflowRow};
 use crate::tables::base_store::BaseError;
@@ -25,6 +26,24 @@ pub(crate) fn on_run_ended(
     }
     output::discard(change, links.output.as_deref())?;
     links.workflow.map_or(Ok(()), |id| change.put_tree_owner(run, id))
+}
+
+/// Whether the run is a failed child whose step tolerates the failure. Its end must already be recorded in its tree.
+#[inline]
+pub(crate) fn is_tolerated_failure(
+    change: &Change<'_>,
+    links: &ActiveRunExtension,
+    final_state: FinalState,
+) -> Result<bool, BaseError> {
+    let (Some(link), FinalState::Failed | FinalState::Dead) = (&links.child, final_state) else {
+        return Ok(false);
+    };
+    if change.feature_level() < HEALTH {
+        return Ok(false);
+    }
+    let (definition, workflow) = (change.definition(link.workflow)?, change.workflow(link.workflow)?);
+    let step = definition.steps.iter().zip(&workflow.steps).find(|(_, row)| row.slot == link.slot);
+    Ok(step.is_some_and(|(step, row)| step.optional || row.failed <= step.fan_out.tolerate))
 }
 
 fn on_child_ended(

@@ -6,12 +6,14 @@
 
 pub(crate) mod advance;
 pub(crate) mod approval;
+pub(crate) mod approvers;
 mod begin;
 pub(crate) mod budget;
 mod children;
 pub(crate) mod control;
 pub(crate) mod correction;
 mod data_flow;
+pub(crate) mod decision;
 mod enabled_steps;
 pub(crate) mod ending;
 pub(crate) mod failed_children;

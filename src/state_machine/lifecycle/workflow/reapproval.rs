@@ -8,7 +8,7 @@ use super::retry::{Carry, carries};
 use crate::query::work_changes::changed_work;
 use crate::schema::level::COMPOSITION;
 use crate::schema::row::FinalState;
-use crate::schema::workflow::{StepChoices, StepRow, StepState, WorkflowId};
+use crate::schema::workflow::{StepChoices, StepRow, StepState, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -37,9 +37,8 @@ pub(super) fn choices(
     let Some(id) = tree_with_other_work(change, owner, spec, given)? else { return Ok(Ok(choices)) };
     let (row, old) = (change.workflow(id)?, change.definition(id)?);
     let definition = spec.definition().unwrap_or_else(|| old.clone());
-    let may_spawn =
-        !spec.extension.may_spawn.is_empty() || old.all_steps().iter().any(|step| !step.may_spawn.is_empty());
-    let mut search = Search { children_left: CHILDREN_MAX, may_spawn };
+    let mut search = Search { children_left: CHILDREN_MAX, may_spawn: can_return_steps(spec, &old) };
+    let is_done = done_work(spec, &definition, (&old, &row));
     let overrides = change.history_row(owner)?.and_then(|run| run.extension.overrides.clone());
     let overridden = overrides.map(|overrides| overrides.applied_to(spec));
     let (job, mut children_left) = (overridden.as_ref().unwrap_or(spec), CHILDREN_MAX);
@@ -61,13 +60,7 @@ pub(super) fn choices(
         if !is_outdated && !has_enabled_step(change, (id, step, earlier), job, &mut children_left)? {
             continue;
         }
-        let has_done_work = |at: &usize| {
-            let step = &definition.steps[*at];
-            let is_done = |row: &StepRow| {
-                row.succeeded > 0 || (may_spawn || step.workflow.is_some()) && row.created > 0
-            };
-            carries[*at] != Carry::Reset && executes(step) && row.step(&step.name).is_some_and(is_done)
-        };
+        let has_done_work = |at: &usize| carries[*at] != Carry::Reset && is_done[*at];
         if given.skip.contains(name) {
             choices.skip.retain(|skipped| skipped != name);
         } else if !affected.iter().any(has_done_work) {
@@ -129,7 +122,7 @@ fn tree_with_other_work(
 }
 
 /// Returns the position of a step, followed by those of the steps that depend on it.
-fn with_successors(definition: &Workflow, position: usize) -> Vec<usize> {
+pub(super) fn with_successors(definition: &Workflow, position: usize) -> Vec<usize> {
     let (mut found, mut next) = (vec![position], 0);
     while let Some(name) = found.get(next).map(|at| &definition.steps[*at].name) {
         for (at, step) in definition.steps.iter().enumerate() {
@@ -140,6 +133,26 @@ fn with_successors(definition: &Workflow, position: usize) -> Vec<usize> {
         next += 1;
     }
     found
+}
+
+/// Returns for each step of `definition` whether it may have executed something successfully. A child with steps of its
+/// own counts even if it failed, because some of those steps may have succeeded.
+pub(super) fn done_work(
+    spec: &JobSpec,
+    definition: &Workflow,
+    (old, progress): (&Workflow, &WorkflowRow),
+) -> Vec<bool> {
+    let may_spawn = can_return_steps(spec, old);
+    let is_done = |step: &Step| {
+        let may_have_steps = may_spawn || step.workflow.is_some();
+        let row = progress.step(&step.name);
+        executes(step) && row.is_some_and(|row| row.succeeded > 0 || may_have_steps && row.created > 0)
+    };
+    definition.steps.iter().map(is_done).collect()
+}
+
+fn can_return_steps(spec: &JobSpec, old: &Workflow) -> bool {
+    !spec.extension.may_spawn.is_empty() || old.all_steps().iter().any(|step| !step.may_spawn.is_empty())
 }
 
 fn executes(step: &Step) -> bool {

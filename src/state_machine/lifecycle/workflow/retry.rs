@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobSpec, RunId, Step, StepName, Workflow};
 
-use super::reapproval;
+use super::{approvers, reapproval};
 use crate::schema::level::COMPOSITION;
 use crate::schema::reply::Rejection;
 use crate::schema::row::{FinalState, HistoryRow};
@@ -53,6 +53,11 @@ pub(crate) fn plan(
         }
         None => return from_beginning(),
     };
+    let old_definition = change.definition(id)?;
+    if let Some(rejection) = approvers::check_skips(change, [&definition, &old_definition], &row, &steps.skip)
+    {
+        return Ok(Err(rejection));
+    }
     let effective = match reapproval::choices(change, owner, spec, steps)? {
         Ok(effective) => effective,
         Err(problem) => return rejected(problem),
@@ -60,7 +65,7 @@ pub(crate) fn plan(
     let has_succeeded =
         change.feature_level() >= COMPOSITION && original.final_state == FinalState::Succeeded;
     if has_succeeded && *steps == StepChoices::default() {
-        let carries = carries(change, &definition, (&*change.definition(id)?, &row), steps);
+        let carries = carries(change, &definition, (&old_definition, &row), steps);
         if carries.iter().all(|carry| *carry == Carry::Keep) {
             return rejected(format!(
                 "all children of run {run} have succeeded, so a retry would execute nothing; name the steps to \
@@ -68,7 +73,13 @@ pub(crate) fn plan(
             ));
         }
     }
-    let carries = carries(change, &definition, (&*change.definition(id)?, &row), &effective);
+    let carries = carries(change, &definition, (&old_definition, &row), &effective);
+    if (has_succeeded || !steps.rerun.is_empty())
+        && let Some(rejection) =
+            approvers::check_rerun(change, spec, (&definition, &carries), (&old_definition, &row))
+    {
+        return Ok(Err(rejection));
+    }
     let is_reset = |position: usize| carries[position] == Carry::Reset;
     let discarded = super::data_flow::discarded_results_error(change, id, &definition, is_reset)?;
     match choices_error(&definition, &row, &effective).or(discarded) {
@@ -149,9 +160,15 @@ pub(super) fn resumed_row(
         {
             row.extension.outdated_slots.push(new.slot);
         }
+        if carry != Carry::Keep {
+            row.extension.skip_decisions.remove(&new.slot);
+        }
         new.skip |= choices.skip.contains(&step.name);
         row.steps.push(new);
     }
+    let is_used = |slot: &u32| row.steps.iter().any(|step| step.slot == *slot);
+    row.extension.skip_decisions.retain(|slot, _| is_used(slot));
+    row.extension.returned_approvers.retain(|slot, _| is_used(slot));
     // The rows of abandoned slots stay until the tree is removed, but no longer count towards its limit.
     let bytes = |row: &WorkflowRow| row.steps.iter().map(|step| step.bytes).sum::<u64>();
     change.release_tree_bytes(id.tree, bytes(&old) - bytes(&row))?;

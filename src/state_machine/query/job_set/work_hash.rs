@@ -63,6 +63,7 @@ fn work_of_extension(fields: JobExtension) -> JobExtension {
         gate: plain.gate,
         debounce: plain.debounce,
         spread: plain.spread,
+        finish_within: plain.finish_within,
     }
 }
 
@@ -99,6 +100,7 @@ fn work_of_step(step: Step) -> Step {
         gate: None,
         optional: false,
         secrets: None,
+        approvers: Vec::new(),
     }
 }
 

@@ -21,7 +21,7 @@ use raftsman_domain::{ClientId, JobId, NodeGroup, Position, RequestId, RunId, Ti
 use super::oldest_runs::PURGE_BYTES_MAX;
 use super::{deleted_children, remove_job_details};
 use crate::lifecycle::node_history;
-use crate::lifecycle::{active, dead_queue, end, feedback};
+use crate::lifecycle::{active, alarm_queue, dead_queue, end, feedback};
 use crate::schema::command::Purge;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -57,6 +57,7 @@ pub(crate) fn apply(change: &mut Change<'_>, plan: Option<&Purge>) -> Result<Rep
     purge_feedback(change)?;
     purge_time_series(change)?;
     purge_alarms(change)?;
+    alarm_queue::purge(change)?;
     purge_silences(change)?;
     Ok(Reply::Done)
 }
@@ -432,8 +433,12 @@ fn purge_alarms(change: &mut Change<'_>) -> Result<(), BaseError> {
         Row::Alarm(row) => row.recovered.is_some_and(|at| at < cutoff),
         _ => false,
     };
-    let old = rows.into_iter().filter(|(_, row)| is_old(row)).take(EXPIRE_MAX);
-    old.map(|(key, _)| key).try_for_each(|key| change.delete(key))
+    let mut old = rows.into_iter().filter(|(_, row)| is_old(row)).take(EXPIRE_MAX);
+    old.try_for_each(|(key, row)| match row {
+        // A silence can hold a recovery back for longer than an alarm is retained.
+        Row::Alarm(row) if row.owes_recovery() => alarm_queue::evict(change, key).map(drop),
+        _ => change.delete(key),
+    })
 }
 
 fn purge_silences(change: &mut Change<'_>) -> Result<(), BaseError> {

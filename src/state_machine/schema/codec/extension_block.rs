@@ -16,7 +16,7 @@ use super::frame::{Sink, decode_within, expect_end, length, need, put_value};
 use super::{CodecError, TreeRow};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::calendar::{CalendarRow, SetCalendar};
-use crate::schema::command::{Plan, SetLimits, Submit, Update};
+use crate::schema::command::{AlarmsNotified, Plan, SetLimits, Submit, Update};
 use crate::schema::finished_index::FinishedRow;
 use crate::schema::gate::GateRow;
 use crate::schema::job_set::{ApplyJobs, SetMemberRow};
@@ -235,18 +235,23 @@ macro_rules! with_one_extension {
 }
 
 with_one_extension!(ActiveRun, AlarmRow, FinishedRow, GroupRow, HistoryRow, PeriodicRow);
-with_one_extension!(CalendarRow, GateRow, SetCalendar, SetMemberRow);
+with_one_extension!(AlarmsNotified, CalendarRow, GateRow, SetCalendar, SetMemberRow);
 
 impl Extended for TreeRow {
     fn visit(&self, visitor: &mut impl Visitor) {
-        if let TreeRow::Workflow(row) = self {
-            visitor.section(&row.extension);
+        match self {
+            TreeRow::Workflow(row) => visitor.section(&row.extension),
+            TreeRow::Child(row) => visitor.section(&row.extension),
+            TreeRow::Bytes(_) | TreeRow::Definition(_) | TreeRow::Item(_) => {}
         }
     }
 
     fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
-        let TreeRow::Workflow(row) = self else { return Ok(()) };
-        block.section(&mut Arc::make_mut(row).extension)
+        match self {
+            TreeRow::Workflow(row) => block.section(&mut Arc::make_mut(row).extension),
+            TreeRow::Child(row) => block.section(&mut Arc::make_mut(row).extension),
+            TreeRow::Bytes(_) | TreeRow::Definition(_) | TreeRow::Item(_) => Ok(()),
+        }
     }
 }
 

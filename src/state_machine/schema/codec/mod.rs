@@ -299,7 +299,10 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
             put_extended(out, &row, |out| put_frame(out, tag::TREE, &row, &[]));
         }
         Row::Definition(r) => put_frame(out, tag::TREE, &TreeRow::Definition(Arc::clone(r)), &[]),
-        Row::Child(r) => put_frame(out, tag::TREE, &TreeRow::Child(Arc::clone(r)), &[]),
+        Row::Child(r) => {
+            let row = TreeRow::Child(Arc::clone(r));
+            put_extended(out, &row, |out| put_frame(out, tag::TREE, &row, &[]));
+        }
         Row::Item(r) => put_frame(out, tag::TREE, &TreeRow::Item(Arc::clone(r)), &[]),
         Row::Gate(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::GATE, r, &[])),
         Row::GateKey(r) => put_frame(out, tag::GATE_KEY, r, &[]),

@@ -79,6 +79,7 @@ pub(crate) struct Change<'a> {
     /// The position in the write set of the most recently changed group counters.
     counters_position: Option<usize>,
     caller: String,
+    caller_token: Option<TokenId>,
 }
 
 impl<'a> Change<'a> {
@@ -99,6 +100,7 @@ impl<'a> Change<'a> {
             finished: None,
             counters_position: None,
             caller: String::new(),
+            caller_token: None,
         }
     }
 
@@ -128,13 +130,22 @@ impl<'a> Change<'a> {
         self.meta.feature_level = level;
     }
 
-    /// The name of the command's caller, for the revision history. It is empty unless a wrapper has set it.
+    /// The name of the command's caller, for revisions and approvals. It is empty unless a wrapper has set it.
     pub(crate) fn caller(&self) -> &str {
         &self.caller
     }
 
     pub(crate) fn set_caller(&mut self, name: String) {
         self.caller = name;
+    }
+
+    /// The token or login session of the caller of an audited command.
+    pub(crate) fn caller_token(&self) -> Option<&TokenId> {
+        self.caller_token.as_ref()
+    }
+
+    pub(crate) fn set_caller_token(&mut self, id: TokenId) {
+        self.caller_token = Some(id);
     }
 
     /// The session at which the last `Expire` stopped scanning for expired client sessions.
@@ -166,6 +177,11 @@ impl<'a> Change<'a> {
     /// The counters that feature levels from 8 on added to the meta row.
     pub(crate) fn meta_extension(&mut self) -> &mut MetaExtension {
         &mut self.meta.extension
+    }
+
+    /// The length of the queue of notifications.
+    pub(crate) fn queued_alarms(&self) -> u32 {
+        self.meta.extension.queued_alarms
     }
 
     /// The number of statistics rows.
@@ -354,12 +370,6 @@ impl Change<'_> {
     table!(Box<AuditRow> as Audit, get audit_row(number: u64) by Key::Audit(number));
     table!(Box<TokenRow> as Token, get token(id: &TokenId) by Key::Token(id.clone()));
     table!(Box<SilenceRow> as Silence, get silence(rule: AlarmRule, subject: Option<&AlarmSubject>) by Key::Silence(rule, subject.cloned()));
-
-    /// Whether the alarm is currently silenced.
-    pub(crate) fn is_silenced(&self, rule: AlarmRule, subject: &AlarmSubject) -> Result<bool, BaseError> {
-        let covers = |row: Option<Box<SilenceRow>>| row.is_some_and(|row| row.until > self.now());
-        Ok(covers(self.silence(rule, Some(subject))?) || covers(self.silence(rule, None)?))
-    }
 
     table!(Arc<FeedbackRow> as Feedback, get feedback(group: &NodeGroup, run: RunId) by Key::Feedback(group.clone(), run));
     table!(Box<FeedbackGroupRow> as FeedbackGroup, get feedback_group(group: &NodeGroup) by Key::FeedbackGroup(group.clone()));

@@ -51,8 +51,7 @@ pub(super) fn alarm_command() -> BoxedStrategy<Command> {
         .prop_map(|(rule, subject, until, by)| SilenceAlarm { rule, subject, until, by });
     prop_oneof![
         vec(change, 0..3).prop_map(|changes| Command::SetAlarms(SetAlarms { changes })),
-        vec(notified, 0..3)
-            .prop_map(|notified| Command::AlarmsNotified(AlarmsNotified { deliveries: notified })),
+        vec(notified, 0..3).prop_map(|notified| Command::AlarmsNotified(AlarmsNotified::new(notified))),
         silence.prop_map(Command::SilenceAlarm),
     ]
     .boxed()

@@ -107,6 +107,7 @@ fn step(nested: BoxedStrategy<Option<Arc<Workflow>>>) -> BoxedStrategy<Step> {
                 only_if: None,
                 optional: false,
                 secrets: None,
+                approvers: Vec::new(),
             }
         })
         .boxed()
@@ -255,7 +256,13 @@ fn child_row() -> BoxedStrategy<ChildRow> {
             node,
         });
     (job(), word(), timestamp(), option::of(end))
-        .prop_map(|(job, key, created, end)| ChildRow { job, key, created, end })
+        .prop_map(|(job, key, created, end)| ChildRow {
+            job,
+            key,
+            created,
+            end,
+            extension: Default::default(),
+        })
         .boxed()
 }
 

@@ -100,7 +100,7 @@ fn commands() -> Vec<Command> {
         }))
     };
     let mut commands = vec![
-        update(JobPatch::restoring(&full)),
+        update(JobPatch::restoring(&full).limited_to_level(GATES)),
         update(new_steps),
         submit(full),
         submit(job(|spec| spec.extension.workflow = Some(Arc::clone(&steps)))),

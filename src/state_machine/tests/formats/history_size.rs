@@ -17,7 +17,7 @@ fn rows_have_their_released_bytes() {
         Row::finished(Vec::new(), 300),
         Row::finished(vec!["4.0/0".parse().unwrap(), "4.1/0".parse().unwrap()], 600),
         Row::Group(Box::new(GroupRow {
-            extension: GroupExtension { finished_bytes: 900 },
+            extension: GroupExtension { finished_bytes: 900, ..GroupExtension::default() },
             ..GroupRow::default()
         })),
         Row::Meta(Box::new(MetaRow { limits: Limits::of_new_cluster(), ..MetaRow::default() })),

@@ -49,7 +49,8 @@ fn earlier_commands_need_level_8_only_if_they_use_its_fields_or_rules() {
     assert_eq!(submit(&spec).level(), JOB_SETS);
     for &rule in AlarmRule::ALL {
         let silence = SilenceAlarm { rule, subject: None, until: None, by: "ann".parse().unwrap() };
-        assert_eq!(Command::SilenceAlarm(silence).level() == JOB_SETS, rule.is_about_jobs(), "{rule}");
+        let came_with_job_sets = AlarmRule::ABOUT_JOBS[..4].contains(&rule);
+        assert_eq!(Command::SilenceAlarm(silence).level() == JOB_SETS, came_with_job_sets, "{rule}");
     }
 }
 

@@ -1,6 +1,8 @@
 //! Tests that the stored formats stay readable: golden bytes, and logs that earlier releases recorded.
 
+mod alarm_queue;
 mod applications;
+mod approvals;
 mod codec;
 mod edits;
 mod gates;

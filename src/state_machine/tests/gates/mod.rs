@@ -5,6 +5,7 @@ mod edits;
 mod limits;
 mod order;
 mod random;
+mod usable_slots;
 mod workflows;
 
 use std::sync::Arc;

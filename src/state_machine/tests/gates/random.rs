@@ -63,7 +63,15 @@ impl Scenario {
     }
 
     fn dispatch(&mut self) {
+        self.it.run(Command::Tick);
+        let (_, startable) = self.it.usable_slots();
         let pushes = self.it.dispatch();
+        // The count does not know the tokens that a key has regained.
+        let is_exact = self.limits.rate.is_none();
+        assert!(
+            pushes.len() as u64 == startable || !is_exact && pushes.len() as u64 > startable,
+            "{startable}"
+        );
         for push in &pushes {
             let (key, position) = self.runs[&push.run];
             self.starts.push((key, self.it.now));

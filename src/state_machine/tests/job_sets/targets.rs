@@ -49,7 +49,7 @@ fn an_alarm_records_the_notifications_of_stored_targets_from_level_8_on() {
             target: AlarmTarget::new(format!("t{number}")).unwrap(),
             transition: AlarmTransition::Raised,
         };
-        it.run(Command::AlarmsNotified(AlarmsNotified { deliveries: (0..200).map(delivery).collect() }));
+        it.run(Command::AlarmsNotified(AlarmsNotified::new((0..200).map(delivery).collect())));
         assert_eq!(alarm(&it).notified.len(), recorded);
     }
 }

@@ -169,7 +169,7 @@ impl Simulation {
                 let known = self.model.alarms.id_of(rule, &subject).unwrap_or_default();
                 let event = rng.choose(&[AlarmTransition::Raised, AlarmTransition::Recovered]);
                 let items = AlarmDelivery { rule, subject, id: known, target, transition: event };
-                Command::AlarmsNotified(AlarmsNotified { deliveries: vec![items] })
+                Command::AlarmsNotified(AlarmsNotified::new(vec![items]))
             }
             choice => {
                 let (value, text) = (rng.below(9) as i64, String::new());

@@ -1,11 +1,14 @@
 //! Tests of workflows, and the fixture that they share. It checks the invariants after every entry.
 
+mod alarms;
+mod approvers;
 mod bounds;
 mod conditions;
 mod control;
 mod corrections;
 mod corruption;
 mod data_flow;
+mod durations;
 mod fan_out;
 mod graphs;
 mod operations;

@@ -21,6 +21,8 @@ GATE_FIELDS = ("gate", "debounce", "start_time", "end_time", "spread")
 #: The feature level that introduced on-demand jobs, step options and stopping with cleanup.
 COMPOSITION_LEVEL = 13
 _COMPOSITION_FIELDS = ("on_demand", "only_if", "optional", "secrets")
+#: The feature level that introduced named approvers and `notify_finish_within`.
+HEALTH_LEVEL = 15
 
 
 class FeatureLevel:
@@ -31,7 +33,9 @@ class FeatureLevel:
 
     def require_for(self, job: dict[str, Any]) -> Operation[None]:
         """Requires the level for the fields of an encoded job."""
-        if uses_composition_fields(job):
+        if uses_health_fields(job):
+            yield from self._require(HEALTH_LEVEL, "approvers and notify_finish_within")
+        elif uses_composition_fields(job):
             yield from self.require_composition()
         elif uses_gate_fields(job):
             yield from self.require_gates()
@@ -67,6 +71,12 @@ class FeatureLevel:
             self._known = max(self._known, current)
         if self._known < level:
             raise level_error(feature)
+
+
+def uses_health_fields(job: dict[str, Any]) -> bool:
+    """Returns whether an encoded job or step, or a step nested in it, requires `HEALTH_LEVEL`."""
+    is_used = "approvers" in job or job.get("notify", {}).get("finish_within") is not None
+    return is_used or any(map(uses_health_fields, job.get("steps", ())))
 
 
 def uses_composition_fields(job: dict[str, Any]) -> bool:

@@ -7,7 +7,16 @@ import collections
 import threading
 from typing import Any
 
-from .._api._levels import COMPOSITION_LEVEL, GATES_LEVEL, level_error, read_level, uses_composition_fields, uses_gate_fields
+from .._api._levels import (
+    COMPOSITION_LEVEL,
+    GATES_LEVEL,
+    HEALTH_LEVEL,
+    level_error,
+    read_level,
+    uses_composition_fields,
+    uses_gate_fields,
+    uses_health_fields,
+)
 from .._api._operation import perform
 from .._api._request import Request, Sender
 from .._api._transport import RequestAborted, Transport, Undelivered, path
@@ -101,6 +110,8 @@ class StepChannel:
         # An older leader ignores these options. Failing the execution discards the steps.
         if uses_composition_fields(fields) and response.get("feature_level", 0) < COMPOSITION_LEVEL:
             raise level_error("steps with only_if, optional or secrets")
+        if uses_health_fields(fields) and response.get("feature_level", 0) < HEALTH_LEVEL:
+            raise level_error("steps with approvers")
 
     def _require_gate_support(self) -> None:
         try:

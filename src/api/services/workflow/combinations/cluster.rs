@@ -21,6 +21,7 @@ use super::shapes::labels;
 pub(super) const START: Timestamp = Timestamp::from_millis(1_000_000);
 pub(super) const MINUTE: Millis = Millis::from_secs(60);
 pub(super) const HOUR: Millis = Millis::from_secs(3600);
+pub(super) const APPROVER: &str = "ann";
 const SLOTS: u32 = 16;
 /// A case that needs more rounds than this is stuck.
 const ROUNDS_MAX: usize = 60;

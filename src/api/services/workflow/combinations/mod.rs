@@ -16,6 +16,7 @@ macro_rules! dimension {
     };
 }
 
+mod alarms;
 mod cluster;
 mod operations;
 mod rules;
@@ -27,7 +28,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::{JobRef, RaiseLevel};
-use raftsman_state_machine::schema::level::{COMPOSITION, HISTORY_BYTES, NEWEST};
+use raftsman_state_machine::schema::level::{COMPOSITION, HEALTH, HISTORY_BYTES, NEWEST};
 
 use super::subject::Target;
 use cluster::Cluster;
@@ -42,6 +43,8 @@ struct Case {
     state: State,
     /// The feature level at which the state is reached. The operations follow an upgrade.
     first_level: u32,
+    /// Whether the approval, if there is one, names its approvers.
+    has_approvers: bool,
     operations: Vec<Operation>,
 }
 
@@ -63,7 +66,8 @@ impl Case {
         };
         let mut operations = vec![pick(Operation::ALL, seed / PAIRS + seed % PAIRS)];
         operations.extend((0..random(2) % 6).map(|number| pick(Operation::ALL, random(3 + number))));
-        Case { shape, timing, state, first_level, operations }
+        let has_approvers = first_level >= HEALTH && random(9) % 2 == 0;
+        Case { shape, timing, state, first_level, has_approvers, operations }
     }
 }
 
@@ -122,6 +126,7 @@ fn rerunning_a_step_prefers_the_dead_run_to_a_later_success() {
         timing: Timing::Cron,
         state: State::Dead,
         first_level: NEWEST,
+        has_approvers: false,
         operations,
     };
     assert_eq!(run(&case, NEWEST).1, BTreeMap::new());
@@ -136,9 +141,30 @@ fn the_rules_detect_the_rare_faults_of_level_11() {
         (State::DeadAfterApproval, Correct, "only approved work runs"),
     ] {
         let operations = vec![operation];
-        let case =
-            Case { shape: Shape::Chain, timing: Timing::Cron, state, first_level: HISTORY_BYTES, operations };
+        let case = Case {
+            shape: Shape::Chain,
+            timing: Timing::Cron,
+            state,
+            first_level: HISTORY_BYTES,
+            has_approvers: false,
+            operations,
+        };
         assert!(run(&case, HISTORY_BYTES).1.contains_key(rule), "{case:?}");
+        assert_eq!(run(&case, NEWEST).1, BTreeMap::new(), "{case:?}");
+    }
+}
+
+#[test]
+fn no_operation_of_another_caller_decides_a_restricted_approval() {
+    for (number, operation) in Operation::ALL.iter().enumerate() {
+        let case = Case {
+            shape: pick(&[Shape::Chain, Shape::Nested, Shape::ReturnedByStep], number),
+            timing: Timing::Once,
+            state: State::Approval,
+            first_level: NEWEST,
+            has_approvers: true,
+            operations: vec![*operation],
+        };
         assert_eq!(run(&case, NEWEST).1, BTreeMap::new(), "{case:?}");
     }
 }
@@ -150,6 +176,7 @@ fn a_job_whose_runs_were_purged_names_retention() {
         timing: Timing::Cron,
         state: State::Succeeded,
         first_level: NEWEST,
+        has_approvers: false,
         operations: Vec::new(),
     };
     let mut cluster = Cluster::new(case);

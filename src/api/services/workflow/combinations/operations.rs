@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{Action, JobId, JobPatch, JobSpec, OnConflict, RunId, RunOverrides, Scope};
+use raftsman_domain::{
+    Action, Actor, JobId, JobPatch, JobSpec, OnConflict, Principal, Role, RunId, RunOverrides, Scope,
+};
 use raftsman_state_machine::schema::command::{
-    Cancel, Dismiss, JobOperation, JobRef, RequestKey, Retry, RetryTarget, RunRef, Terminate, TriggerWith,
-    Update,
+    Audited, Cancel, Dismiss, JobOperation, JobRef, RequestKey, Retry, RetryTarget, RunRef, Terminate,
+    TriggerWith, Update,
 };
 use raftsman_state_machine::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
 use raftsman_state_machine::schema::level::SCHEDULE_SETS;
@@ -15,7 +17,7 @@ use raftsman_state_machine::schema::schedule_set::{ChangeScheduleSet, Membership
 use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
 use raftsman_state_machine::{Command, Reply, RunState, RunView};
 
-use super::cluster::{Cluster, HOUR, name, submit};
+use super::cluster::{APPROVER, Cluster, HOUR, name, submit};
 use super::shapes::Timing;
 use crate::services::job::workflow_retry::workflow_target;
 
@@ -123,7 +125,7 @@ impl Cluster {
             }
         };
         self.is_aborted |= aborted_job(&command).is_some_and(|job| self.jobs.contains(&job));
-        let reply = self.apply(command);
+        let reply = self.apply_as_other_caller(command);
         self.require(reply != Reply::Done, "every operation has an outcome", operation);
         self.jobs.extend(self.machine.tables().find_job(&name("trade"), &name("subject")).unwrap());
     }
@@ -131,11 +133,29 @@ impl Cluster {
     /// Resumes or triggers a job, which also grants an approval.
     pub(super) fn release(&mut self, job: JobId, command: fn(JobOperation) -> Command) {
         let shown = self.amount_to_approve(job);
-        if let Reply::Operation(OperationReply::Resumed(_) | OperationReply::Triggered(_)) =
-            self.apply(command(on(job)))
-        {
+        let mut reply = self.apply_as_other_caller(command(on(job)));
+        if self.case.has_approvers && matches!(reply, Reply::Rejected(_)) {
+            let who = Principal::Token { id: name("abcdefgh"), name: APPROVER.into(), role: Role::Operator };
+            let actor = Actor { who, from: String::new() };
+            reply = self.apply(Command::Audited(Audited { actor, inner: Box::new(command(on(job))) }));
+        }
+        if let Reply::Operation(OperationReply::Resumed(_) | OperationReply::Triggered(_)) = reply {
             self.approved.extend(shown);
         }
+    }
+
+    /// Applies the command of a caller who is not an approver.
+    fn apply_as_other_caller(&mut self, command: Command) -> Reply {
+        let mut waiting = self.active_runs();
+        waiting.retain(|(_, live)| self.case.has_approvers && live.awaits_approval());
+        let reply = self.apply(command);
+        for link in waiting.iter().filter_map(|(_, live)| live.extension.child.as_deref()) {
+            let child = self.machine.tables().child(link.workflow, link.slot, link.index).unwrap();
+            let is_decided =
+                child.is_some_and(|child| child.has_succeeded() || child.extension.decision.is_some());
+            self.require(!is_decided, "only an approver decides", &reply);
+        }
+        reply
     }
 
     fn update(&mut self, job: JobId, changed: JobSpec) {

@@ -3,13 +3,14 @@
 use std::fmt::Debug;
 
 use raftsman_domain::{JobId, RunId, Scope, When};
+use raftsman_state_machine::Indexes;
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
 use raftsman_state_machine::schema::workflow::StepState;
 
 use super::super::explainer::Explainer;
 use super::super::subject::{Target, oldest_children};
-use super::cluster::{Cluster, name};
+use super::cluster::{Cluster, MINUTE, name};
 
 impl Cluster {
     pub(super) fn require(&mut self, holds: bool, rule: &'static str, detail: impl Debug) {
@@ -41,8 +42,13 @@ impl Cluster {
             tables.workflow(id).unwrap().unwrap().halt.is_some()
                 && tables.definition(id).unwrap().unwrap().steps.iter().all(|step| step.when == When::Success)
         });
+        let explains_wait = |code: &String| !matches!(code.as_str(), "step_approved" | "step_rejected");
         self.require(!(is_idle && has_nothing_left), "a halted workflow without cleanup ends", run);
-        self.require(!is_idle || !self.causes(run).is_empty(), "every wait is explained", &live.state);
+        self.require(
+            !is_idle || self.causes(run).iter().any(explains_wait),
+            "every wait is explained",
+            &live.state,
+        );
         let awaits_retry = live.retries > 0 && matches!(live.state, ActiveState::Waiting { .. });
         self.require(!(is_replaced && awaits_retry), "replaced work is not retried", run);
         let is_undecided = self.job(run.job).is_some_and(|job| job.suspended == Some(job.created));
@@ -78,11 +84,12 @@ impl Cluster {
         let tables = self.machine.tables();
         let mut subject = target.find(tables, &Scope::default()).unwrap().unwrap();
         subject.children = subject.run.iter().flat_map(|run| oldest_children(tables, run.id)).collect();
-        let (load, owner) =
-            (tables.load_snapshot(), |live: &ActiveRun| tables.indexes().sticky_owner(live).cloned());
-        let gates = |run: RunId, live: &ActiveRun| tables.indexes().gates().wait_of(run, live);
-        let response =
-            Explainer::new(tables, &load, &owner, &gates, false).explain(&subject, "").unwrap().unwrap();
+        let (load, indexes) =
+            (tables.load_snapshot(), |read: &mut dyn FnMut(&Indexes)| read(tables.indexes()));
+        let response = Explainer::new(tables, &load, &indexes, (self.now, MINUTE), false)
+            .explain(&subject, "")
+            .unwrap()
+            .unwrap();
         response.causes.into_iter().map(|cause| cause.code).collect()
     }
 }

@@ -9,11 +9,14 @@ use raftsman_domain::{
 };
 
 use super::Case;
-use super::cluster::{HOUR, MINUTE, START, name};
+use super::cluster::{APPROVER, HOUR, MINUTE, START, name};
 use super::states::State;
 
 dimension!(Shape: Plain, Shards, Broadcast, Step, Chain, Nested, Returned, ReturnedByStep, Backfill, Optional, Conditional);
-dimension!(Timing: Once, Repeat, Cron, OnDemand);
+dimension!(Timing: Once, Repeat, Frequent, Cron, OnDemand);
+
+/// The interval of a job whose second occurrence comes while the first run waits.
+pub(super) const SHORT_INTERVAL: Millis = Millis::from_secs(10);
 
 pub(super) fn labels() -> Labels {
     [("disk".to_owned(), "ssd".to_owned())].into()
@@ -65,8 +68,12 @@ impl Case {
         }
         match self.timing {
             Timing::Once => {}
-            Timing::Repeat => {
-                let interval = Millis::from_secs(24 * 3600);
+            Timing::Repeat | Timing::Frequent => {
+                let interval = if self.timing == Timing::Frequent {
+                    SHORT_INTERVAL
+                } else {
+                    Millis::from_secs(24 * 3600)
+                };
                 job.schedule = Schedule::Repeat(RepeatSchedule { interval, count: Some(2), first: None });
             }
             Timing::Cron => {
@@ -98,7 +105,10 @@ impl Case {
         let mut steps = vec![self.work(), Step { after: vec![name("work")], ..last }];
         if self.has_approval() {
             steps[0].after.push(name("review"));
-            steps.insert(0, Step { approval: true, start_deadline: Some(HOUR), ..Step::new(name("review")) });
+            let approvers = Vec::from_iter(self.has_approvers.then(|| APPROVER.to_owned()));
+            let review =
+                Step { approval: true, approvers, start_deadline: Some(HOUR), ..Step::new(name("review")) };
+            steps.insert(0, review);
         }
         workflow(steps)
     }
@@ -128,6 +138,7 @@ impl Case {
             after: Vec::new(),
             when: When::Success,
             approval: false,
+            approvers: Vec::new(),
             start_deadline: None,
             fan_out: FanOut::default(),
             workflow: None,

@@ -1,18 +1,17 @@
 //! Brings a job into each of its states, and names the reasons to wait that the API reports there.
 
-use raftsman_domain::{Action, GateHold, GateLimits, JobSpec, Labels, Rate, RunId};
+use raftsman_domain::{Action, GateHold, GateLimits, JobSpec, Labels, Rate};
+use raftsman_jobtracker::health::wait_reasons::{WaitDetail, WaitExplainer, WaitExplanation};
 use raftsman_protocol::pb::WaitReason;
 use raftsman_state_machine::schema::command::{
     Drain, OfflineReason, PauseQueue, TrackerOffline, TrackerStopping,
 };
 use raftsman_state_machine::schema::gate::GateChange;
-use raftsman_state_machine::schema::row::ActiveRun;
-use raftsman_state_machine::{Command, GateCause};
+use raftsman_state_machine::{Command, GateCause, Indexes};
 
 use super::cluster::{Cluster, MINUTE, name, submit};
 use super::operations::Operation;
 use super::shapes::{Shape, Timing, gate};
-use crate::services::job::wait_reasons::{WaitDetail, WaitExplainer, WaitExplanation};
 
 dimension!(State:
     Ready, Executing, NotDue, RetryDelay, QueuedRetry, Suspended, ChildSuspended, Approval, GroupPaused, Offline,
@@ -21,7 +20,7 @@ dimension!(State:
 );
 dimension!(Reason:
     NotDue, Retry, NextOccurrence, Planning, Suspended, GroupPaused, NoTaskTracker, KindNotAccepted, Drained, SlotsBusy,
-    Approval, AncestorSuspended, Labels, PinnedOffline, PinnedBusy, Sticky, GateMissing, GateHalted, GateOrder,
+    Approval, AncestorSuspended, Labels, PinnedOffline, PinnedBusy, ShuttingDown, Sticky, GateMissing, GateHalted, GateOrder,
     GateConcurrency, GateTotalConcurrency, GateRate, GateTotalRate,
 );
 
@@ -124,7 +123,7 @@ impl Cluster {
         self.perform(if is_in_code { Operation::Replace } else { Operation::Apply });
         assert!(!self.jobs.is_empty(), "the job was refused: {:?}", self.case.job(0).check());
         match self.case.timing {
-            Timing::Once | Timing::Repeat => _ = self.apply(Command::Tick),
+            Timing::Once | Timing::Repeat | Timing::Frequent => _ = self.apply(Command::Tick),
             Timing::Cron | Timing::OnDemand => self.perform(Operation::Trigger),
         }
         if matches!(self.case.shape, Shape::Returned | Shape::ReturnedByStep) {
@@ -136,8 +135,8 @@ impl Cluster {
     pub(super) fn reasons(&self) -> Vec<Reason> {
         let tables = self.machine.tables();
         let load = tables.load_snapshot();
-        let gates = |run: RunId, live: &ActiveRun| tables.indexes().gates().wait_of(run, live);
-        let explainer = WaitExplainer::new(tables, &load).with_gates(&gates);
+        let indexes = |read: &mut dyn FnMut(&Indexes)| read(tables.indexes());
+        let explainer = WaitExplainer::new(tables, &load, &indexes);
         let jobs = self.active_runs().into_iter().map(|(run, _)| run.job).chain(self.jobs.iter().copied());
         jobs.filter_map(|job| explainer.explain(&tables.job_view(job).unwrap()?).unwrap())
             .map(reason)
@@ -153,6 +152,7 @@ fn reason(explanation: WaitExplanation) -> Reason {
         Some(WaitDetail::LabelsNotOffered(_)) => Reason::Labels,
         Some(WaitDetail::PinnedUnavailable(_)) => Reason::PinnedOffline,
         Some(WaitDetail::PinnedBusy) => Reason::PinnedBusy,
+        Some(WaitDetail::ShuttingDown) => Reason::ShuttingDown,
         Some(WaitDetail::Sticky) => Reason::Sticky,
         Some(WaitDetail::Gate(wait)) => match wait.cause {
             GateCause::Missing => Reason::GateMissing,

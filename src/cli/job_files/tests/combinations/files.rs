@@ -46,7 +46,7 @@ const SHAPES: &[&str] = &[
     "steps: [{name: a, kind: k, params: {x: y}}, {name: b, kind: k, after: a, items_from: a, parallel: #}]",
     "steps: [{name: a, kind: k}, {name: b, kind: k, after: a, payload_from: a, delay: 1h, approval: true}]",
     "steps: [{name: a, kind: k, broadcast: true}, {name: b, kind: k, after: a, when: always}]",
-    "!steps: [{name: a, kind: k, only_if: {param: x, equals: y}, optional: true, secrets: []}]",
+    "!steps: [{name: a, kind: k, only_if: {param: x, equals: y}, optional: true, secrets: [], approval: true, approvers: [p#]}]",
 ];
 
 #[derive(Clone, Debug)]

@@ -48,7 +48,7 @@ fn apply_converges() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds =
         number("RAFTSMAN_SEED").map_or(0..number("RAFTSMAN_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
-    let (faults, reached) = run(REGRESSIONS.into_iter().chain(seeds.clone()), COMPOSITION_LEVEL);
+    let (faults, reached) = run(REGRESSIONS.into_iter().chain(seeds.clone()), pb::Job::HEALTH_LEVEL);
     assert!(faults.is_empty(), "{}", Vec::from_iter(faults.into_values()).join("\n\n"));
     let missing: Vec<_> = REQUIRED.iter().filter(|state| !reached.contains(**state)).collect();
     assert!(seeds.end - seeds.start < SEEDS || missing.is_empty(), "no case reached {missing:?}");

@@ -22,6 +22,7 @@ pub(in crate::alarm::delivery) fn notification(
     Notification {
         alarm: Arc::new(alarm),
         pending: PendingNotification { transition: event, times: 0 },
+        merged: 0,
         log: Vec::new(),
     }
 }
@@ -60,7 +61,7 @@ fn the_body_of_a_webhook_has_a_stable_shape() {
     expect![[r#"{"version":1,"event_id":"c1/dead_run/trade/7.0/raised/0","dedup_key":"c1/dead_run/trade","state":"raised","repeated":0,"rule":"dead_run","subject":"trade","severity":"warning","text":"trade is bad","value":3,"threshold":1,"unit":"runs","raised_at":"1970-01-01T00:00:01.000Z","recovered_at":null,"scope":"cluster","cluster":"c1","node":"n1"}"#]]
         .assert_eq(&serde_json::to_string(&source().body(&dead)).unwrap());
     let disk = notification(AlarmRule::DiskLow, "n1", AlarmSeverity::Critical, true);
-    expect![[r#"{"version":1,"event_id":"c1/disk_low/n1@n1/7.0/recovered/0","dedup_key":"c1/disk_low/n1@n1","state":"recovered","repeated":0,"rule":"disk_low","subject":"n1","severity":"critical","text":"n1 is bad","value":3,"threshold":1,"unit":"percent","raised_at":"1970-01-01T00:00:01.000Z","recovered_at":"1970-01-01T00:01:01.000Z","scope":"node","cluster":"c1","node":"n1"}"#]]
+    expect![[r#"{"version":1,"event_id":"c1/disk_low/n1@n1/7.0/recovered/0","dedup_key":"c1/disk_low/n1@n1","state":"recovered","repeated":0,"rule":"disk_low","subject":"n1","severity":"critical","text":"the condition is no longer observed for n1","value":3,"threshold":1,"unit":"percent","raised_at":"1970-01-01T00:00:01.000Z","recovered_at":"1970-01-01T00:01:01.000Z","scope":"node","cluster":"c1","node":"n1"}"#]]
         .assert_eq(&serde_json::to_string(&source().body(&disk)).unwrap());
 }
 
@@ -76,7 +77,7 @@ fn mail_subject_names_most_severe_alarm_and_body_lists_all() {
     expect![[r#"
         WARNING dead_run trade: trade is bad
             raised 1970-01-01T00:00:01.000Z
-        RECOVERED jobtracker_down n2: n2 is bad
+        RECOVERED jobtracker_down n2: the condition is no longer observed for n2
             raised 1970-01-01T00:00:01.000Z, recovered 1970-01-01T00:01:01.000Z
         CRITICAL no_tasktracker stock: stock is bad
             raised 1970-01-01T00:00:01.000Z
@@ -101,7 +102,7 @@ fn a_mail_about_very_many_alarms_stays_readable() {
 fn message_about_a_job_has_its_owner_error_log_and_link() {
     let failure = job_failure("ledger", "exit status 3\nCRITICAL forged", &["connecting", "refused"]);
     expect![[r#"
-        WARNING job_failed reports/ledger: reports/ledger is bad
+        WARNING job_failed reports/ledger: reports/ledger is bad; retry the failed run with `raftsman job retry 42.0/3`
             raised 1970-01-01T00:00:01.000Z
             task ledger, node group reports, owner finance
             https://console.example/jobs/42.0?open=42.0%2F3
@@ -114,4 +115,45 @@ fn message_about_a_job_has_its_owner_error_log_and_link() {
     .assert_eq(&source().mail(std::slice::from_ref(&failure)).1);
     expect![[r#"{"node_group":"reports","task_id":"ledger","kind":"sh","owner":"finance","tags":["nightly"],"job_id":"42.0","run_id":"42.0/3","error":"exit status 3\nCRITICAL forged","log":["connecting","refused"],"url":"https://console.example/jobs/42.0?open=42.0%2F3"}"#]]
         .assert_eq(&serde_json::to_string(&source().body(&failure).job).unwrap());
+}
+
+#[test]
+fn summary_counts_the_merged_occasions() {
+    let summary = Notification {
+        merged: 3,
+        ..notification(AlarmRule::DeadRun, "trade", AlarmSeverity::Warning, false)
+    };
+    let body = serde_json::to_value(source().body(&summary)).unwrap();
+    assert_eq!(body["merged"], 3);
+    assert_eq!(
+        body["text"],
+        "trade is bad (3 earlier occasions of this alarm were merged into this notification)"
+    );
+}
+
+#[test]
+fn recovery_of_a_node_group_says_that_the_condition_is_over() {
+    let over = notification(AlarmRule::NoTaskTracker, "stock", AlarmSeverity::Critical, true);
+    assert_eq!(source().body(&over).text, "node group stock no longer waits for a TaskTracker");
+}
+
+#[test]
+fn recovery_of_a_job_says_that_the_condition_is_over_and_gives_no_advice() {
+    for rule in AlarmRule::ABOUT_JOBS {
+        let mut late = job_failure("ledger", "", &[]);
+        let alarm = Arc::make_mut(&mut late.alarm);
+        (alarm.rule, alarm.row.recovered) = (rule, Some(Timestamp::from_millis(2_000)));
+        assert_eq!(source().body(&late).text, "reports/ledger is bad", "{rule}");
+        late.pending.transition = AlarmTransition::Recovered;
+        let (sent, listed) = (source().body(&late).text, late.alarm.text());
+        if matches!(rule, AlarmRule::JobFailed | AlarmRule::RunFailures) {
+            assert!(!sent.contains("retry") && listed.contains("`raftsman job retry 42.0/3`"), "{rule}");
+        } else {
+            assert!(
+                sent.starts_with("job ledger in node group reports ") && sent.contains("no longer"),
+                "{sent}"
+            );
+            assert_eq!(listed, sent);
+        }
+    }
 }

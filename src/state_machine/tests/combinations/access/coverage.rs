@@ -95,6 +95,7 @@ pub(super) fn describe(job: &JobSpec) -> String {
         start: _,
         end: _,
         spread: _,
+        finish_within: _,
     } = &**extension;
     format!("{schedule:?}, on demand: {on_demand}{}", describe_steps(workflow.as_deref(), "\n  "))
 }
@@ -128,6 +129,8 @@ fn describe_steps(steps: Option<&Workflow>, indent: &str) -> String {
             sticky: _,
             need_feedback: _,
             gate: _,
+            // Approvers only restrict a token further. The API's combinations of workflows vary them.
+            approvers: _,
         } = step;
         format!(
             "{indent}{name}: {kind:?} in {node_group:?} after {after:?} on {when:?} if {only_if:?}, approval {approval}, \

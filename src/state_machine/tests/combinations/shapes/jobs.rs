@@ -209,6 +209,7 @@ impl Case {
             optional: false,
             delay: None,
             approval: false,
+            approvers: Vec::new(),
             fan_out: FanOut::default(),
             workflow: None,
         };
@@ -235,6 +236,8 @@ fn random_job(dice: &mut Dice) -> JobSpec {
         owner: dice.one_in(2).then(|| "finance".parse().unwrap()),
         tags: dice.one_in(2).then(|| "nightly".parse().unwrap()).into_iter().collect(),
         notify: NotifyPolicy { on_failure: dice.one_in(2), ..NotifyPolicy::default() },
+        // Only the leader's alarm rules read this.
+        finish_within: None,
         // `Case::start` and the cluster set these.
         workflow: None,
         sharding: None,

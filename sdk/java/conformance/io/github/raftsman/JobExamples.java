@@ -36,7 +36,8 @@ final class JobExamples {
                         .notifyFailuresInARow(2)
                         .notifyOnRecovery(false)
                         .notifyRunningLongerThan(HOUR)
-                        .notifyNoSuccessFor(Duration.ofDays(1)),
+                        .notifyNoSuccessFor(Duration.ofDays(1))
+                        .notifyFinishWithin(Duration.ofHours(4)),
                 JOB.shards(2).parallel(1).tolerate(1),
                 JOB.onDemand(),
                 JOB.autoShards(),
@@ -86,7 +87,7 @@ final class JobExamples {
         Gate hosts = Gate.of("hosts").concurrency(2);
         return Job.workflow(
                         first,
-                        Step.of("next", "k").payloadFrom("first").delay(MINUTE).needsApproval(),
+                        Step.of("next", "k").payloadFrom("first").delay(MINUTE).approvers("ann"),
                         Step.of("items", "k").itemsFrom("first").parallel(2).tolerate(1).gate(hosts).gateKeyFromItem().sticky(),
                         Step.of("shards", "k").shards(2).nodeGroup("elsewhere"),
                         Step.of("announce", "k").onlyIf(Condition.param("env", "test").negate()).optional().secrets("key"),

@@ -11,11 +11,20 @@ final class FeatureLevels {
     static final int GATES = 10;
     /** The feature level that introduced on-demand jobs, step options and stopping with cleanup. */
     static final int COMPOSITION = 13;
+    /** The feature level that introduced named approvers and {@link Job#notifyFinishWithin}. */
+    static final int HEALTH = 15;
 
     private static final List<String> GATE_FIELDS =
             Arrays.asList("gate", "debounce", "start_time", "end_time", "spread");
 
     private FeatureLevels() {}
+
+    /** Returns whether a job or step, or a step nested in it, requires {@link #HEALTH}. */
+    static boolean usesHealthFields(Map<String, Object> job) {
+        return job.get("approvers") != null
+                || Json.object(job, "notify").get("finish_within") != null
+                || Json.objects(job, "steps").stream().anyMatch(FeatureLevels::usesHealthFields);
+    }
 
     /** Returns whether a job or step, or a step nested in it, requires {@link #COMPOSITION}. */
     static boolean usesCompositionFields(Map<String, Object> job) {

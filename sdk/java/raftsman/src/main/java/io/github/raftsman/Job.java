@@ -575,6 +575,16 @@ public final class Job {
     }
 
     /**
+     * Notifies when a run has not finished in time, without stopping it. Default: no limit.
+     *
+     * @param limit how long after its scheduled time each run must have finished, or null for no limit
+     * @return a modified copy
+     */
+    public Job notifyFinishWithin(Duration limit) {
+        return withNested("notify", "finish_within", limit == null ? null : Json.duration(limit));
+    }
+
+    /**
      * Makes the job a workflow, replacing any earlier steps. The timeout then limits the whole run, and retries belong
      * on the steps.
      *

@@ -436,7 +436,9 @@ public final class JobClient implements AutoCloseable {
     }
 
     void requireSupport(Job job) {
-        if (FeatureLevels.usesCompositionFields(job.json())) {
+        if (FeatureLevels.usesHealthFields(job.json())) {
+            requireLevel(FeatureLevels.HEALTH, "approvers and notifyFinishWithin");
+        } else if (FeatureLevels.usesCompositionFields(job.json())) {
             requireCompositionSupport();
         } else if (FeatureLevels.usesGateFields(job.json())) {
             requireGateSupport();

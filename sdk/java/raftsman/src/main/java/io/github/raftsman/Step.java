@@ -235,6 +235,16 @@ public final class Step {
     }
 
     /**
+     * Like {@link #needsApproval}, but only these callers may approve or reject.
+     *
+     * @param names the names of tokens, or the names or email addresses of people who log in
+     * @return a modified copy
+     */
+    public Step approvers(String... names) {
+        return needsApproval().with("approvers", Arrays.asList(names.clone()));
+    }
+
+    /**
      * Uses the key of each item, or otherwise the workflow's sticky key, as the sticky key of the child.
      *
      * @return a modified copy

@@ -147,6 +147,10 @@ final class StepChannel {
                 && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.COMPOSITION) {
             throw FeatureLevels.tooLowFor("steps with onlyIf, optional or secrets");
         }
+        if (FeatureLevels.usesHealthFields(fields)
+                && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.HEALTH) {
+            throw FeatureLevels.tooLowFor("steps with approvers");
+        }
     }
 
     private void requireSupport(Map<String, Object> stepFields) {

@@ -2,6 +2,7 @@ package io.github.raftsman;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
 import java.time.Instant;
@@ -49,6 +50,17 @@ class JobTest {
         assertEquals(
                 "{\"kind\":\"k\",\"params\":{}}",
                 Job.of("k").param("a", "b").params(Collections.emptyMap()).toJson());
+    }
+
+    @Test
+    void approversAndFinishWithinRequireTheirFeatureLevel() {
+        Job restricted = Job.changes()
+                .steps(Collections.singletonList(Step.approval("review").approvers("ann")));
+        Job limited = Job.changes().notifyFinishWithin(Duration.ofSeconds(1));
+        assertEquals(
+                "{\"steps\":[{\"name\":\"review\",\"approval\":true,\"approvers\":[\"ann\"]}]}", restricted.toJson());
+        assertEquals("{\"notify\":{\"finish_within\":\"1000ms\"}}", limited.toJson());
+        assertTrue(FeatureLevels.usesHealthFields(restricted.json()) && FeatureLevels.usesHealthFields(limited.json()));
     }
 
     @Test

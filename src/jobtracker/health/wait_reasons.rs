@@ -7,40 +7,33 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use raftsman_domain::{Identity, Kind, Labels, NodeGroup, RunId, Timestamp};
-use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, Hold};
 use raftsman_state_machine::{
     BaseError, GateCause, GateWait, JobView, LoadSnapshot, Rows, RunState, RunView, TrackerView,
 };
 
-/// Finds out why a gate holds a run back. Only the indexes know this, so it is looked up on demand.
-pub(crate) type GateLookup<'a> = &'a dyn Fn(RunId, &ActiveRun) -> Option<GateWait>;
-
-/// Returns a lookup that locks the state machine briefly for each gated run. Do not use it while holding that lock.
-pub(crate) fn gate_lookup(tracker: &JobTracker) -> impl Fn(RunId, &ActiveRun) -> Option<GateWait> {
-    move |run: RunId, active: &ActiveRun| {
-        tracker.with_state(|machine| machine.tables().indexes().gates().wait_of(run, active))
-    }
-}
+use super::{IndexReader, read_indexes};
 
 /// One reason for waiting, in both forms.
 #[derive(Clone, Debug)]
-pub(crate) struct WaitExplanation {
-    pub(crate) details: pb::Waiting,
-    pub(crate) sentence: String,
-    pub(crate) detail: Option<WaitDetail>,
+pub struct WaitExplanation {
+    pub details: pb::Waiting,
+    pub sentence: String,
+    pub detail: Option<WaitDetail>,
 }
 
 /// The reasons that share a `WaitReason` with others, because that enum was released without them.
 #[derive(Clone, Debug)]
-pub(crate) enum WaitDetail {
+pub enum WaitDetail {
     Approval,
     /// The job of this ancestor is suspended.
     HeldBy(RunId),
     LabelsNotOffered(Labels),
     PinnedUnavailable(Identity),
     PinnedBusy,
+    /// Every TaskTracker that could take the run is shutting down.
+    ShuttingDown,
     Sticky,
     Gate(GateWait),
 }
@@ -64,6 +57,10 @@ impl WaitExplanation {
         }
     }
 
+    pub(super) fn of_gate(wait: GateWait) -> WaitExplanation {
+        at_gate(WaitExplanation::new(pb::WaitReason::SlotsBusy, String::new()), wait)
+    }
+
     fn because(self, detail: WaitDetail) -> WaitExplanation {
         WaitExplanation { detail: Some(detail), ..self }
     }
@@ -81,26 +78,25 @@ impl WaitExplanation {
 
 /// Computes why jobs wait. Many rows of a page share a reason, so the reason for ready runs is cached by their
 /// demand.
-pub(crate) struct WaitExplainer<'a> {
+#[expect(missing_debug_implementations, reason = "it borrows a closure")]
+pub struct WaitExplainer<'a> {
     rows: &'a Rows<'a>,
     busy: &'a LoadSnapshot,
-    gates: Option<GateLookup<'a>>,
+    indexes: IndexReader<'a>,
     ready: RefCell<BTreeMap<Demand, WaitExplanation>>,
 }
 
 impl<'a> WaitExplainer<'a> {
     /// `busy` must hold the index counts from the moment at which `rows` was taken.
-    pub(crate) fn new(rows: &'a Rows<'a>, busy: &'a LoadSnapshot) -> WaitExplainer<'a> {
-        WaitExplainer { rows, busy, gates: None, ready: RefCell::default() }
-    }
-
-    /// Also explains the runs that a gate holds back.
-    pub(crate) fn with_gates(self, gates: GateLookup<'a>) -> WaitExplainer<'a> {
-        WaitExplainer { gates: Some(gates), ..self }
+    pub fn new(rows: &'a Rows<'a>, busy: &'a LoadSnapshot, indexes: IndexReader<'a>) -> WaitExplainer<'a> {
+        WaitExplainer { rows, busy, indexes, ready: RefCell::default() }
     }
 
     /// Returns the reason that blocks the job's next execution, or `None` if the job is running or has ended.
-    pub(crate) fn explain(&self, view: &JobView) -> Result<Option<WaitExplanation>, BaseError> {
+    ///
+    /// # Errors
+    /// Fails if the disk cannot be read.
+    pub fn explain(&self, view: &JobView) -> Result<Option<WaitExplanation>, BaseError> {
         match (&view.run, view.row.suspended_since()) {
             (Some(RunView { state: RunState::Active(active), .. }), Some(since)) => {
                 self.suspended_run(view, active, since).map(Some)
@@ -114,7 +110,10 @@ impl<'a> WaitExplainer<'a> {
     }
 
     /// Returns the reason that blocks one active run of the job, or `None` if nothing does.
-    pub(crate) fn explain_run(
+    ///
+    /// # Errors
+    /// Fails if the disk cannot be read.
+    pub fn explain_run(
         &self,
         view: &JobView,
         run: RunId,
@@ -136,9 +135,8 @@ impl<'a> WaitExplainer<'a> {
             ),
             // A workflow needs no TaskTracker.
             (ActiveState::Ready { .. }, _) if active.extension.is_workflow => {
-                let busy = || WaitExplanation::new(pb::WaitReason::SlotsBusy, String::new());
                 paused(self.rows, &active.node_group)?
-                    .or_else(|| self.gate_wait(run, active).map(|wait| at_gate(busy(), wait)))
+                    .or_else(|| self.gate_wait(run, active).map(WaitExplanation::of_gate))
             }
             (ActiveState::Ready { .. }, _) => {
                 let reason = self.ready(view, run, active)?;
@@ -163,7 +161,24 @@ impl<'a> WaitExplainer<'a> {
     }
 
     fn gate_wait(&self, run: RunId, active: &ActiveRun) -> Option<GateWait> {
-        self.gates.filter(|_| active.extension.gate.is_some()).and_then(|lookup| lookup(run, active))
+        active.extension.gate.as_ref()?;
+        read_indexes(self.indexes, |indexes| indexes.gates().wait_of(run, active))
+    }
+
+    /// Replaces the lack of a TaskTracker with a gate that would not open for one either.
+    pub(super) fn prefer_closed_gate(
+        &self,
+        why: WaitExplanation,
+        run: RunId,
+        active: &ActiveRun,
+    ) -> WaitExplanation {
+        use GateCause::{Concurrency, Halted, Missing, TotalConcurrency};
+        if matches!(why.details.reason(), pb::WaitReason::GroupPaused | pb::WaitReason::SlotsBusy) {
+            return why;
+        }
+        let is_closed =
+            |wait: &GateWait| matches!(wait.cause, Missing | Halted | Concurrency(0) | TotalConcurrency(0));
+        self.gate_wait(run, active).filter(is_closed).map_or(why, WaitExplanation::of_gate)
     }
 
     fn suspended_run(
@@ -295,7 +310,7 @@ fn paused(rows: &Rows<'_>, group: &NodeGroup) -> Result<Option<WaitExplanation>,
 }
 
 /// Formats labels as `name=value`.
-pub(crate) fn label_list(labels: &Labels, separator: &str) -> String {
+pub fn label_list(labels: &Labels, separator: &str) -> String {
     labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(separator)
 }
 
@@ -344,7 +359,8 @@ fn why_ready(rows: &Rows<'_>, busy: &LoadSnapshot, demand: &Demand) -> Result<Wa
             _ => (pb::WaitReason::Drained, "drained"),
         };
         let sentence = format!("every TaskTracker of node group {group} that could run it is {state}");
-        return Ok(WaitExplanation::new(reason, sentence));
+        let detail = (reason == pb::WaitReason::NoTasktracker).then_some(WaitDetail::ShuttingDown);
+        return Ok(WaitExplanation { detail, ..WaitExplanation::new(reason, sentence) });
     }
     // The free slots of a TaskTracker that is shutting down cannot be used.
     capable.retain(|t| t.row.drained.is_some() || !t.row.is_draining());

@@ -1,0 +1,39 @@
+//! `ScheduleService.ListProblems`: lists what needs a person among the caller's jobs.
+
+use raftsman_domain::NodeGroup;
+use raftsman_jobtracker::health::{Problem, Search};
+use raftsman_jobtracker::{CallerContext, JobTracker};
+use raftsman_protocol::pb;
+use raftsman_state_machine::{LoadSnapshot, Rows, StateMachine};
+use tonic::{Request, Status};
+
+use crate::auth::middleware;
+use crate::common::handler_support::{invalid_argument, read_rows};
+
+/// The maximum length of the list. The protocol documents it.
+const PROBLEMS_MAX: usize = 1_000;
+
+pub(super) async fn list_problems(
+    tracker: &JobTracker,
+    request: Request<pb::ListProblemsRequest>,
+) -> Result<pb::ListProblemsResponse, Status> {
+    let pb::ListProblemsRequest { node_group, code, consistency } = request.get_ref();
+    let mut scope = CallerContext::scope();
+    if !node_group.is_empty() {
+        middleware::check_group(tracker, &request, node_group)?;
+        scope.groups = vec![NodeGroup::new(node_group).map_err(|error| invalid_argument(vec![error]))?];
+    }
+    let note = |machine: &StateMachine| machine.tables().load_snapshot();
+    let read = |rows: &Rows<'_>, load: LoadSnapshot| {
+        Search::new(&tracker.health(rows, &load, &tracker.index_reader()), &scope).complete()
+    };
+    let (found, read) = read_rows(tracker, *consistency, note, read).await?;
+    let is_listed = |problem: &&Problem| !problem.is_consequence && (code.is_empty() || problem.code == code);
+    let mut listed = found.problems.iter().filter(is_listed);
+    let problems = listed.by_ref().take(PROBLEMS_MAX).map(pb::Problem::from).collect();
+    Ok(pb::ListProblemsResponse {
+        problems,
+        incomplete: found.is_incomplete || listed.next().is_some(),
+        read,
+    })
+}

@@ -1,0 +1,57 @@
+//! Findings on jobs that need a person, as the server reports them.
+
+use raftsman_client::ClientError;
+use raftsman_protocol::{Reason, pb};
+
+use super::Finding;
+
+/// The rules whose problems are reported here, without waiting for their alarms. Other checks cover the rest.
+const RULES: [&str; 5] = ["job_blocked", "step_failed", "job_late", "job_skipped", APPROVAL];
+const APPROVAL: &str = "approval_pending";
+const LISTED_MAX: usize = 20;
+
+/// Whether [`findings`] replaces the finding on this alarm.
+pub(super) fn covers(alarm: &pb::Alarm) -> bool {
+    RULES.contains(&alarm.rule.as_str())
+}
+
+pub(super) fn findings(response: Result<pb::ListProblemsResponse, ClientError>) -> Vec<Finding> {
+    let mut listed = match response {
+        Ok(listed) => listed,
+        Err(ClientError::Refused(error) | ClientError::NotDone(error))
+            if error.reason == Reason::Unsupported =>
+        {
+            return Vec::new();
+        }
+        Err(error) => {
+            let found = format!("cannot read the problems of jobs: {error}");
+            return vec![Finding::failed("jobs", "", found, "run `raftsman job problems`")];
+        }
+    };
+    listed.problems.retain(|problem| RULES.contains(&problem.rule.as_str()));
+    // A pending approval is no fault, so it must neither change the exit status nor hide a fault.
+    let (approvals, faults): (Vec<_>, Vec<_>) =
+        listed.problems.iter().partition(|problem| problem.rule == APPROVAL);
+    let finding = |problem: &&pb::Problem| {
+        let count = if problem.runs > 1 {
+            format!(" ({} runs have this cause)", problem.runs)
+        } else {
+            String::new()
+        };
+        let subject = format!("{}/{}", problem.node_group, problem.task_id);
+        Finding::failed("jobs", &subject, format!("{}{count}", problem.description), &problem.remedy)
+    };
+    let mut findings = Vec::from_iter(faults.iter().take(LISTED_MAX).map(finding));
+    if faults.len() > LISTED_MAX {
+        let found = format!("{} more problems", faults.len() - LISTED_MAX);
+        findings.push(Finding::failed("jobs", "", found, "list them with `raftsman job problems`"));
+    } else if faults.is_empty() {
+        let among = if listed.incomplete { " among those that were examined" } else { "" };
+        findings.push(Finding::passed("jobs", "", format!("no job is blocked{among}")));
+    }
+    if !approvals.is_empty() {
+        let found = format!("{} pending; `raftsman job approvals` lists them", approvals.len());
+        findings.push(Finding::passed("approvals", "", found));
+    }
+    findings
+}

@@ -1,0 +1,59 @@
+//! Adapts the stored text of an alarm for its readers. One row serves both the notification of a problem and that of its
+//! end, so these texts are built when the row is read.
+
+use raftsman_domain::AlarmRule;
+use raftsman_state_machine::schema::alarm::AlarmTransition;
+use raftsman_state_machine::schema::job_alarm::AlarmJob;
+
+use super::AlarmView;
+
+impl AlarmView {
+    /// Returns the text for a list of alarms. A failed run can still be retried after its alarm has recovered.
+    pub fn text(&self) -> String {
+        self.resolution().filter(|_| !self.row.is_raised()).unwrap_or_else(|| self.problem())
+    }
+
+    /// Returns the text of a notification.
+    pub fn text_of(&self, transition: AlarmTransition) -> String {
+        match transition {
+            AlarmTransition::Raised if self.row.is_raised() => self.problem(),
+            // The notification was delayed until after the recovery, so it does not ask for a retry.
+            AlarmTransition::Raised => self.row.reading.text.clone(),
+            AlarmTransition::Recovered => self.resolution().unwrap_or_else(|| self.row.reading.text.clone()),
+        }
+    }
+
+    fn problem(&self) -> String {
+        let (text, run) = (&self.row.reading.text, self.row.extension.job.as_ref().and_then(|job| job.run));
+        match (self.rule, run) {
+            (AlarmRule::JobFailed | AlarmRule::RunFailures, Some(run)) => {
+                format!("{text}; retry the failed run with `raftsman job retry {run}`")
+            }
+            _ => text.clone(),
+        }
+    }
+
+    /// Says that the condition is over, for the rules whose text would only give outdated advice.
+    fn resolution(&self) -> Option<String> {
+        let state = match self.rule {
+            AlarmRule::JobSlow => "is no longer running for too long",
+            AlarmRule::JobStale => "is no longer overdue for a success",
+            AlarmRule::JobBlocked => "is no longer blocked by this cause",
+            AlarmRule::ApprovalPending => "no longer waits for this approval",
+            AlarmRule::StepFailed => "is no longer running with a failed step",
+            AlarmRule::JobLate => "no longer has a run that is late",
+            AlarmRule::JobSkipped => "no longer skips its occurrences",
+            AlarmRule::JobFailed | AlarmRule::RunFailures => return None,
+            AlarmRule::NoTaskTracker => {
+                return Some(format!("node group {} no longer waits for a TaskTracker", self.subject));
+            }
+            _ => return Some(format!("the condition is no longer observed for {}", self.subject)),
+        };
+        Some(match self.row.extension.job.as_deref() {
+            Some(job) if self.subject.as_str() != AlarmJob::OVERFLOW_SUBJECT => {
+                format!("job {} in node group {} {state}", job.task_id, job.node_group)
+            }
+            Some(_) | None => "the condition is no longer observed".to_owned(),
+        })
+    }
+}

@@ -1,0 +1,174 @@
+//! The health of jobs: why a run waits, and which conditions need a person. Alarms, `doctor`, `job get`, `job explain`
+//! and the console all report what this module computes. It reads one snapshot of the rows, and the time is an input.
+//!
+//! `docs/decisions/job-alarms.md` explains the design.
+
+mod commands;
+mod problem;
+mod runs;
+mod schedules;
+mod search;
+pub mod wait_reasons;
+mod waits;
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use raftsman_domain::{JobId, Millis, RunId, Timestamp};
+use raftsman_protocol::pb;
+use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
+use raftsman_state_machine::{BaseError, Indexes, LoadSnapshot, Rows, RunState};
+
+use crate::JobTracker;
+use wait_reasons::WaitExplainer;
+
+pub use commands::shell_word;
+pub(crate) use problem::format_duration;
+pub use problem::{Condition, Problem};
+pub use search::{Found, Search};
+
+/// How many active runs of one job are examined, starting with the oldest.
+const ACTIVE_RUNS_MAX: usize = 128;
+
+/// Gives brief access to the in-memory indexes, which a snapshot of the rows does not have. They may be a moment newer
+/// than the rows.
+pub type IndexReader<'a> = &'a dyn Fn(&mut dyn FnMut(&Indexes));
+
+/// Returns what `read` finds in the indexes.
+pub fn read_indexes<T: Default>(reader: IndexReader<'_>, read: impl Fn(&Indexes) -> T) -> T {
+    let mut found = T::default();
+    reader(&mut |indexes| found = read(indexes));
+    found
+}
+
+impl JobTracker {
+    /// Returns an [`IndexReader`] that locks the state machine for each read. Do not use it while holding that lock.
+    pub fn index_reader(&self) -> impl Fn(&mut dyn FnMut(&Indexes)) {
+        |read| self.with_state(|machine| read(machine.tables().indexes()))
+    }
+
+    /// Returns the health of jobs as of now, with this node's threshold for lateness.
+    pub fn health<'a>(
+        &self,
+        rows: &'a Rows<'a>,
+        load: &'a LoadSnapshot,
+        indexes: IndexReader<'a>,
+    ) -> Health<'a> {
+        Health::new(rows, load, indexes, self.now(), self.options().alarms.thresholds.cron_lateness_max)
+    }
+}
+
+/// Evaluates jobs on one snapshot.
+#[expect(missing_debug_implementations, reason = "it borrows a closure")]
+pub struct Health<'a> {
+    rows: &'a Rows<'a>,
+    indexes: IndexReader<'a>,
+    waits: WaitExplainer<'a>,
+    now: Timestamp,
+    /// How long a scheduled run may wait before it counts as late. Shorter waits are normal in a busy node group.
+    late_after: Millis,
+    /// Set once a job has had more runs or descendants than are examined.
+    has_reached_a_limit: Cell<bool>,
+}
+
+/// The health of one job.
+#[derive(Debug, Default)]
+pub struct Assessment {
+    /// The most urgent first. It includes the [consequences](Problem::is_consequence) of other problems.
+    pub problems: Vec<Problem>,
+    /// Whether an operator has suspended the job or paused its node group.
+    pub is_paused: bool,
+}
+
+impl<'a> Health<'a> {
+    /// `load` must hold the index counts from the moment at which `rows` was taken.
+    pub fn new(
+        rows: &'a Rows<'a>,
+        load: &'a LoadSnapshot,
+        indexes: IndexReader<'a>,
+        now: Timestamp,
+        late_after: Millis,
+    ) -> Health<'a> {
+        Health {
+            rows,
+            indexes,
+            waits: WaitExplainer::new(rows, load, indexes),
+            now,
+            late_after,
+            has_reached_a_limit: Cell::new(false),
+        }
+    }
+
+    pub fn waits(&self) -> &WaitExplainer<'a> {
+        &self.waits
+    }
+
+    /// Returns the problems of a job's schedule, of its active runs and of their descendants.
+    ///
+    /// # Errors
+    /// Fails if the disk cannot be read.
+    pub fn assess(
+        &self,
+        id: JobId,
+        job: &Arc<JobRow>,
+        periodic: Option<&PeriodicRow>,
+    ) -> Result<Assessment, BaseError> {
+        let is_paused = job.suspended.is_some() || self.rows.paused(&job.spec.node_group)?.is_some();
+        let mut problems = Vec::from_iter(self.held_by_restore(id, job));
+        let runs = match periodic {
+            Some(row) => {
+                problems.extend(self.schedule_problems(id, job, row, is_paused)?);
+                if row.active_runs as usize > ACTIVE_RUNS_MAX {
+                    self.has_reached_a_limit.set(true);
+                }
+                if row.active_runs > 0 { self.rows.active_runs_of(id, ACTIVE_RUNS_MAX)? } else { Vec::new() }
+            }
+            // A job without a schedule has at most one active run, which is its last one.
+            None => {
+                let last = job.next_number.checked_sub(1).map(|number| RunId { job: id, number });
+                Vec::from_iter(last.map(|run| self.rows.run(run)).transpose()?.flatten())
+            }
+        };
+        for run in runs {
+            match &run.state {
+                RunState::Active(live) => problems.extend(self.run_problems(run.id, live)?),
+                RunState::Ended(row) => problems.extend(self.unresolved_failure(job, run.id, row)),
+            }
+        }
+        problems.sort_by_key(|problem| problem.condition);
+        Ok(Assessment { problems, is_paused })
+    }
+
+    /// Summarizes an assessment in the released values, which cannot express every problem.
+    pub fn schedule_health(&self, assessment: &Assessment) -> pb::ScheduleHealth {
+        let has = |test: &dyn Fn(&Problem) -> bool| assessment.problems.iter().any(test);
+        // TaskTrackers come and go during a deploy.
+        let is_brief =
+            |problem: &Problem| problem.lacks_worker && self.now.since(problem.since) <= self.late_after;
+        if has(&|problem| matches!(problem.condition, Condition::Failed | Condition::StepFailed)) {
+            pb::ScheduleHealth::Failing
+        } else if assessment.is_paused && !has(&|problem| problem.condition == Condition::Slow) {
+            pb::ScheduleHealth::Suspended
+        } else if has(&|problem| !is_brief(problem)) {
+            pb::ScheduleHealth::Overdue
+        } else {
+            pb::ScheduleHealth::Healthy
+        }
+    }
+}
+
+impl Assessment {
+    /// Returns the problems that the API reports. Of the runs that one command releases, it names the oldest.
+    pub fn to_wire(&self) -> Vec<pb::Problem> {
+        let mut seen = BTreeSet::new();
+        self.problems
+            .iter()
+            .filter(|problem| {
+                !problem.is_consequence
+                    && (problem.shared_cause.is_none() || seen.insert((problem.code, problem.subject())))
+            })
+            .map(pb::Problem::from)
+            .collect()
+    }
+}

@@ -1,0 +1,235 @@
+//! Finds the problems of a periodic job that concern no active run.
+
+use std::sync::Arc;
+
+use jiff::ToSpan as _;
+use jiff::tz::{TimeZone, TimeZoneDatabase};
+use raftsman_domain::{JobId, JobSpec, Millis, RunId, Schedule, Timestamp, WorkCalendar};
+use raftsman_state_machine::schema::row::{FinalState, JobRow, PeriodicRow, Recurrence, SkipReason};
+use raftsman_state_machine::schema::run_summary::RunSummaryRow;
+use raftsman_state_machine::{BaseError, Order, RunState};
+
+use super::commands::shell_word;
+use super::{Condition, Health, Problem, format_duration, read_indexes};
+
+/// How many of a job's newest runs are searched for its last outcome.
+const NEWEST_RUNS_MAX: usize = 4;
+/// How many days after a job's last success are looked up in its calendar.
+const CALENDAR_DAYS_MAX: usize = 800;
+
+impl Problem {
+    pub(super) fn failure(
+        (run, spec): (RunId, &Arc<JobSpec>),
+        at: Timestamp,
+        in_a_row: u32,
+        error: String,
+    ) -> Problem {
+        let times =
+            if in_a_row > 1 { format!(", the last of {in_a_row} failures in a row") } else { String::new() };
+        let detail = if error.is_empty() { String::new() } else { format!(": {error}") };
+        let description = format!("run {run} failed{times}{detail}");
+        let problem = Problem::new((Condition::Failed, "failed"), (run.job, spec), at, description);
+        Problem { run: Some(run), error, ..problem }
+            .advise("fix the cause, and retry it with", format!("raftsman job retry {run}"))
+    }
+
+    fn advise_trigger(self) -> Problem {
+        let command = format!("raftsman job trigger {}", self.job);
+        self.advise("start a run now with", command)
+    }
+}
+
+impl Health<'_> {
+    pub(super) fn schedule_problems(
+        &self,
+        id: JobId,
+        job: &JobRow,
+        periodic: &PeriodicRow,
+        is_paused: bool,
+    ) -> Result<Vec<Problem>, BaseError> {
+        let summary = self.rows.run_summary(id)?.unwrap_or_default();
+        let mut problems = Vec::from_iter(self.last_failure((id, job), periodic, &summary)?);
+        if !is_paused {
+            problems.extend(self.dropped_occurrence((id, job), periodic, &summary)?);
+            problems.extend(self.staleness((id, job), periodic, &summary));
+            problems.extend(self.stalled_plan((id, job), periodic));
+            let just_ended =
+                summary.recent.first().filter(|last| self.now.since(last.ended) <= self.late_after);
+            if let Some(last) = just_ended.filter(|_| job.spec.extension.finish_within.is_some())
+                && let Some(run) = self.rows.run(RunId { job: id, number: last.number })?
+                && let RunState::Ended(row) = &run.state
+            {
+                problems.extend(self.late_finish(job, run.id, row));
+            }
+        }
+        Ok(problems)
+    }
+
+    pub(super) fn held_by_restore(&self, id: JobId, job: &JobRow) -> Option<Problem> {
+        job.is_held().then(|| {
+            let description =
+                "a restore holds it for review, because the old cluster may already have run it";
+            let kind = (Condition::Blocked, "held_by_restore");
+            Problem::new(kind, (id, &job.spec), job.updated.min(self.now), description.to_owned())
+                .advise("cancel it, or release it with", format!("raftsman job resume {id}"))
+                .shared("")
+        })
+    }
+
+    fn last_failure(
+        &self,
+        (id, job): (JobId, &JobRow),
+        periodic: &PeriodicRow,
+        summary: &RunSummaryRow,
+    ) -> Result<Option<Problem>, BaseError> {
+        let Some(last) = summary.last_failure.filter(|_| summary.failures_in_a_row > 0) else {
+            return Ok(None);
+        };
+        let (run, error) = (RunId { job: id, number: last.number }, summary.last_error.clone());
+        let problem = Problem::failure((run, &job.spec), last.ended, summary.failures_in_a_row, error);
+        Ok(Some(match self.rows.run(run)?.map(|run| run.state) {
+            Some(RunState::Ended(row)) if row.resolution().is_none() => problem,
+            _ if periodic.active_runs > 0 => {
+                problem.advise("follow the active run with", format!("raftsman job explain {id}"))
+            }
+            _ => problem.advise_trigger(),
+        }))
+    }
+
+    /// Reports a job whose latest occurrence was skipped for lateness, until a later run starts.
+    fn dropped_occurrence(
+        &self,
+        (id, job): (JobId, &JobRow),
+        periodic: &PeriodicRow,
+        summary: &RunSummaryRow,
+    ) -> Result<Option<Problem>, BaseError> {
+        // The summary lists no skipped runs, so this spares almost every job the search.
+        let after_last_result = summary.recent.first().map_or(0, |run| run.number + 1);
+        if after_last_result + u64::from(periodic.active_runs) >= periodic.next_number {
+            return Ok(None);
+        }
+        for run in self.rows.runs(id, Order::Newest, None, NEWEST_RUNS_MAX)?.rows {
+            let row = match &run.state {
+                RunState::Active(live) if live.executions == 0 && !live.is_in_flight() => continue,
+                RunState::Active(_) => break,
+                RunState::Ended(row) => row,
+            };
+            let (code, why, last) = match row.final_state {
+                FinalState::Skipped { reason: SkipReason::Misfired, last, .. } => {
+                    ("skipped_misfire", format!("it was more than {} overdue", job.spec.misfire_after), last)
+                }
+                FinalState::Skipped { reason: SkipReason::DeadlinePassed, last, .. } => (
+                    "skipped_start_deadline",
+                    match &job.spec.extension.gate {
+                        Some(gate) => format!(
+                            "it got no slot, or no permit of gate {}, before its start deadline",
+                            gate.name
+                        ),
+                        None => "it could not start before its start deadline".to_owned(),
+                    },
+                    last,
+                ),
+                // The run that was active then may itself have been dropped.
+                FinalState::Skipped {
+                    reason: SkipReason::PreviousStillActive | SkipReason::TooManyActive,
+                    ..
+                } => continue,
+                FinalState::Skipped { reason: SkipReason::Superseded | SkipReason::Suspended, .. }
+                | FinalState::Succeeded
+                | FinalState::Failed
+                | FinalState::Dead
+                | FinalState::Cancelled => break,
+            };
+            let description = format!("the scheduled time {last} was skipped, because {why}");
+            let problem = Problem::new((Condition::Skipped, code), (id, &job.spec), row.ended, description);
+            return Ok(Some(Problem { run: Some(run.id), ..problem }.advise_trigger()));
+        }
+        Ok(None)
+    }
+
+    fn staleness(
+        &self,
+        (id, job): (JobId, &JobRow),
+        periodic: &PeriodicRow,
+        summary: &RunSummaryRow,
+    ) -> Option<Problem> {
+        let limit = job.spec.extension.notify.no_success_for?;
+        let starts =
+            [Some(job.created), Some(job.schedule_since), job.spec.extension.start, summary.last_success];
+        let since = starts.into_iter().flatten().max()?;
+        let elapsed = self.now.since(since);
+        if elapsed <= limit || matches!(periodic.recurrence, Recurrence::Stopped { .. }) {
+            return None;
+        }
+        // Days off excuse a job only until an occurrence has come and gone without a success.
+        let has_missed = periodic.settled > since
+            && periodic.next_number > 0
+            && (periodic.active_runs == 0 || summary.failures_in_a_row > 0);
+        if !has_missed && elapsed.get().saturating_sub(self.time_off(job, since).get()) <= limit.get() {
+            return None;
+        }
+        let description = format!(
+            "it has not succeeded for {} (threshold: {})",
+            format_duration(elapsed),
+            format_duration(limit)
+        );
+        let mut problem = Problem::new((Condition::Stale, "stale"), (id, &job.spec), since, description);
+        if let Some(failure) = summary.last_failure.filter(|_| summary.failures_in_a_row > 0) {
+            problem.run = Some(RunId { job: id, number: failure.number });
+            problem.error.clone_from(&summary.last_error);
+        }
+        problem.threshold = limit;
+        Some(if periodic.active_runs == 0 { problem.advise_trigger() } else { problem })
+    }
+
+    /// Returns how much of the time since `since` fell on days that the job's calendar excludes.
+    fn time_off(&self, job: &JobRow, since: Timestamp) -> Millis {
+        let (Some(name), Schedule::Cron(cron)) = (&job.spec.extension.calendar, &job.spec.schedule) else {
+            return Millis::ZERO;
+        };
+        let row = read_indexes(self.indexes, |indexes| indexes.calendars().get(name).cloned());
+        let zone = TimeZoneDatabase::bundled().get(&cron.time_zone).ok();
+        row.zip(zone)
+            .and_then(|(row, zone)| time_off(&row.calendar, &zone, (since, self.now)))
+            .unwrap_or(Millis::ZERO)
+    }
+
+    /// Reports a schedule that produces no runs.
+    fn stalled_plan(&self, (id, job): (JobId, &JobRow), periodic: &PeriodicRow) -> Option<Problem> {
+        if let Some(due) = periodic.next_delayed_time() {
+            let description = format!("no run has been created for the time {due}");
+            let problem = (self.now.since(due) > self.late_after)
+                .then(|| Problem::new((Condition::Late, "not_planned"), (id, &job.spec), due, description))?;
+            return Some(problem.advise("check the cluster with", "raftsman doctor".to_owned()).shared(""));
+        }
+        // A job with an end time is not stuck if only days off remain before that.
+        let is_idle = periodic.extension.idle_until == Some(Timestamp::MAX);
+        let calendar = job.spec.extension.calendar.as_ref().filter(|_| is_idle)?;
+        let description = format!("its calendar {calendar} has no working day that fits its schedule");
+        let since = periodic.settled.min(self.now);
+        let command = format!("raftsman calendar show {}", shell_word(calendar.as_str()));
+        let problem =
+            Problem::new((Condition::Blocked, "no_working_day"), (id, &job.spec), since, description);
+        Some(
+            problem.advise("change the schedule, or the calendar that is shown by", command).shared(calendar),
+        )
+    }
+}
+
+fn time_off(calendar: &WorkCalendar, zone: &TimeZone, (from, to): (Timestamp, Timestamp)) -> Option<Millis> {
+    let (from, to) = (i64::try_from(from.as_millis()).ok()?, i64::try_from(to.as_millis()).ok()?);
+    let start_of =
+        |date: jiff::civil::Date| Some(date.to_zoned(zone.clone()).ok()?.timestamp().as_millisecond());
+    let first = zone.to_datetime(jiff::Timestamp::from_millisecond(from).ok()?).date();
+    let mut total = 0;
+    for date in first.series(1.day()).take(CALENDAR_DAYS_MAX) {
+        let start = start_of(date)?;
+        if start >= to {
+            break;
+        }
+        if !calendar.is_working_day(date) {
+            total += start_of(date.tomorrow().ok()?)?.min(to) - start.max(from);
+        }
+    }
+    u64::try_from(total).ok().map(Millis::new)
+}

@@ -1,0 +1,219 @@
+//! Searches many jobs for problems, and merges those that have one cause.
+//!
+//! The indexes name the runs that can be stuck, so the cost does not grow with the backlog. The caller adds the jobs
+//! that no index covers, a page at a time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use raftsman_domain::{AlarmRule, JobId, NodeGroup, RunId, Scope, Timestamp};
+use raftsman_state_machine::schema::row::{ActiveState, PeriodicRow, Row};
+use raftsman_state_machine::{BaseError, Key};
+
+use super::{Condition, Health, Problem, read_indexes};
+
+/// How many classes of ready runs, and how many halted keys, one search examines.
+const CLASSES_MAX: usize = 5_000;
+/// How many running workflows and executions a complete search examines.
+const IN_FLIGHT_MAX: usize = 2_000;
+/// How many periodic jobs and active runs a complete search examines.
+const SCANNED_MAX: usize = 10_000;
+/// How many dead runs of a node group a complete search examines, starting with the newest.
+const DEAD_RUNS_MAX: usize = 100;
+
+/// The result of a search.
+#[derive(Debug, Default)]
+pub struct Found {
+    /// The most urgent first, and among equals the oldest. Each stands for all runs with its cause.
+    pub problems: Vec<Problem>,
+    /// The jobs that were examined as a whole and have a problem other than a failure or a late start.
+    pub jobs: BTreeSet<JobId>,
+    /// The paused jobs that have a `no_success_for`, each with the time at which it would end if it started now.
+    pub grace: Vec<(JobId, Timestamp)>,
+    /// Whether a limit has left candidates unexamined that no later page is going to cover.
+    pub is_incomplete: bool,
+}
+
+/// The problems with one cause.
+struct Cause {
+    first: Problem,
+    /// The runs that the indexes count. They may include the runs that were found one by one.
+    indexed: u64,
+    found: u64,
+}
+
+/// A search in progress.
+#[expect(missing_debug_implementations, reason = "it borrows a closure")]
+pub struct Search<'a> {
+    health: &'a Health<'a>,
+    scope: &'a Scope,
+    examined: BTreeSet<JobId>,
+    causes: BTreeMap<String, Cause>,
+    found: Found,
+}
+
+#[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
+impl<'a> Search<'a> {
+    pub fn new(health: &'a Health<'a>, scope: &'a Scope) -> Search<'a> {
+        Search { health, scope, examined: BTreeSet::new(), causes: BTreeMap::new(), found: Found::default() }
+    }
+
+    /// Examines everything that may have a problem. Beyond the limits of the scans, it relies on the raised alarms.
+    pub fn complete(mut self) -> Result<Found, BaseError> {
+        self.add_ready_runs()?;
+        let (workflows, executing, dead): (Vec<RunId>, Vec<RunId>, Vec<RunId>) =
+            read_indexes(self.health.indexes, |indexes| {
+                let in_scope = |group: &&NodeGroup| self.scope.has_group(group);
+                let parents = indexes.workflows().parents().iter().filter(|(group, _)| in_scope(group));
+                let dead = indexes.groups_with_dead_runs().filter(in_scope);
+                let dead =
+                    dead.flat_map(|group| indexes.dead_since(group, Timestamp::ZERO).take(DEAD_RUNS_MAX));
+                (
+                    parents.flat_map(|(_, runs)| runs).take(IN_FLIGHT_MAX + 1).copied().collect(),
+                    indexes.executing_after(None).take(IN_FLIGHT_MAX).map(|(_, run)| run).collect(),
+                    dead.take(SCANNED_MAX).collect(),
+                )
+            });
+        self.found.is_incomplete |= workflows.len() > IN_FLIGHT_MAX;
+        self.add_periodic_jobs(None, SCANNED_MAX)?;
+        for run in [workflows, executing, dead].concat() {
+            self.add_job(run.job)?;
+        }
+        self.add_waiting_runs(None, SCANNED_MAX)?;
+        for rule in AlarmRule::ABOUT_JOBS {
+            let (from, to) = Key::alarms_of(rule);
+            for row in self.health.rows.scan(Bound::Included(&from), &to) {
+                if let (_, Row::Alarm(alarm)) = row?
+                    && let Some(job) = alarm.extension.job.as_deref().filter(|_| alarm.is_raised())
+                {
+                    self.add_job(job.job)?;
+                }
+            }
+        }
+        Ok(self.finish())
+    }
+
+    /// Examines one run of each class of ready runs, and the halted keys.
+    pub fn add_ready_runs(&mut self) -> Result<(), BaseError> {
+        let (classes, halted) = read_indexes(self.health.indexes, |indexes| {
+            let halted = indexes.halted_keys().take(CLASSES_MAX + 1);
+            (Vec::from_iter(indexes.ready_classes().take(CLASSES_MAX + 1)), Vec::from_iter(halted))
+        });
+        self.found.is_incomplete |= classes.len().max(halted.len()) > CLASSES_MAX;
+        for class in classes {
+            if let Some(problem) = self.health.obstacle(class.first)? {
+                self.add(problem, Some(class.runs as u64));
+            }
+        }
+        for key in &halted {
+            self.add(self.health.halt(key)?, Some(0));
+        }
+        Ok(())
+    }
+
+    /// Examines a job with its runs and their descendants. A child is left to the examination of its root.
+    pub fn add_job(&mut self, id: JobId) -> Result<(), BaseError> {
+        self.examine(id, None)
+    }
+
+    /// Examines a page of periodic jobs. Returns the last one if the page is full.
+    pub fn add_periodic_jobs(
+        &mut self,
+        after: Option<JobId>,
+        limit: usize,
+    ) -> Result<Option<JobId>, BaseError> {
+        // No job has the id zero, because log indexes start at one.
+        let (from, to) =
+            (Key::Periodic(after.unwrap_or(JobId::from_u64(0))), Key::Periodic(JobId::from_u64(u64::MAX)));
+        let mut last = None;
+        for (count, row) in self.health.rows.scan(Bound::Excluded(&from), &to).take(limit).enumerate() {
+            let (Key::Periodic(id), Row::Periodic(periodic)) = row? else { continue };
+            if self.scope.has_group(&periodic.node_group) {
+                self.examine(id, Some(&periodic))?;
+            }
+            last = (count + 1 == limit).then_some(id);
+        }
+        Ok(last)
+    }
+
+    /// Examines the one-shot jobs that are held or may have missed a deadline, among a page of active runs. Returns the
+    /// last run if the page is full.
+    pub fn add_waiting_runs(
+        &mut self,
+        after: Option<RunId>,
+        limit: usize,
+    ) -> Result<Option<RunId>, BaseError> {
+        let end = RunId::of_whole(JobId::from_u64(u64::MAX));
+        let (from, to) = (Key::Active(after.unwrap_or_default()), Key::Active(end));
+        let (rows, mut last) = (self.health.rows, None);
+        for (count, row) in rows.scan(Bound::Excluded(&from), &to).take(limit).enumerate() {
+            let (Key::Active(run), Row::Active(live)) = row? else { continue };
+            let has_waited =
+                live.due < self.health.now || matches!(live.state, ActiveState::Suspended { .. });
+            if has_waited
+                && !live.periodic
+                && live.extension.child.is_none()
+                && rows
+                    .job_row(run.job)?
+                    .is_some_and(|job| job.is_held() || job.spec.extension.finish_within.is_some())
+            {
+                self.add_job(run.job)?;
+            }
+            last = (count + 1 == limit).then_some(run);
+        }
+        Ok(last)
+    }
+
+    fn examine(&mut self, id: JobId, periodic: Option<&PeriodicRow>) -> Result<(), BaseError> {
+        let rows = self.health.rows;
+        if !self.examined.insert(id) {
+            return Ok(());
+        }
+        let Some(job) = rows.job_row(id)? else { return Ok(()) };
+        if job.spec.extension.parent.is_some() || !self.scope.has_job(&job.spec) {
+            return Ok(());
+        }
+        let read = if periodic.is_none() && job.spec.is_periodic() { rows.periodic_row(id)? } else { None };
+        let assessment = self.health.assess(id, &job, periodic.or(read.as_deref()))?;
+        let limit = job.spec.extension.notify.no_success_for.filter(|_| assessment.is_paused);
+        self.found.grace.extend(limit.map(|limit| (id, self.health.now + limit)));
+        for problem in assessment.problems {
+            if !matches!(problem.condition, Condition::Failed | Condition::Late) {
+                self.found.jobs.insert(id);
+            }
+            self.add(problem, None);
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, problem: Problem, indexed: Option<u64>) {
+        if !self.scope.has_job(&problem.spec) {
+            return;
+        }
+        let Problem { code, job, run, step, child, spec, .. } = &problem;
+        let key = match &problem.shared_cause {
+            Some(cause) => {
+                format!("{:?}", (code, &spec.node_group, &spec.extension.owner, cause, problem.gate_key()))
+            }
+            None => format!("{:?}", (code, job, run, step, child)),
+        };
+        let cause =
+            self.causes.entry(key).or_insert_with(|| Cause { first: problem.clone(), indexed: 0, found: 0 });
+        match indexed {
+            Some(runs) => cause.indexed += runs,
+            None => cause.found += 1,
+        }
+        // A run that waits for a halted key is named in preference to the one that halted it.
+        if indexed != Some(0) && problem.since < cause.first.since {
+            cause.first = problem;
+        }
+    }
+
+    pub fn finish(mut self) -> Found {
+        self.found.is_incomplete |= self.health.has_reached_a_limit.get();
+        let merged = |cause: Cause| Problem { runs: cause.indexed.max(cause.found).max(1), ..cause.first };
+        self.found.problems = self.causes.into_values().map(merged).collect();
+        self.found.problems.sort_by_key(|problem| (problem.condition, problem.since));
+        self.found
+    }
+}

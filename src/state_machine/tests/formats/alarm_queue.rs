@@ -1,0 +1,42 @@
+//! The bytes of the queue of notifications, from feature level 15 on. Once released, they must never change.
+
+use expect_test::expect_file;
+use raftsman_domain::{AlarmId, AlarmRule, AlarmSeverity, Timestamp};
+
+use super::codec::key_line;
+use crate::schema::alarm::{AlarmReading, AlarmRow, AlarmTransition};
+use crate::schema::alarm_delivery::{AlarmOccasion, DeliveryState};
+use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::command::AlarmsNotified;
+use crate::schema::extension::GroupExtension;
+use crate::schema::level::HEALTH;
+use crate::schema::row::{GroupRow, Row};
+use crate::{Command, Key};
+
+#[test]
+fn golden_bytes_are_unchanged() {
+    let (rule, id, at) = (AlarmRule::BacklogAge, AlarmId::from_u64(7), Timestamp::from_millis(9));
+    let mut command = AlarmsNotified::new(Vec::new());
+    command.extension.finished = vec![AlarmOccasion { rule, subject: "trade".parse().unwrap(), id }];
+    let command = Command::AlarmsNotified(command);
+    assert_eq!(command.level(), HEALTH);
+    assert_eq!(decode_command(encode_command(&command)).as_ref(), Ok(&command));
+    let mut text = format!("command {:x}\n    {command:?}\n", encode_command(&command));
+
+    let reading =
+        AlarmReading { severity: AlarmSeverity::Warning, value: 2, threshold: 1, text: "late".into() };
+    let mut pending = AlarmRow::raise(None, id, reading, at).recover(at, false).unwrap();
+    let mut finished = pending.clone();
+    finished.finish_delivery();
+    let ops = "ops".parse().unwrap();
+    pending.merge(&pending.record_notification(id, &ops, AlarmTransition::Raised, at).unwrap());
+    pending.extension.delivery = DeliveryState::Pending;
+    let extension = GroupExtension { tolerated_failed: 3, tolerated_dead: 4, ..GroupExtension::default() };
+    let group = GroupRow { extension, ..GroupRow::default() };
+    for row in [Row::Alarm(pending.into()), Row::Alarm(finished.into()), Row::Group(group.into())] {
+        assert_eq!(decode_row(encode_row(&row)).as_ref(), Ok(&row));
+        text += &format!("row {:x}\n    {row:?}\n", encode_row(&row));
+    }
+    text += &key_line(&Key::QueuedAlarm(rule, "trade".parse().unwrap(), 2));
+    expect_file!["../../testdata/golden_alarm_queue.txt"].assert_eq(&text);
+}
