@@ -1,24 +1,64 @@
 // Formats times, durations, numbers and payloads.
-import { language } from './i18n.js'
+import { signal } from '@preact/signals'
+import { language, t } from './i18n.js'
 
+const DAY_MS = 86_400_000
+const ZONE_KEY = 'raftsman.zone'
+// A browser that cannot determine its time zone uses UTC, but reports a name that it does not accept.
+export const BROWSER_ZONE = (Intl.DateTimeFormat().resolvedOptions().timeZone ?? 'UTC').replace('Etc/Unknown', 'UTC')
+export const zoneNames = () => [...new Set(['UTC', ...Intl.supportedValuesOf('timeZone')])]
+
+/**
+ * An empty name selects the browser's time zone, and so does one that the browser does not know.
+ * @param {string} chosen @returns {{chosen: string, name: string, offsets: Intl.DateTimeFormat}}
+ */
+function loadZone(chosen) {
+  try {
+    const offsets = new Intl.DateTimeFormat('en', { timeZone: chosen || undefined, timeZoneName: 'longOffset' })
+    return { chosen, name: chosen || BROWSER_ZONE, offsets }
+  } catch {
+    return loadZone('')
+  }
+}
+
+/** The time zone in which all times are shown and entered. `chosen` is empty while it follows the browser. */
+export const zone = signal(loadZone(localStorage.getItem(ZONE_KEY) ?? ''))
+
+/** @param {string} name */
+export function chooseZone(name) {
+  localStorage.setItem(ZONE_KEY, name)
+  zone.value = loadZone(name)
+}
+
+/** The offset from UTC at a time, such as `+08:00`. @param {number} at */
+const offsetText = (at) => zone.value.offsets.format(at).split('GMT')[1] || '+00:00'
+
+/** @param {number} at */
+function offsetMs(at) {
+  const text = offsetText(at)
+  const [hours, minutes, seconds = 0] = text.slice(1).split(':').map(Number)
+  return (text[0] === '+' ? 1000 : -1000) * (hours * 3600 + minutes * 60 + seconds)
+}
+
+/** Each unit with its length, and the distance from which it is used. Minutes last for two hours, because "1 hr." is too coarse. */
 const UNITS = /** @type {const} */ ([
-  ['day', 86_400_000],
-  ['hour', 3_600_000],
-  ['minute', 60_000],
-  ['second', 1000],
+  ['day', DAY_MS, DAY_MS],
+  ['hour', 3_600_000, 7_200_000],
+  ['minute', 60_000, 60_000],
+  ['second', 1000, 0],
 ])
 
 /** Formats a relative time, such as `3 min. ago` or `in 8 sec.` @param {number} at @param {number} now */
 export function relativeTime(at, now) {
   const distance = at - now
-  const [unit, size] = UNITS.find(([, size]) => Math.abs(distance) >= size) ?? UNITS[3]
+  const [unit, size] = UNITS.find(([, , from]) => Math.abs(distance) >= from) ?? UNITS[3]
   const format = new Intl.RelativeTimeFormat(language(), { numeric: 'auto', style: 'short' })
   // "Tomorrow" and "yesterday" name calendar days, not multiples of 24 hours.
-  return format.format(unit === 'day' ? calendarDay(at) - calendarDay(now) : Math.trunc(distance / size), unit)
+  return format.format(unit === 'day' ? calendarDay(at) - calendarDay(now) : Math.round(distance / size), unit)
 }
 
-/** The number of the day in the browser's time zone, counted from 1970. @param {number} at */
-const calendarDay = (at) => Math.floor((at - new Date(at).getTimezoneOffset() * 60_000) / 86_400_000)
+/** The number of the day in the chosen time zone, counted from 1970. @param {number} at */
+const calendarDay = (at) => Math.floor((at + offsetMs(at)) / DAY_MS)
 
 /** @param {string | number} at */
 export const timeOfDay = (at, seconds = true) =>
@@ -26,41 +66,62 @@ export const timeOfDay = (at, seconds = true) =>
     hour: '2-digit',
     minute: '2-digit',
     second: seconds ? '2-digit' : undefined,
-    hour12: false,
+    hourCycle: 'h23',
+    timeZone: zone.value.name,
   })
 
 /** @param {string | number} at */
 export const dateTime = (at) =>
-  new Date(at).toLocaleString(language(), { dateStyle: 'medium', timeStyle: 'medium', hour12: false })
+  new Date(at).toLocaleString(language(), {
+    dateStyle: 'medium',
+    timeStyle: 'medium',
+    hourCycle: 'h23',
+    timeZone: zone.value.name,
+  })
+
+/** @param {number} at */
+export const dateOnly = (at) => new Date(at).toLocaleDateString(language(), { timeZone: zone.value.name })
+
+/**
+ * Parses the value of a datetime-local input. A repeated time means its first occurrence, and a missing one is moved forward. A text
+ * with its own offset keeps it.
+ * @param {string} local
+ */
+export function parseLocal(local) {
+  const wall = /T[\d:.]+$/.test(local) ? Date.parse(`${local}Z`) : Number.NaN
+  if (Number.isNaN(wall)) return Date.parse(local)
+  const candidates = [wall - DAY_MS, wall + DAY_MS].map((at) => wall - offsetMs(at))
+  return candidates.find((at) => at + offsetMs(at) === wall) ?? candidates[0]
+}
+
+/** Says which instant the value of a datetime-local input means, if the clocks skip or repeat that time. @param {string} local */
+export function clockChangeNote(local) {
+  const [at, wall] = [parseLocal(local), Date.parse(`${local}Z`)]
+  if (Number.isNaN(at + wall)) return ''
+  const later = wall - offsetMs(wall + DAY_MS)
+  const time = `${toLocalInput(at).replace('T', ' ')} UTC${offsetText(at)}`
+  if (at + offsetMs(at) !== wall) return t('zone.missing', { time })
+  return later !== at && later + offsetMs(later) === wall ? t('zone.repeated', { time }) : ''
+}
 
 /** Converts the value of a datetime-local input to an RFC 3339 timestamp for the API. @param {string} local */
-export const toTimestamp = (local) =>
-  local && !Number.isNaN(Date.parse(local)) ? new Date(local).toISOString() : undefined
+export const toTimestamp = (local) => new Date(parseLocal(local)).toJSON() ?? undefined
 
-/** Converts a time to the value of a datetime-local input in the browser's time zone. @param {string | number} at */
+/** Converts a time to the value of a datetime-local input. @param {string | number} at */
 export function toLocalInput(at) {
-  const date = new Date(at)
-  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
+  const time = new Date(at).getTime()
+  return new Date(time + offsetMs(time)).toISOString().slice(0, 19)
 }
 
-/** Returns the range from 18:00 yesterday to 09:00 today in the browser's time zone. @param {number} now */
+/** Returns the range from 18:00 yesterday to 09:00 today. @param {number} now */
 export function lastNight(now) {
-  const today = new Date(now)
-  const at = (/** @type {number} */ days, /** @type {number} */ hour) =>
-    new Date(today.getFullYear(), today.getMonth(), today.getDate() + days, hour).getTime()
-  return { from: at(-1, 18), to: at(0, 9) }
+  const at = (/** @type {number} */ days, /** @type {string} */ time) =>
+    parseLocal(new Date((calendarDay(now) + days) * DAY_MS).toISOString().slice(0, 11) + time)
+  return { from: at(-1, '18:00'), to: at(0, '09:00') }
 }
 
-/** Names the browser's time zone, in which the console shows all times, such as `Asia/Shanghai (UTC+08:00)`. */
-export function timeZone() {
-  const format = new Intl.DateTimeFormat('en', { timeZoneName: 'longOffset' })
-  const name = format.resolvedOptions().timeZone
-  const offset = format
-    .formatToParts()
-    .find((part) => part.type === 'timeZoneName')
-    ?.value.replace('GMT', 'UTC')
-  return name === 'UTC' ? name : `${name} (${offset})`
-}
+/** Names the chosen time zone, such as `Asia/Shanghai (UTC+08:00)`. */
+export const zoneLabel = () => (zone.value.name === 'UTC' ? 'UTC' : `${zone.value.name} (UTC${offsetText(Date.now())})`)
 
 const UNIT_MS = /** @type {Record<string, number>} */ ({
   ms: 1,

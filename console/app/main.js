@@ -4,14 +4,14 @@ import { render } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Card, EmptyState, Heading, Icon } from '../components/common.js'
 import { missingClusterAccess, missingPermission } from '../components/permissions.js'
-import { ConfirmDialog, notify, Toasts } from '../components/notifications.js'
+import { confirm, ConfirmDialog, notify, Toasts } from '../components/notifications.js'
 import { Account, Login } from '../components/login.js'
 import { caller, loginRequired } from './api.js'
 import { html } from './html.js'
 import { loadCaller } from './identity.js'
 import { jobtrackers, leadership, now, paused } from './live.js'
 import { allowedGroups, currentUrl, isGroupAllowed, navigate, path, queryParam, urlWith, viewedGroup } from './route.js'
-import { duration, timeZone } from './format.js'
+import { BROWSER_ZONE, chooseZone, duration, zone, zoneLabel, zoneNames } from './format.js'
 import { initLanguage, language, LANGUAGES, setLanguage, t } from './i18n.js'
 
 /**
@@ -58,7 +58,7 @@ const MENU = /** @type {const} */ ([
 const urlOf = (/** @type {string} */ name) => (name === 'overview' ? '/' : name === 'new' ? '/jobs/new' : `/${name}`)
 
 /** Pages that show cluster-wide data. */
-const CLUSTER_PAGES = new Set(['alarms', 'audit', 'access', 'cluster'])
+const CLUSTER_PAGES = new Set(['audit', 'access', 'cluster'])
 /** Returns why the user cannot open a page, or a falsy value if access is allowed. @param {string} name */
 const denialReason = (name) =>
   (name === 'audit' && missingPermission('OPERATE')) ||
@@ -119,10 +119,12 @@ function Page() {
     }
     first.current = false
   }, [loaded.content, path.value])
+  // A new time zone reloads the page's state, because a form holds times as local text.
+  const key = `${path.value} ${zone.value.name}`
   // Pages wait for the user's identity, because cluster-wide requests with a restricted token would be rejected.
   let content =
     caller.value &&
-    (accessDenied() ?? (loaded.page === page && loaded.content && html`<${loaded.content} key=${path.value} />`))
+    (accessDenied() ?? (loaded.page === page && loaded.content && html`<${loaded.content} key=${key} />`))
   if (!page) content = html`<h1>${t('page.not.found')}</h1><p><a href="/">${t('menu.overview')}</a></p>`
   if (loaded.failed) content = html`<h1>${t('unreachable')}</h1>`
   return html`<main id="main" ref=${main}>${content}</main>`
@@ -287,6 +289,19 @@ function Leader() {
   </a>`
 }
 
+async function askForZone() {
+  /** @type {[string, string][]} */
+  const options = zoneNames().map((name) => [name, name])
+  options.unshift(['', t('zone.browser', { name: BROWSER_ZONE })])
+  const values = await confirm({
+    title: t('zone.hint'),
+    text: t('zone.text'),
+    fields: [{ name: 'zone', label: t('zone'), value: zone.value.chosen, options }],
+    action: t('save'),
+  })
+  if (values) chooseZone(values.zone)
+}
+
 function Menu() {
   const page = pageOf(path.value)
   const current = page?.[2] ?? page?.[0]
@@ -352,7 +367,9 @@ const App = () => html`
       </button>
       <${Search} />
       ${!loginRequired.value && html`<${Leader} />`}
-      <span class="zone" title=${t('zone.hint')}><span class="visually-hidden">${t('zone.hint')} </span>${timeZone()}</span>
+      <button type="button" class="ghost zone" title=${t('zone.hint')} onClick=${askForZone}>
+        <${Icon} name="schedules" /><span class="visually-hidden">${t('zone.hint')} </span>${zoneLabel()}
+      </button>
       <button
         type="button"
         class="refresh ${paused.value ? 'off' : ''}"
@@ -401,5 +418,8 @@ loadCaller(() => {
 })
 await languageLoaded
 render(html`<${App} />`, /** @type {HTMLElement} */ (document.getElementById('app')))
-// Prefetch all pages, because this JobTracker may be down by the time that they are needed.
-setTimeout(() => Promise.allSettled(PAGES.map(([, load]) => load())), 1500)
+// Prefetch all pages and their lazy parts, because this JobTracker may be down by the time that they are needed.
+setTimeout(() => {
+  const parts = [import('../components/activity.js'), import('../components/problem-action.js')]
+  Promise.allSettled([...parts, ...PAGES.map(([, load]) => load())])
+}, 1500)

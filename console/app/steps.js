@@ -69,3 +69,44 @@ export function criticalPath(steps, spans) {
   }
   return path
 }
+
+/**
+ * Returns the ID of a workflow's latest run if it has failed and no retry has continued it.
+ * @param {Api<'StoredJob'>} job
+ */
+export function failedWorkflowRun({ run, parent, spec, summary }) {
+  if (parent) return undefined
+  if (run?.has_steps && ['FAILED', 'DEAD'].includes(run.state)) return run.retried_by ? undefined : run.run_id
+  // The run of a periodic job may be its next occurrence, or a skipped one.
+  const last = summary?.recent_runs?.[0]
+  const isIdle = !run || run.state === 'SKIPPED' || (run.state === 'WAITING' && !run.manual)
+  return isWorkflow(spec) && isIdle && ['FAILED', 'DEAD'].includes(last?.state) ? last.run_id : undefined
+}
+
+/**
+ * Returns what a step did in one run. A retry takes over the steps of the run that it continues, so that run reports the retry's
+ * progress: its steps that ran again are `RETRIED`. In the retry, the steps that did not run again are `isKept`.
+ * @param {Api<'GetStepsResponse'>} response @param {Api<'StepStatus'>} status
+ * @returns {{state: string, isKept: boolean, durationMs?: number}}
+ */
+export function outcomeInRun({ run, start_time, continued_by }, status) {
+  const [start, end] = [Date.parse(status.start_time), Date.parse(status.end_time)]
+  if (continued_by && !(end <= Date.parse(run.end_time))) return { state: 'RETRIED', isKept: false }
+  const isKept = start < Date.parse(continued_by ? run.start_time : start_time)
+  return { state: stepState(status), isKept, durationMs: isKept || Number.isNaN(end - start) ? undefined : end - start }
+}
+
+/** A step is slower if it took this many times its usual duration, and this much longer. Short steps vary too much for a ratio alone. */
+const SLOWER = { ratioMin: 1.5, differenceMsMin: 1000, earlierRunsMin: 2 }
+
+/**
+ * Compares the last of some durations with the median of the earlier ones. Returns nothing unless it is well above.
+ * @param {number[]} durations in milliseconds, oldest first
+ */
+export function slowdownOf(durations) {
+  const earlier = durations.slice(0, -1).toSorted((a, b) => a - b)
+  if (earlier.length < SLOWER.earlierRunsMin) return undefined
+  const latest = durations[earlier.length]
+  const usual = (earlier[(earlier.length - 1) >> 1] + earlier[earlier.length >> 1]) / 2
+  return latest >= usual * SLOWER.ratioMin && latest - usual >= SLOWER.differenceMsMin ? { latest, usual } : undefined
+}

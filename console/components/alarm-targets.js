@@ -162,6 +162,12 @@ export function AlarmTargets({ targets }) {
         }`,
     },
     { label: t('route'), cell: routeOf },
+    {
+      label: t('target.queued'),
+      class: 'number',
+      cell: (/** @type {Api<'AlarmTarget'>} */ { queued = 0, merged }) =>
+        html`${number(queued)}${merged > 0 && html`<p class="muted">${t('target.merged', { count: number(merged) })}</p>`}`,
+    },
     { label: t('sent'), class: 'number', cell: (/** @type {Api<'AlarmTarget'>} */ target) => number(target.sent ?? 0) },
     {
       label: t('failed'),
@@ -174,12 +180,12 @@ export function AlarmTargets({ targets }) {
       class: 'end',
       cell: (
         /** @type {Api<'AlarmTarget'>} */ target,
-      ) => html`<${Button} needs="OPERATE" onClick=${() => test(target.name)}>${t('test')}<//>${' '}
+      ) => html`<${Button} needs="OPERATE" clusterWide=${true} onClick=${() => test(target.name)}>${t('test')}<//>${' '}
         ${
           !target.configured &&
-          html`<${Button} needs="ADMINISTER" onClick=${() => edit(targets, target)}>
+          html`<${Button} needs="ADMINISTER" clusterWide=${true} onClick=${() => edit(targets, target)}>
             ${t('edit')}
-          <//> <${Button} needs="ADMINISTER" class="danger-text" onClick=${() => remove(target.name)}>
+          <//> <${Button} needs="ADMINISTER" clusterWide=${true} class="danger-text" onClick=${() => remove(target.name)}>
               ${t('target.delete')}
             <//>`
         }`,
@@ -187,7 +193,7 @@ export function AlarmTargets({ targets }) {
   ]
   return html`<${Card}
     title=${t('targets')}
-    note=${html`<${Button} needs="ADMINISTER" onClick=${() => edit(targets)}>${t('target.new')}<//>`}>
+    note=${html`<${Button} needs="ADMINISTER" clusterWide=${true} onClick=${() => edit(targets)}>${t('target.new')}<//>`}>
     ${
       targets.length
         ? html`<${Table}

@@ -3,7 +3,7 @@ import { jobPath, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { navigate } from '../app/route.js'
-import { dateTime, number, toLocalInput, toTimestamp } from '../app/format.js'
+import { clockChangeNote, dateTime, number, toLocalInput, toTimestamp } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { confirm, errorDetails, notify } from './notifications.js'
 import { Button } from './permissions.js'
@@ -64,15 +64,23 @@ export function BackfillButton({ job }) {
   const open = async () => {
     const minuteOf = (/** @type {number} */ at) => toLocalInput(at).slice(0, 16)
     const initial = { from: minuteOf(now.peek() - DEFAULT_RANGE_MS), to: minuteOf(now.peek()), parallel: '1' }
-    const fields = [
-      { name: 'from', label: t('from'), type: 'datetime-local', required: true, value: initial.from },
+    /** @param {Record<string, string>} entered */
+    const fields = ({ from = initial.from, to = initial.to }) => [
+      {
+        name: 'from',
+        label: t('from'),
+        type: 'datetime-local',
+        required: true,
+        value: initial.from,
+        hint: clockChangeNote(from),
+      },
       {
         name: 'to',
         label: t('to'),
         type: 'datetime-local',
         required: true,
         value: initial.to,
-        hint: t('backfill.to.hint'),
+        hint: `${t('backfill.to.hint')}\n${clockChangeNote(to)}`.trim(),
       },
       { name: 'parallel', label: t('backfill.parallel'), type: 'number', value: initial.parallel },
       { name: 'missing', label: t('backfill.missing'), type: 'checkbox' },

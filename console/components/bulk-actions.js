@@ -1,6 +1,7 @@
 // Bulk actions on jobs and runs. The tab keeps the list of target IDs and sends it in batches, so an action survives both a leader failure
 // and a page reload.
 import { signal } from '@preact/signals'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import { newIdempotencyKey, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { writeCount } from '../app/live.js'
@@ -150,6 +151,17 @@ const summary = (progress) =>
     done: number(progress.asked - rejectedCount(progress)),
     total: number(progress.of),
   })
+
+/**
+ * The selection of one view: tab, filters and page. It is empty in any other view, and after a return to this one.
+ * @param {string} view @param {string} [loaded] the view whose rows are on the screen, which lags while the next one loads
+ * @returns {[Set<string>, (keys: Set<string>) => void]}
+ */
+export function useSelection(view, loaded) {
+  const [selection, setSelection] = useState(/** @type {{view?: string, keys: Set<string>} | null} */ (null))
+  useLayoutEffect(() => setSelection(null), [view])
+  return [selection?.view === view ? selection.keys : new Set(), (keys) => setSelection({ view: loaded, keys })]
+}
 
 /**
  * The toolbar with the actions for the selected rows.

@@ -1,7 +1,7 @@
 // Time series charts, drawn as SVG in the theme's colours: stacked bars for counts, and lines for gauges.
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { html } from '../app/html.js'
-import { dateTime, inUnit, timeOfDay } from '../app/format.js'
+import { dateOnly, dateTime, inUnit, timeOfDay } from '../app/format.js'
 import { t } from '../app/i18n.js'
 
 /** @typedef {{label: string, colour: string, points: [number, number][]}} Line `colour` is a CSS class */
@@ -59,8 +59,12 @@ export function Chart({ label, lines, from, to, step, bars = false, unit, height
     const slot = Math.floor((from + ((at - left) / plot.width) * (to - from)) / step)
     setHovered(at < left || slot * step > to ? null : slot)
   }
-  /** @param {number} index */
-  const legendValue = (index) => (at === null ? lines[index].points.at(-1)?.[1] : values[index].get(at)) ?? 0
+  /** The value under the pointer. Without one, the total of a count or the latest value of a gauge. @param {number} index */
+  const legendValue = (index) => {
+    const { points } = lines[index]
+    if (at !== null) return values[index].get(at) ?? 0
+    return bars ? points.reduce((all, [, value]) => all + value, 0) : (points.at(-1)?.[1] ?? 0)
+  }
   const ticks = width > 420 ? 4 : 2
   const spansDays = to - from > 86_400_000
 
@@ -90,7 +94,7 @@ export function Chart({ label, lines, from, to, step, bars = false, unit, height
           const time = from + ((to - from) * i) / ticks
           const anchor = i === 0 ? 'start' : i === ticks ? 'end' : 'middle'
           return html`<text x=${left + (plot.width * i) / ticks} y=${height - 4} text-anchor=${anchor}>
-            ${spansDays ? new Date(time).toLocaleDateString() : timeOfDay(time, to - from < 900_000)}
+            ${spansDays ? dateOnly(time) : timeOfDay(time, to - from < 900_000)}
           </text>`
         })}
         ${

@@ -4,7 +4,7 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { allowedGroups, isRestricted, queryParam, setQuery, urlWith } from '../app/route.js'
-import { dateTime, inUnit, number, relativeTime } from '../app/format.js'
+import { clockChangeNote, dateTime, inUnit, number, relativeTime } from '../app/format.js'
 import { enumLabel, errorText, serverText, t } from '../app/i18n.js'
 
 const ICON_PATHS = {
@@ -91,6 +91,9 @@ export const LoadError = ({ error, stale }) =>
 export const alarmValue = ({ unit }, value = 0) =>
   unit === 'percent' ? `${value}%` : unit === 'runs' ? number(value) : inUnit(value, unit)
 
+/** Whether a rule's alarms are about single jobs. @param {string} rule */
+export const isJobRule = (rule) => /^(job_|run_failures|approval_pending|step_failed)/.test(rule)
+
 /** Returns an alarm's message in the user's language. @param {Api<'Alarm'>} alarm */
 export function alarmText(alarm) {
   const { rule, subject, text } = alarm
@@ -102,7 +105,7 @@ export function alarmText(alarm) {
         ? '.expired'
         : ''
   // One alarm stands for all jobs for which a rule has no room.
-  const key = subject === 'other jobs' && /^(job_|run_failures)/.test(rule) ? 'other_jobs' : rule + variant
+  const key = subject === 'other jobs' && isJobRule(rule) ? 'other_jobs' : rule + variant
   return serverText(`alarm.${key}`, text, {
     subject,
     group: alarm.job?.node_group,
@@ -138,8 +141,9 @@ export function Copy({ text }) {
 
 /**
  * @template Row
- * @typedef {{label: string, cell: (row: Row) => Content, class?: string, by?: (row: Row) => string | number}} Column `by`
- *   is the sort key, for tables without pagination
+ * @typedef {{label: string, cell: (row: Row) => Content, class?: string, by?: (row: Row) => string | number,
+ *   order?: {value: string, direction: 'ascending' | 'descending'}}} Column `by` is the sort key, for tables without pagination.
+ *   `order` is the value of the query parameter `order` with which the server sorts by the column
  */
 
 /**
@@ -178,6 +182,12 @@ export function Table({ label, columns, rows, keyOf, selected, onSelect, renderD
           ${visible.map((column, index) => {
             const position = index + 1
             const order = Math.abs(sort) === position && by ? (sort > 0 ? 'ascending' : 'descending') : undefined
+            if (column.order) {
+              const { value, direction } = column.order
+              return html`<th scope="col" class=${column.class} aria-sort=${queryParam('order') === value ? direction : undefined}>
+                <a href=${urlWith({ order: value, page: undefined })}>${column.label}</a>
+              </th>`
+            }
             const label = column.label || html`<span class="visually-hidden">${t('actions')}</span>`
             return html`<th scope="col" class=${column.class} aria-sort=${order}>
               ${column.by ? html`<a href=${urlWith({ sort: sort === position ? -position : position })}>${label}</a>` : label}
@@ -256,6 +266,7 @@ export function Filter({ name, label, type = 'search', options, suggest, placeho
     if (required) event.target.value = queryParam(name)
   }
   if (!options) {
+    const note = type === 'datetime-local' && clockChangeNote(value)
     return html`<label class="filter ${type === 'datetime-local' || placeholder ? 'wide' : ''}"><span>${label}</span>
       <input
         type=${type}
@@ -266,6 +277,7 @@ export function Filter({ name, label, type = 'search', options, suggest, placeho
         spellcheck=${false}
         autocomplete="off"
         step=${type === 'datetime-local' ? 1 : undefined} />
+      ${note && html`<small>${note}</small>`}
       ${
         suggest &&
         html`<datalist id=${`suggestions-${name}`}>${suggest.map((item) => html`<option value=${item} />`)}</datalist>`

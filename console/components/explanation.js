@@ -1,10 +1,11 @@
 // Explains why a run or step is waiting, was skipped, started late or failed, and what would release it.
 import { plainText } from '../app/ansi.js'
-import { get, jobPath } from '../app/api.js'
+import { get, jobPath, queryString } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { runUrl } from '../app/route.js'
 import { serverText, t } from '../app/i18n.js'
+import { BackfillButton } from './backfill.js'
 import { Card } from './common.js'
 import { localTimes } from './schedule.js'
 
@@ -26,29 +27,73 @@ export function useExplanation(id, { state, isActive, step }) {
   return data?.subject === subject && data.causes?.length ? data : undefined
 }
 
-/** Shows the commands between backticks as code. @param {string} text */
-export const withCommands = (text) =>
-  text.split('`').map((part, at) => (at % 2 ? html`<code>${part}</code>` : localTimes(part)))
+/** The causes that only repeat what the steps of a workflow show. */
+const STEP_OUTCOMES = /^(step_(failed|blocked|failure_ignored|approved|rejected)|children_failed)$/
+/** The causes that a TaskTracker or its absence explains. */
+const WORKER_CAUSES = /tasktracker|^(drained|kind_not_accepted|labels_not_offered|slots_busy|sticky_owner_busy)$/
 
-/** The server's sentences are English. Other languages add a translation of the cause's code. @param {{causes: Api<'Cause'>[]}} props */
-export const Causes = ({ causes }) =>
-  html`<ul class="causes">${causes.map(({ code, step, description, remedy, related_run_id }) => {
+/** @param {Api<'Cause'>} cause */
+export const isStepOutcome = ({ code }) => STEP_OUTCOMES.test(code)
+
+/** The link or button that stands for the command in a cause's remedy. @param {{cause: Api<'Cause'>, job?: Api<'StoredJob'>}} props */
+function Remedy({ cause: { code, step }, job }) {
+  // A step may run in another node group than its workflow.
+  const query = queryString({ group: step ? undefined : job?.spec.node_group })
+  if (WORKER_CAUSES.test(code)) return html`<a href=${`/tasktrackers${query}`}>${t('problem.open.workers')}</a>`
+  if (code === 'group_paused') return html`<a href=${`/groups${query}`}>${t('menu.groups')}</a>`
+  const canBackfill = job && (job.spec.cron || job.spec.repeat) && !job.spec.on_demand
+  return code.startsWith('skipped_') && canBackfill && html`<${BackfillButton} job=${job} />`
+}
+
+/**
+ * The server's sentences are English. Other languages add a translation of the cause's code. A remedy that names a command is left out,
+ * because the page has a button or link for it.
+ * @param {{causes: Api<'Cause'>[], job?: Api<'StoredJob'>}} props
+ */
+export const Causes = ({ causes, job }) =>
+  html`<ul class="causes">${causes.map((cause) => {
+    const { code, step, description, remedy, related_run_id } = cause
     const title = [step && t('step.named', { name: step }), serverText(`cause.${code}`, '')].filter(Boolean).join(' · ')
     return html`<li>
-      <p>${title && html`<b>${title}:</b> `}<span lang="en">${localTimes(plainText(description))}</span></p>
-      ${remedy && html`<p class="muted">${t('explain.remedy')} <span lang="en">${withCommands(remedy)}</span></p>`}
-      ${related_run_id && html`<a href=${runUrl(related_run_id)}>${t('explain.related', { id: related_run_id })}</a>`}
+      <p>${title && html`<b>${title}:</b> `}<span lang="en">${withoutCommand(localTimes(plainText(description)))}</span></p>
+      ${remedy && !remedy.includes('`') && html`<p class="muted">${t('explain.remedy')} <span lang="en">${localTimes(remedy)}</span></p>`}
+      <p class="links">
+        <${Remedy} cause=${cause} job=${job} />
+        ${related_run_id && html`<a href=${runUrl(related_run_id)}>${t('explain.related', { id: related_run_id })}</a>`}
+      </p>
     </li>`
   })}</ul>`
 
-/** @param {{id: string, state: string, isActive: boolean}} props */
-export function Explanation({ id, state, isActive }) {
-  const explanation = useExplanation(id, { state, isActive })
+/** Rewords the two wait reasons that name a command. @param {string} sentence */
+export const withoutCommand = (sentence) =>
+  sentence
+    .replace(/until `raftsman job resume \S+`/, 'until it is resumed')
+    .replace(/; start a run with `raftsman job trigger \S+`/, '')
+
+/**
+ * The causes that the rest of the job's page does not state.
+ * @param {{job: Api<'StoredJob'>, run?: Api<'Run'>}} props `run` is the open run, whose details show its error
+ */
+export function Explanation({ job, run }) {
+  const explanation = useExplanation(run?.run_id ?? job.job_id, {
+    state: run?.state ?? `${job.state} ${job.run?.run_id}`,
+    isActive: !(run ?? job).end_time,
+  })
+  const problems = (job.problems ?? []).filter(({ run_id }) => !run_id || run_id === explanation?.run_id || job.parent)
+  /** @param {Api<'Cause'>} cause */
+  const isStated = (cause) =>
+    isStepOutcome(cause) ||
+    ['not_due', 'on_demand'].includes(cause.code) ||
+    (['failed', 'dead'].includes(cause.code) && Boolean(run || problems.some(({ code }) => code === 'failed'))) ||
+    problems.some(
+      ({ code, step = '' }) => code === cause.code && (job.parent || step.split('/')[0] === (cause.step ?? '')),
+    )
+  const causes = explanation?.causes.filter((cause) => !isStated(cause)) ?? []
   return (
-    explanation &&
+    causes.length > 0 &&
     html`<${Card} title=${t('explain')}>
-      <p lang="en" class="explain-summary">${localTimes(explanation.summary)}</p>
-      <${Causes} causes=${explanation.causes} />
+      <p lang="en" class="explain-summary">${localTimes(explanation?.summary ?? '')}</p>
+      <${Causes} causes=${causes} job=${job} />
     <//>`
   )
 }

@@ -1,10 +1,12 @@
 // The dialogs that create, change and delete gates, and that override and release their keys.
 import { read, write } from '../app/api.js'
+import { html } from '../app/html.js'
 import { allowedGroups, defaultGroup, navigate, queryParam } from '../app/route.js'
 import { t } from '../app/i18n.js'
 import {
   gatePath,
   gateUrl,
+  GateWaitLinks,
   KEY_LIMITS,
   limitInput,
   limitsOfMode,
@@ -116,13 +118,19 @@ export async function overrideKey({ node_group, name }, key) {
   if (saved) notify('good', t('gate.override.saved', { key: keyName(key) }))
 }
 
-/** @param {Api<'Gate'>} gate @param {string} key */
-export async function releaseKey({ node_group, name }, key) {
+/** @param {Pick<Api<'Gate'>, 'node_group' | 'name'>} gate @param {string} key @param {string[]} [run_ids] the failed run */
+export async function releaseKey({ node_group, name }, key, run_ids) {
   const values = { key: keyName(key) }
+  /** The dialog would cover the page that a link opens. @param {MouseEvent & {target: Element}} event */
+  const leave = ({ target, ctrlKey, metaKey }) =>
+    !ctrlKey && !metaKey && target.closest('a')?.closest('dialog')?.close()
   if (
     !(await confirm({
       title: t('gate.release.title', values),
       text: t('gate.release.text'),
+      body:
+        run_ids &&
+        html`<p class="links" onClick=${leave}><${GateWaitLinks} group=${node_group} gate=${{ name, key, run_ids }} /></p>`,
       action: t('gate.release'),
     }))
   )

@@ -27,6 +27,14 @@ export const GateLink = ({ group, gate: { name, key } }) =>
 export const RunLinks = ({ ids = [] }) =>
   html`<span class="ownership">${ids.map((id) => html`<a key=${id} class="id run-link" href=${runUrl(id)}>${id}</a>`)}</span>`
 
+/** Links to the key at which a run waits, and to the runs that are in the way. @param {{group: string, gate: ApiInput<'GateWait'> & {name: string}}} props */
+export const GateWaitLinks = ({ group, gate }) =>
+  html`<span>${t('gate')}: <${GateLink} group=${group} gate=${gate} /></span> ${
+    gate.run_ids &&
+    gate.run_ids.length > 0 &&
+    html`<span>${t('gate.caused.by')} <${RunLinks} ids=${gate.run_ids} /></span>`
+  }`
+
 /** The valid combinations of `hold`, `ordered` and `halt_on_failure`. */
 const MODES = {
   execution: {},

@@ -1,7 +1,8 @@
 // Actions on jobs and runs: the requests, the outcome messages, and the button for a single job or run.
 import { useRef } from 'preact/hooks'
-import { jobPath, write, queryString, runPath } from '../app/api.js'
+import { jobPath, read, write, queryString, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
+import { failedWorkflowRun } from '../app/steps.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Icon } from './common.js'
 import { Button } from './permissions.js'
@@ -57,19 +58,41 @@ export const rejectionText = (name, { outcome, message }) => {
  * on-demand job are meant to overlap.
  * @param {Api<'StoredJob'>} job
  */
-export const wouldOverlap = (job) =>
+const wouldOverlap = (job) =>
   !job.spec.on_demand &&
   Boolean(job.spec.cron || job.spec.repeat) &&
   (job.state === 'EXECUTING' || job.run?.state === 'EXECUTING')
 
+/** Returns what the user should know before a job is triggered, as messages. @param {Api<'StoredJob'>} job */
+export const triggerWarnings = (job) => [
+  ...(wouldOverlap(job) ? [t('overlap.text')] : []),
+  ...(failedWorkflowRun(job) ? [t('restart.text')] : []),
+]
+
+/**
+ * Asks whether to trigger a job, if there is a reason not to. It reads the job if the caller does not have it.
+ * @param {string} id @param {string} name @param {Api<'StoredJob'>} [known]
+ */
+async function confirmTrigger(id, name, known) {
+  const load = async () => (await read(jobPath(id.split('/')[0]), { payload_bytes_max: 0 })).job
+  const job = known ?? (await perform(name, load, () => null))
+  if (!job) return false
+  const warnings = triggerWarnings(job)
+  const reason = wouldOverlap(job) ? 'overlap' : 'restart'
+  return (
+    !warnings.length ||
+    confirm({ title: t(`${reason}.title`, { name }), text: warnings.join(' '), action: t(`${reason}.action`) })
+  )
+}
+
 /**
  * A button that applies an action to one job or run. It confirms destructive actions and reports the outcome.
- * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, overlaps?: boolean,
+ * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, job?: Api<'StoredJob'>,
  *   onDone?: (response: {outcome: string}) => void}} props
- * With `inRow`, the button's accessible name includes the label, because every row has the same buttons. With `overlaps`, a trigger is
- * confirmed first.
+ * With `inRow`, the button's accessible name includes the label, because every row has the same buttons. A trigger is
+ * confirmed first if it would overlap a run or repeat the successful steps of a failed workflow.
  */
-export function ActionButton({ name, id, label = id, primary, inRow, overlaps, onDone }) {
+export function ActionButton({ name, id, label = id, primary, inRow, job, onDone }) {
   // Without a leader a request can take many seconds. Another click in that time must not send a second one.
   const inFlight = useRef(false)
   const click = async () => {
@@ -88,17 +111,11 @@ export function ActionButton({ name, id, label = id, primary, inRow, overlaps, o
       if (!confirmed) return
       reason = confirmed.reason
     }
-    if (
-      name === 'trigger' &&
-      overlaps &&
-      !(await confirm({
-        title: t('overlap.title', { name: label }),
-        text: t('overlap.text'),
-        action: t('overlap.action'),
-      }))
-    )
-      return
     inFlight.current = true
+    if (name === 'trigger' && !(await confirmTrigger(id, label, job))) {
+      inFlight.current = false
+      return
+    }
     const response = await perform(
       `${action} ${label}`,
       () => sendAction(name, id, reason),
@@ -112,10 +129,10 @@ export function ActionButton({ name, id, label = id, primary, inRow, overlaps, o
   }
   return html`<${Button}
     needs="SUBMIT"
-    class=${primary ? 'primary' : DESTRUCTIVE_ACTIONS.has(name) ? 'danger-text' : ''}
+    class=${DESTRUCTIVE_ACTIONS.has(name) ? 'danger-text' : primary ? 'primary' : ''}
     aria-label=${inRow ? `${t(`job.action.${name}`)} ${label}` : undefined}
     onClick=${click}>
-    ${name === 'trigger' && !inRow && html`<${Icon} name="play" />`}
+    ${name === 'trigger' && primary && !inRow && html`<${Icon} name="play" />`}
     ${t(`job.action.${name}`)}
   <//>`
 }
@@ -123,9 +140,12 @@ export function ActionButton({ name, id, label = id, primary, inRow, overlaps, o
 /** @param {Api<'StoredJob'>} job @returns {ActionName} */
 export const suspendOrResume = (job) => (job.state === 'SUSPENDED' || job.suspend_time ? 'resume' : 'suspend')
 
-/** The actions of one table row. @param {{names: ActionName[], id: string, label: string, overlaps?: boolean}} props */
-export const RowActions = ({ names, id, label, overlaps }) =>
-  names.map(
-    (name) =>
-      html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} overlaps=${overlaps} />`,
-  )
+/**
+ * The actions of one table row. The row of a failed workflow also offers the retry, which keeps the steps that succeeded.
+ * @param {{names: ActionName[], id: string, label: string, job: Api<'StoredJob'>}} props
+ */
+export function RowActions({ names, id, label, job }) {
+  const failed = names.includes('trigger') && !names.includes('retry') && job && failedWorkflowRun(job)
+  return html`${failed && html`<${ActionButton} name="retry" id=${failed} label=${label} inRow=${true} />`}
+    ${names.map((name) => html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} job=${job} />`)}`
+}

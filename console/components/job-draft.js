@@ -3,7 +3,7 @@
 import { newIdempotencyKey } from '../app/api.js'
 import { jobtrackers } from '../app/live.js'
 import { currentUrl } from '../app/route.js'
-import { parseDuration, toLocalInput, toTimestamp } from '../app/format.js'
+import { parseDuration, toLocalInput, toTimestamp, zone } from '../app/format.js'
 import { editableAmount } from '../app/units.js'
 import { modeOf, parseGateLimits } from './gate.js'
 import { parseParamLines } from './job-payload.js'
@@ -18,6 +18,7 @@ import { parseParamLines } from './job-payload.js'
  *   description: string, owner: string, tags: string,
  *   sharding: string, shards: string, parallel: string, tolerate: string, labels: string, sticky_key: string,
  *   on_failure: boolean, on_recovery: boolean, failures_in_a_row: string, running_longer_than: string, no_success_for: string,
+ *   finish_within: string, secret_names: string, replaces_secrets: boolean,
  *   calendar: string, shift: string, start: string, end: string, spread: string, debounce: string, debounce_max: string,
  *   gate: string, gate_key: string, declares_gate: boolean, gate_mode: string, gate_concurrency: string, gate_total_concurrency: string,
  *   gate_rate: string, gate_burst: string, gate_total_rate: string, gate_total_burst: string,
@@ -39,7 +40,7 @@ export const emptyDraft = () => ({
   at: '',
   delay: '10m',
   expression: '0 0 2 * * ?',
-  time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC',
+  time_zone: zone.value.name,
   dst: '',
   interval: '10m',
   count: '',
@@ -69,6 +70,9 @@ export const emptyDraft = () => ({
   failures_in_a_row: '',
   running_longer_than: '',
   no_success_for: '',
+  finish_within: '',
+  secret_names: '',
+  replaces_secrets: false,
   calendar: '',
   shift: '',
   start: '',
@@ -174,6 +178,7 @@ export function draftOf(stored) {
     failures_in_a_row: (notify.failures_in_a_row ?? 0) > 1 ? String(notify.failures_in_a_row) : '',
     running_longer_than: editableDuration(notify.running_longer_than),
     no_success_for: editableDuration(notify.no_success_for),
+    finish_within: editableDuration(notify.finish_within),
     calendar: spec.cron?.calendar ?? '',
     shift: String(spec.cron?.shift || ''),
     start: spec.start_time ? toLocalInput(spec.start_time) : '',
@@ -215,6 +220,7 @@ const notifyPolicy = (draft, periodic) => ({
   ...(periodic && draft.failures_in_a_row && { failures_in_a_row: Number(draft.failures_in_a_row) }),
   ...(draft.running_longer_than && { running_longer_than: draft.running_longer_than.trim() }),
   ...(periodic && draft.no_success_for && { no_success_for: draft.no_success_for.trim() }),
+  ...(draft.finish_within && { finish_within: draft.finish_within.trim() }),
 })
 
 /** @param {Draft} draft */
@@ -234,7 +240,7 @@ function formFields(draft) {
   if (draft.payload) job.payload = draft.payload
   if (draft.content_type) job.content_type = draft.content_type
   if (draft.params.trim()) job.params = parseParams(draft)
-  if (draft.when === 'at' && draft.at) job.trigger_time = new Date(draft.at).toISOString()
+  if (draft.when === 'at' && draft.at) job.trigger_time = toTimestamp(draft.at)
   if (draft.when === 'on_demand') job.on_demand = true
   if (draft.when === 'delay') job.trigger_delay = draft.delay.trim()
   if (draft.when === 'cron')
@@ -247,7 +253,7 @@ function formFields(draft) {
     job.repeat = {
       interval: draft.interval.trim(),
       ...(draft.count && { count: Number(draft.count) }),
-      ...(draft.first && { first_time: new Date(draft.first).toISOString() }),
+      ...(draft.first && { first_time: toTimestamp(draft.first) }),
     }
   if (job.cron && draft.calendar.trim())
     Object.assign(

@@ -6,7 +6,7 @@ import { usePolling } from '../app/live.js'
 import { bytes, prettyJson, rawField } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Card, Code, LoadError, Properties } from './common.js'
-import { describeOutcome, wouldOverlap } from './job-actions.js'
+import { describeOutcome, triggerWarnings } from './job-actions.js'
 import { confirm, notify, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
 
@@ -114,7 +114,7 @@ export function OverrideButton({ job }) {
     confirm({
       title: t('overrides.title', { name }),
       text: t('overrides.text'),
-      body: wouldOverlap(job) && html`<p class="banner warn">${t('overlap.text')}</p>`,
+      body: triggerWarnings(job).map((text) => html`<p class="banner warn">${text}</p>`),
       fields,
       action: t('job.action.trigger'),
       save,

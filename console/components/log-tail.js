@@ -4,14 +4,63 @@ import { styledPieces } from '../app/ansi.js'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useStream } from '../app/live.js'
-import { dateTime, toLocalInput } from '../app/format.js'
+import { runUrl } from '../app/route.js'
+import { dateTime, number, toLocalInput } from '../app/format.js'
 import { displayMessage, enumLabel, serverText, t } from '../app/i18n.js'
 import { errorDetails } from './notifications.js'
 
+/** @typedef {'run' | 'task' | 'child'} Source what each line is labelled with */
+
 const LINES_MAX = 1000
+const LATEST_LINES = 200
+/** A page can be short or empty although more follow. This bounds the requests for the latest lines. */
+const LATEST_PAGES_MAX = 5
 const NO_LINES = {
   loaded: /** @type {Api<'JobLogEntry'>[] | null} */ (null),
   streamed: /** @type {Api<'JobLogEntry'>[]} */ ([]),
+}
+
+/**
+ * Adds up what the pages of a log report about missing children.
+ * @param {ApiInput<'ChildLogGaps'>} sum @param {ApiInput<'ChildLogGaps'>} [page] @returns {ApiInput<'ChildLogGaps'>}
+ */
+export const addGaps = (sum, page = {}) => ({
+  ...sum,
+  ...page,
+  expired: (sum.expired ?? 0) + (page.expired ?? 0),
+  out_of_scope: (sum.out_of_scope ?? 0) + (page.out_of_scope ?? 0),
+})
+
+/** Returns one sentence for each reason why lines of children are missing. @param {ApiInput<'ChildLogGaps'>} [gaps] */
+export const describeGaps = ({ expired, out_of_scope, incomplete, continued_by } = {}) =>
+  [
+    expired && t('log.gap.expired', { count: number(expired) }),
+    out_of_scope && t('log.gap.scope', { count: number(out_of_scope) }),
+    incomplete && t('log.gap.incomplete'),
+    continued_by && t('log.gap.continued', { id: continued_by }),
+  ]
+    .filter(Boolean)
+    .join(' ')
+
+/** @param {{gaps?: ApiInput<'ChildLogGaps'>}} props */
+export const ChildGaps = ({ gaps }) => describeGaps(gaps) && html`<p class="banner warn">${describeGaps(gaps)}</p>`
+
+/**
+ * Reads the latest lines that match a filter, and returns them oldest first.
+ * @param {import('../app/api.js').Query} filter @param {AbortSignal} [signal]
+ */
+export async function readLatest(filter, signal) {
+  /** @type {Api<'JobLogEntry'>[]} */
+  const lines = []
+  let [gaps, page_token, pages] = [addGaps({}), '', 0]
+  do {
+    const page = await read('/v1/logs', { ...filter, newest_first: true, page_size: LATEST_LINES, page_token }, signal)
+    lines.push(...page.entries)
+    gaps = addGaps(gaps, page.child_gaps)
+    page_token = page.next_page_token
+    // Other searches are not continued, because a rare match would make each of them scan several times as much.
+  } while (page_token && filter['filter.run_id'] && lines.length < LATEST_LINES && ++pages < LATEST_PAGES_MAX)
+  return { lines: lines.reverse(), gaps, more: Boolean(page_token) }
 }
 
 /** Returns a string that identifies a line by its content and origin. @param {Api<'JobLogEntry'>} line */
@@ -55,12 +104,13 @@ function mergeLines(earlier, later) {
 
 /**
  * Shows the latest lines that match a filter, and appends new ones.
- * @param {{filter: import('../app/api.js').Query, stream: string, showTask?: boolean}} props `stream` is the URL of the event stream
+ * @param {{filter: import('../app/api.js').Query, stream: string, source?: Source}} props `stream` is the URL of the event stream
  */
-export function LogTail({ filter, stream, showTask = false }) {
+export function LogTail({ filter, stream, source }) {
   // Streamed lines are stored apart from loaded ones. Only the full streamed sequence shows which of several equal lines are new.
   const [known, setKnown] = useState(NO_LINES)
   const [failure, setFailure] = useState('')
+  const [gaps, setGaps] = useState({})
   const box = useRef(/** @type {HTMLElement | null} */ (null))
   const atEnd = useRef(true)
   const filterKey = JSON.stringify(filter)
@@ -68,11 +118,11 @@ export function LogTail({ filter, stream, showTask = false }) {
   latest.current = filterKey
   const load = async () => {
     try {
-      const { entries } = await read('/v1/logs', { ...filter, newest_first: true, page_size: 200 })
+      const { lines, gaps } = await readLatest(filter)
       // Discard the response if the filter has changed in the meantime.
       if (latest.current !== filterKey) return
-      entries.reverse()
-      setKnown((old) => ({ ...old, loaded: mergeLines(old.loaded ?? [], entries) }))
+      setGaps(gaps)
+      setKnown((old) => ({ ...old, loaded: mergeLines(old.loaded ?? [], lines) }))
       setFailure('')
     } catch (error) {
       setFailure(errorDetails(error))
@@ -100,7 +150,7 @@ export function LogTail({ filter, stream, showTask = false }) {
     const element = box.current
     if (element && atEnd.current) element.scrollTop = element.scrollHeight
   }, [lines])
-  return html`<div
+  return html`<${ChildGaps} gaps=${gaps} /><div
     class="log"
     ref=${box}
     role="log"
@@ -109,15 +159,15 @@ export function LogTail({ filter, stream, showTask = false }) {
     onScroll=${(/** @type {ControlEvent} */ e) => (atEnd.current = isAtEnd(e.target))}>
     ${failure && html`<p class="error-text">${failure}</p>`}
     ${lines && !lines.length && html`<p class="none">${t('log.none')}</p>`}
-    ${lines && [...byKey(lines)].map(([key, line]) => html`<${LogLine} key=${key} line=${line} showTask=${showTask} />`)}
+    ${lines && [...byKey(lines)].map(([key, line]) => html`<${LogLine} key=${key} line=${line} source=${source} />`)}
   </div>`
 }
 
 /**
  * One page of the log. With `atEnd`, it opens at its last line.
- * @param {{lines: Api<'JobLogEntry'>[], label: string, atEnd: boolean, showTask?: boolean}} props
+ * @param {{lines: Api<'JobLogEntry'>[], label: string, atEnd: boolean, source?: Source, role?: 'region' | 'log'}} props
  */
-export function LogPage({ lines, label, atEnd, showTask }) {
+export function LogPage({ lines, label, atEnd, source, role = 'region' }) {
   const box = useRef(/** @type {HTMLElement | null} */ (null))
   const following = useRef(atEnd)
   useEffect(() => {
@@ -126,11 +176,11 @@ export function LogPage({ lines, label, atEnd, showTask }) {
   return html`<div
     class="log"
     ref=${box}
-    role="region"
+    role=${role}
     aria-label=${label}
     tabindex="0"
     onScroll=${(/** @type {ControlEvent} */ e) => (following.current = atEnd && isAtEnd(e.target))}>
-    ${lines.map((line) => html`<${LogLine} line=${line} showTask=${showTask} />`)}</div>`
+    ${lines.map((line) => html`<${LogLine} line=${line} source=${source} />`)}</div>`
 }
 
 /** @param {HTMLElement} box */
@@ -148,18 +198,28 @@ function textOf({ type, text = '', tasktracker }) {
   return [serverText(`line.${head}`, head), ...rest].join(': ')
 }
 
-/** @param {{line: Api<'JobLogEntry'>, showTask?: boolean}} props */
-const LogLine = ({
-  line,
-  showTask,
-}) => html`<div class="entry ${(line.level ?? 'INFO').toLowerCase()} ${line.type === 'BIZ' ? 'biz' : ''}">
-  <time datetime=${line.time} title=${`${dateTime(line.time)}\n${line.time}`}>${toLocalInput(line.time).replace('T', ' ')}</time>
-  <span class="type">${line.type === 'BIZ' ? line.level : enumLabel('log', line.type)}</span>
-  <a
-    class="source ${showTask ? 'task' : ''}"
-    title=${showTask ? line.task_id : undefined}
-    href=${`/jobs/${line.job_id}${line.run_id ? `?open=${encodeURIComponent(line.run_id)}` : ''}`}>
-    ${showTask ? line.task_id || line.job_id : (line.run_id?.split('/')[1] ?? '·')}
-  </a>
-  <span class="text">${coloured(textOf(line))}</span>
-</div>`
+/** @param {Api<'JobLogEntry'>} line @param {Source} source */
+const labelOf = (line, source) =>
+  source === 'child'
+    ? line.child_path
+    : source === 'task'
+      ? line.task_id || line.job_id
+      : (line.run_id?.split('/')[1] ?? '·')
+
+/** @param {{line: Api<'JobLogEntry'>, source?: Source}} props */
+function LogLine({ line, source = 'run' }) {
+  const [date, time] = toLocalInput(line.time).split('T')
+  const label = labelOf(line, source)
+  return html`<div class="entry ${(line.level ?? 'INFO').toLowerCase()} ${line.type === 'BIZ' ? 'biz' : ''}">
+    <time datetime=${line.time} title=${`${dateTime(line.time)}\n${line.time}`}><span class="date">${date} </span>${time}</time>
+    <span class="type">${line.type === 'BIZ' ? line.level : enumLabel('log', line.type)}</span>
+    ${
+      source === 'child' && !line.child_path
+        ? html`<span class="source by-child"></span>`
+        : html`<a class="source by-${source}" title=${label} href=${line.run_id ? runUrl(line.run_id) : `/jobs/${line.job_id}`}>
+          ${label}
+        </a>`
+    }
+    <span class="text">${coloured(textOf(line))}</span>
+  </div>`
+}

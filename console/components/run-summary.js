@@ -2,7 +2,8 @@
 import { plainText } from '../app/ansi.js'
 import { html } from '../app/html.js'
 import { runUrl } from '../app/route.js'
-import { dateTime, duration, parseDuration } from '../app/format.js'
+import { slowdownOf } from '../app/steps.js'
+import { dateTime, duration, number, parseDuration } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import { Time } from './common.js'
 
@@ -30,15 +31,13 @@ export const RunStrip = ({ summary }) =>
     </a>`
   })}</span>`
 
-const TREND = { width: 56, height: 20, margin: 2 }
+const TREND = { width: 44, height: 20, margin: 2 }
 
-/** The durations of the recent runs as a line, followed by the last one. @param {{summary?: Api<'RunSummary'>}} props */
-export function DurationTrend({ summary }) {
-  /** @type {number[]} */
-  const durations = (summary?.recent_runs ?? [])
-    .filter((run) => run.duration)
-    .map((run) => parseDuration(run.duration))
-    .reverse()
+/**
+ * Durations as a line, followed by the last one and a note.
+ * @param {{durations: number[], children?: Content}} props the durations are in milliseconds, oldest first
+ */
+export function Trend({ durations, children }) {
   if (!durations.length) return null
   const { width, height, margin } = TREND
   const longest = Math.max(1, ...durations)
@@ -52,7 +51,28 @@ export function DurationTrend({ summary }) {
       durations.length > 1 &&
       html`<svg width=${width} height=${height} role="img" aria-label=${label}><polyline points=${points.join(' ')} /></svg>`
     }
-    ${duration(durations[durations.length - 1])}</span>`
+    <span>${duration(durations[durations.length - 1])} ${children}</span>
+  </span>`
+}
+
+/** @param {Api<'RunSummary'>} [summary] */
+const timedRuns = (summary) => (summary?.recent_runs ?? []).filter((run) => run.duration).reverse()
+/** @param {Api<'RecentRun'>} run */
+const durationOf = (run) => parseDuration(run.duration)
+
+/** Returns the last and the usual duration of a job if its last run was slower than usual. @param {Api<'RunSummary'>} [summary] */
+export function recentSlowdown(summary) {
+  const runs = timedRuns(summary)
+  // Earlier failures are not usual, because they often end early.
+  return slowdownOf(runs.filter((run) => run.state === 'SUCCEEDED' || run === runs.at(-1)).map(durationOf))
+}
+
+/** The trend of a job's recent runs. It says so if the last one was slower than usual. @param {{summary?: Api<'RunSummary'>}} props */
+export function DurationTrend({ summary }) {
+  const slowdown = recentSlowdown(summary)
+  return html`<${Trend} durations=${timedRuns(summary).map(durationOf)}>
+    ${slowdown && html`<b>${t('trend.slower', { factor: number(slowdown.latest / Math.max(1, slowdown.usual)) })}</b>`}
+  <//>`
 }
 
 /** When the job last failed and why, with a link to that run. @param {{summary: Api<'RunSummary'>}} props */

@@ -1,20 +1,16 @@
 // A job's runs on a timeline: how long each run waited, which TaskTracker executed it, and the outcome.
 import { useEffect, useRef } from 'preact/hooks'
 import { plainText } from '../app/ansi.js'
-import { jobPath, queryString, read, readText } from '../app/api.js'
+import { jobPath, queryString, readText } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { queryParam, runUrl, setQuery } from '../app/route.js'
 import { dateTime, duration, prettyJson, rawField, timeOfDay } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import { ActionButton } from './job-actions.js'
-import { Code, Icon, LoadError, Properties, StateBadge, Table, Time } from './common.js'
+import { Code, Icon, Properties, StateBadge, Table, Time } from './common.js'
 import { displayedPayload } from './job-payload.js'
-import { LogDownload } from './log-download.js'
-import { LogPage } from './log-tail.js'
-
-/** An expanded run shows the end of its log. The Job log page has the rest. */
-const RUN_LOG_LINES = 100
+import { RunLog } from './log-run.js'
 
 /** @param {Api<'Attempt'>} attempt */
 const outcome = (attempt) =>
@@ -38,7 +34,7 @@ const tone = (attempt) =>
 const timeOr = (at, fallback) => (at ? Date.parse(at) : fallback)
 
 /**
- * Returns a run's time range, from its scheduled time to its end, and one bar for each attempt.
+ * Returns a run's time range, from its scheduled time to its end, and one bar for each attempt. A run with steps has a single bar.
  * @param {Api<'Run'>} run @param {number} currentTime
  */
 function timelineOf(run, currentTime) {
@@ -49,19 +45,22 @@ function timelineOf(run, currentTime) {
     run.end_time,
     active && (last || start < currentTime) ? currentTime : timeOr(last?.end_time, start),
   )
-  return {
-    start,
-    end: Math.max(start, end),
-    bars: (run.attempts ?? []).map((attempt) => ({
-      attempt,
-      from: timeOr(attempt.dispatch_time, start),
-      to: timeOr(attempt.end_time, currentTime),
-    })),
-  }
+  const bars = (run.attempts ?? []).map((attempt) => ({
+    tone: tone(attempt),
+    from: timeOr(attempt.dispatch_time, start),
+    to: timeOr(attempt.end_time, currentTime),
+  }))
+  const wholeRun = run.has_steps &&
+    run.start_time && { tone: run.state.toLowerCase(), from: Date.parse(run.start_time), to: end }
+  return { start, end: Math.max(start, end), bars: wholeRun ? [wholeRun] : bars }
 }
 
-/** @param {{state: string}} run a run or a child of a step */
+/** @param {{state: string}} run a job, a run or a child of a step */
 export const hasEnded = ({ state }) => !['READY', 'EXECUTING', 'WAITING', 'SUSPENDED'].includes(state)
+
+/** Returns how long a run with steps has taken, or nothing if that is unknown. @param {Api<'Run'>} run @param {number} currentTime */
+export const runDuration = (run, currentTime) =>
+  run.start_time ? Math.max(0, timeOr(run.end_time, currentTime) - Date.parse(run.start_time)) : undefined
 
 /** Whether a run is in the dead queue. @param {Api<'Run'>} run */
 export const isUnresolved = (run) => run?.state === 'DEAD' && !run.retried_by && !run.dismissed
@@ -78,10 +77,10 @@ export const Resolution = ({ run }) =>
       : null
 
 /**
- * @param {{runs: Api<'Run'>[], group: string, isChild: boolean, onDemand?: boolean}} props the run of a child is
- *   retried through its workflow
+ * @param {{runs: Api<'Run'>[], group: string, isChild: boolean, onDemand?: boolean, shownError?: string}} props the run of a child is
+ *   retried through its workflow; `shownError` is the error of the open run, if the page already shows it
  */
-export function RunTimeline({ runs, group, isChild, onDemand }) {
+export function RunTimeline({ runs, group, isChild, onDemand, shownError }) {
   const currentTime = now.value
   const timelines = new Map(runs.map((run) => [run.run_id, timelineOf(run, currentTime)]))
   const longest = Math.max(200, ...[...timelines.values()].map(({ start, end }) => end - start))
@@ -103,7 +102,13 @@ export function RunTimeline({ runs, group, isChild, onDemand }) {
           aria-expanded=${expanded ? 'true' : 'false'}
           onClick=${() =>
             setQuery(
-              { open: expanded ? undefined : run.run_id, step: undefined, children: undefined, after: undefined },
+              {
+                open: expanded ? undefined : run.run_id,
+                step: undefined,
+                children: undefined,
+                after: undefined,
+                child: undefined,
+              },
               true,
             )}>
           <${Icon} name="chevron" />
@@ -122,7 +127,7 @@ export function RunTimeline({ runs, group, isChild, onDemand }) {
                   ${bars.map(
                     (bar) =>
                       html`<rect
-                        class=${tone(bar.attempt)}
+                        class=${bar.tone}
                         x=${percentOf(bar.from)}
                         y="1"
                         height="12"
@@ -133,10 +138,10 @@ export function RunTimeline({ runs, group, isChild, onDemand }) {
             }
           </span>
           <span class="duration">
-            ${run.attempts?.length ? duration(bars.reduce((sum, bar) => sum + bar.to - bar.from, 0)) : ''}
+            ${bars.length ? duration(bars.reduce((sum, bar) => sum + bar.to - bar.from, 0)) : ''}
           </span>
         </button>
-        ${expanded && html`<${RunDetails} run=${run} group=${group} isChild=${isChild} onDemand=${onDemand} />`}
+        ${expanded && html`<${RunDetails} run=${run} group=${group} isChild=${isChild} onDemand=${onDemand} shownError=${shownError} />`}
       </div>`
     })}
   </div>`
@@ -148,8 +153,8 @@ function showSteps() {
   first?.focus({ preventScroll: true })
 }
 
-/** @param {{run: Api<'Run'>, group: string, isChild: boolean, onDemand?: boolean}} props */
-function RunDetails({ run, group, isChild, onDemand }) {
+/** @param {{run: Api<'Run'>, group: string, isChild: boolean, onDemand?: boolean, shownError?: string}} props */
+function RunDetails({ run, group, isChild, onDemand, shownError }) {
   const { data } = usePolling(
     async (signal) => {
       const text = await readText(`${jobPath(run.run_id)}/result`, { timeout: '1ms' }, signal)
@@ -164,6 +169,7 @@ function RunDetails({ run, group, isChild, onDemand }) {
   const reveal = () => void (run.has_steps || details.current?.scrollIntoView({ block: 'nearest' }))
   useEffect(reveal, [])
   const { start, bars } = timelineOf(run, now.value)
+  const ownError = (/** @type {Api<'Attempt'>} */ row) => (row.error === run.error ? '' : plainText(row.error))
   const columns = [
     {
       label: t('execution'),
@@ -188,17 +194,15 @@ function RunDetails({ run, group, isChild, onDemand }) {
         duration(timeOr(row.end_time, now.value) - timeOr(row.dispatch_time, now.value)),
     },
     { label: t('outcome'), cell: (/** @type {Api<'Attempt'>} */ row) => outcome(row) },
-    { label: t('error'), class: 'error', cell: (/** @type {Api<'Attempt'>} */ row) => plainText(row.error) },
+    run.attempts?.some(ownError) && { label: t('error'), class: 'error', cell: ownError },
   ]
   const final = hasEnded(run)
   return html`<div class="run-details" ref=${details}>
     <div class="actions">
       ${(run.state === 'EXECUTING' || (onDemand && !final)) && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
       ${run.has_steps && html`<button type="button" onClick=${showSteps}>${t('steps.show')}</button>`}
-      ${final && !isChild && html`<${ActionButton} name="retry" id=${run.run_id} />`}
+      ${final && !isChild && !run.has_steps && html`<${ActionButton} name="retry" id=${run.run_id} />`}
       ${!isChild && isUnresolved(run) && html`<${ActionButton} name="dismiss" id=${run.run_id} />`}
-      <a href=${`/logs?run=${encodeURIComponent(run.run_id)}`}>${t('run.log')}</a>
-      <${LogDownload} filter=${{ 'filter.run_id': run.run_id }} name=${run.run_id} />
     </div>
     <${Properties} items=${[
       [t('scheduled.time'), dateTime(run.planned_time)],
@@ -231,7 +235,7 @@ function RunDetails({ run, group, isChild, onDemand }) {
         rows=${run.attempts}
         keyOf=${(/** @type {Api<'Attempt'>} */ row) => row.execution} />`
     }
-    ${run.error && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(run.error))} />`}
+    ${run.error && run.error !== shownError && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(run.error))} />`}
     ${
       run.overrides &&
       html`<h3>${t('overrides')}</h3>
@@ -239,32 +243,6 @@ function RunDetails({ run, group, isChild, onDemand }) {
         <${Properties} items=${Object.entries(run.overrides.params ?? {})} />`
     }
     ${data?.result && html`<h3>${t('result')}</h3><${Code} text=${prettyJson(data.result)} />`}
-    ${run.attempts?.length > 0 && html`<${RunLog} run=${run} final=${final} onLoad=${reveal} />`}
+    ${!run.has_steps && html`<${RunLog} runId=${run.run_id} final=${final} follows=${true} onLoad=${reveal} />`}
   </div>`
-}
-
-/**
- * The end of a run's log. It is polled, because a stream would hold one of the browser's few connections.
- * @param {{run: Api<'Run'>, final: boolean, onLoad?: () => void}} props `onLoad` is called once, when the log is first shown
- */
-export function RunLog({ run, final, onLoad }) {
-  const query = { 'filter.run_id': run.run_id, newest_first: true, page_size: RUN_LOG_LINES }
-  const { data, error } = usePolling(
-    async (signal) => {
-      const page = await read('/v1/logs', query, signal)
-      return { lines: page.entries.reverse(), more: Boolean(page.next_page_token) }
-    },
-    [run.run_id, final],
-    final ? 0 : 2000,
-  )
-  useEffect(() => void (data && onLoad?.()), [Boolean(data)])
-  const label = t('log.of.run', { id: run.run_id })
-  return html`<h3>${label}</h3><${LoadError} error=${error} />
-    ${data?.more && html`<p><a href=${`/logs?run=${encodeURIComponent(run.run_id)}`}>${t('log.from.start')}</a></p>`}
-    ${
-      data &&
-      (data.lines.length
-        ? html`<${LogPage} lines=${data.lines} label=${label} atEnd=${true} />`
-        : html`<p class="none">${t('log.none')}</p>`)
-    }`
 }

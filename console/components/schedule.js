@@ -89,8 +89,14 @@ const exclusion = ({ date, reason, shifted_to }) =>
 
 const UTC_TIME = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g
 
-/** Converts the UTC times in a server's message to the browser's time zone. @param {string} text */
+/** Converts the UTC times in a server's message to the chosen time zone. @param {string} text */
 export const localTimes = (text) => text.replace(UTC_TIME, (at) => dateTime(at))
+
+/** The values for a translated sentence about a gate. @param {Api<'GateWait'>} gate */
+export const gateValues = ({ name, key = '', run_ids = [] }) => ({ gate: name, key: `"${key}"`, holder: run_ids[0] })
+
+/** Removes the escapes from a key that a server's message quotes. @param {string} text @param {{key?: string}} [gate] */
+export const withPlainKey = (text, { key = '' } = {}) => text.replace(JSON.stringify(key), () => `"${key}"`)
 
 /**
  * Returns why a job is waiting, in the user's language and time zone.
@@ -112,9 +118,10 @@ export function waitReason({ why_waiting = '', waiting = {}, spec }) {
   }
   // A run at a gate has the reason SLOTS_BUSY, even if slots are free. Its sentence quotes the key, which must not be reworded.
   if (waiting.gate)
-    return serverText(`wait.${waiting.gate.code}`, why_waiting.replace(/(?<=start is at )\S+$/, localTimes), {
-      gate: waiting.gate.name,
-      key: JSON.stringify(waiting.gate.key ?? ''),
-    })
+    return serverText(
+      `wait.${waiting.gate.code}`,
+      withPlainKey(why_waiting, waiting.gate).replace(/(?<=start is at )\S+$/, localTimes),
+      gateValues(waiting.gate),
+    )
   return serverText(`wait.${waiting.reason}`, localTimes(displayMessage(why_waiting)), values)
 }

@@ -1,14 +1,16 @@
 // The actions on a workflow's steps: retry, rerun and skip, which start a new run, approve and reject, which act on a child, and
 // stopping with cleanup.
 import { useRef } from 'preact/hooks'
-import { jobPath, write, runPath } from '../app/api.js'
+import { jobPath, read, write, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
+import { usePolling } from '../app/live.js'
 import { setQuery } from '../app/route.js'
 import { t } from '../app/i18n.js'
 import { OlderRevision } from './explanation.js'
 import { describeOutcome, sendAction } from './job-actions.js'
 import { confirm, perform, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
+import { Approvers } from './step-progress.js'
 
 /**
  * A button that asks for confirmation and a reason. It ignores clicks while its request is in flight.
@@ -38,9 +40,9 @@ function ConfirmedButton({ name, subject, body, class: style, send }) {
 
 /**
  * Continues a finished workflow in a new run, and shows that run.
- * @param {{name: 'retry' | 'rerun' | 'skip', runId: string, step?: string}} props
+ * @param {{name: 'retry' | 'rerun' | 'skip', runId: string, step?: string, primary?: boolean}} props
  */
-export function RetryButton({ name, runId, step }) {
+export function RetryButton({ name, runId, step, primary }) {
   /** @param {string} reason @param {string} label */
   const send = async (reason, label) => {
     const body = { reason, ...(step && { [`${name}_steps`]: [step] }) }
@@ -54,12 +56,12 @@ export function RetryButton({ name, runId, step }) {
     )
     // The user may have left the job's page while the request was in flight.
     if (response && response.outcome === 'ACCEPTED' && location.pathname.endsWith(`/${runId.split('/')[0]}`))
-      setQuery({ open: response.run_id, after: undefined })
+      setQuery({ open: response.run_id, after: undefined, child: undefined })
   }
   return html`<${ConfirmedButton}
     name=${name}
     subject=${step ?? runId}
-    class=${name === 'retry' ? 'primary' : ''}
+    class=${primary ? 'primary' : ''}
     send=${send} />`
 }
 
@@ -78,8 +80,11 @@ export function StopButton({ runId }) {
   return html`<${ConfirmedButton} name="stop" subject=${runId} class="danger-text" send=${send} />`
 }
 
-/** Resuming a child approves it, and cancelling it rejects it. @param {{child: Api<'Child'>, label: string}} props */
-export function ApprovalButtons({ child, label }) {
+/**
+ * Resuming a child approves it, and cancelling it rejects it.
+ * @param {{child: {job_id: string}, label: string, primary?: boolean}} props
+ */
+export function ApprovalButtons({ child, label, primary }) {
   /** @param {'resume' | 'cancel'} operation @returns {(reason: string, action: string) => Promise<unknown>} */
   const send = (operation) => (reason, action) =>
     perform(
@@ -93,11 +98,25 @@ export function ApprovalButtons({ child, label }) {
         }
       },
     )
+  const approvers = html`<${ApproversOf} jobId=${child.job_id} />`
   return html`<${ConfirmedButton}
     name="approve"
     subject=${label}
-    body=${html`<${OlderRevision} id=${child.job_id} />`}
-    class="primary"
+    body=${html`${approvers}<${OlderRevision} id=${child.job_id} />`}
+    class=${primary ? 'primary' : ''}
     send=${send('resume')} />
-    <${ConfirmedButton} name="reject" subject=${label} class="danger-text" send=${send('cancel')} />`
+    <${ConfirmedButton} name="reject" subject=${label} body=${approvers} class="danger-text" send=${send('cancel')} />`
+}
+
+/**
+ * The named approvers of a child's step. A failed read is not reported, because the server names them when it refuses a decision.
+ * @param {{jobId: string}} props
+ */
+function ApproversOf({ jobId }) {
+  const load = async (/** @type {AbortSignal} */ signal) => {
+    const { parent } = (await read(jobPath(jobId), { payload_bytes_max: 0 }, signal)).job
+    const { steps } = await read(`${jobPath(parent.run_id)}/steps`, {}, signal)
+    return steps.find(({ step }) => step.name === parent.step)?.step
+  }
+  return html`<${Approvers} step=${usePolling(load, [jobId], 0).data} />`
 }

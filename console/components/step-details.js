@@ -1,22 +1,23 @@
-// The details of one step: its settings, and either the input, result and log of its only child or the list of its children.
+// The side panel of one step: its children, failed ones first, with their errors, logs, results and input, and the step's settings.
 import { useEffect, useRef } from 'preact/hooks'
 import { plainText } from '../app/ansi.js'
 import { jobPath, queryString, read, readText, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
-import { queryParam, setQuery, urlWith } from '../app/route.js'
+import { navigate, queryParam, setQuery, urlWith } from '../app/route.js'
 import { isFanOut, isNested, stepState } from '../app/steps.js'
 import { dateTime, duration, number, parseDuration, prettyJson, rawField } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
-import { Code, Icon, Labels, LoadError, Properties, StateBadge, Table } from './common.js'
-import { Causes, useExplanation } from './explanation.js'
+import { Code, Icon, Labels, LoadError, Properties, StateBadge } from './common.js'
+import { Causes, isStepOutcome, useExplanation } from './explanation.js'
 import { INLINE_PAYLOAD_BYTES_MAX, JobInput, textOf } from './job-payload.js'
-import { hasEnded, RunLog } from './run-timeline.js'
+import { RunLog } from './log-run.js'
+import { hasEnded } from './run-timeline.js'
 import { ApprovalButtons, RetryButton } from './step-actions.js'
-import { hasChildren, StepProgress, stepUrl } from './step-progress.js'
+import { Approvers, Decision, hasChildren, selectedStep, StepProgress, stepUrl } from './step-progress.js'
 
 const CHILDREN_PER_PAGE = 25
-const CHILD_FILTERS = /** @type {const} */ (['', 'ACTIVE', 'SUCCEEDED', 'FAILED'])
+const CHILD_FILTERS = /** @type {const} */ (['FAILED', 'ACTIVE', 'SUCCEEDED', 'ALL'])
 const SKIPPABLE_STATES = new Set(['FAILED', 'BLOCKED', 'CANCELLED'])
 
 /**
@@ -68,29 +69,46 @@ export function describeCondition({ param, result_of, field, equals, not_equals 
 export function StepDetails({ runId, via, status, canRetry }) {
   const { step, child } = status
   const title = useRef(/** @type {HTMLElement | null} */ (null))
-  // The details are below the graph and the table, so they may be out of view.
-  useEffect(() => title.current?.focus(), [])
+  useEffect(() => {
+    const opener = document.activeElement
+    title.current?.focus({ preventScroll: true })
+    return () => void (!selectedStep() && opener instanceof HTMLElement && opener.focus({ preventScroll: true }))
+  }, [])
   const explanation = useExplanation(runId, {
     state: stepState(status),
     isActive: ['PENDING', 'RUNNING'].includes(status.state),
     step: step.name,
   })
-  return html`<section class="step-details" aria-label=${t('step.named', { name: step.name })}>
-    <div class="card-head">
-      <h3 tabindex="-1" ref=${title}>${step.name} <${StateBadge} state=${stepState(status)} /></h3>
-      <div class="actions">
-        ${canRetry && html`<${RetryButton} name="rerun" runId=${runId} step=${step.name} />`}
-        ${canRetry && SKIPPABLE_STATES.has(status.state) && html`<${RetryButton} name="skip" runId=${runId} step=${step.name} />`}
-        ${
-          child &&
-          html`<a class="button" href=${childUrl(via ?? runId, step, child)}>
-            ${t(isNested(step, child) ? 'step.open.nested' : 'step.open.job')}
-          </a>`
-        }
-        <a class="button ghost" href=${stepUrl()} aria-label=${t('close')}><${Icon} name="close" /></a>
-      </div>
+  const causes = (explanation?.causes ?? [])
+    .filter((cause) => !isStepOutcome(cause) || cause.code === 'step_blocked')
+    .map((cause) => ({ ...cause, step: '' }))
+  // The error of a step repeats that of its first failed child, if it has one.
+  const error = status.state !== 'SKIPPED' && (child?.error || ((child || !status.failed) && status.error))
+  return html`<section
+    class="step-details"
+    aria-label=${t('step.named', { name: step.name })}
+    onKeyDown=${(/** @type {KeyboardEvent} */ { key }) => key === 'Escape' && navigate(stepUrl())}>
+    <header>
+      <h2 tabindex="-1" ref=${title}>${step.name} <${StateBadge} state=${stepState(status)} /></h2>
+      <span class="muted">${runId.includes('/') && `${t('run')} ${runId}`}</span>
+      <a class="button ghost" href=${stepUrl()} aria-label=${t('close')}><${Icon} name="close" /></a>
+    </header>
+    <div class="actions">
+      ${status.awaiting_approval && child && html`<${ApprovalButtons} child=${child} label=${step.name} />`}
+      ${canRetry && html`<${RetryButton} name="rerun" runId=${runId} step=${step.name} />`}
+      ${canRetry && SKIPPABLE_STATES.has(status.state) && html`<${RetryButton} name="skip" runId=${runId} step=${step.name} />`}
+      ${child && html`<${ChildLink} workflow=${via ?? runId} step=${step} child=${child} />`}
     </div>
-    ${explanation && html`<${Causes} causes=${explanation.causes.map((cause) => ({ ...cause, step: '' }))} />`}
+    <${Approvers} step=${step} />
+    <${Decision} decision=${status.decision} />
+    ${causes.length > 0 && html`<${Causes} causes=${causes} />`}
+    ${error && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(error))} />`}
+    ${
+      child
+        ? html`<${ChildDetails} key=${child.job_id} child=${child} label=${step.name} isOnly=${true} />`
+        : hasChildren(status) && html`<${Children} runId=${runId} workflow=${via ?? runId} status=${status} />`
+    }
+    <h3>${t('settings')}</h3>
     <${Properties} items=${[
       [t('kind'), step.kind],
       [t('group'), step.node_group],
@@ -115,21 +133,18 @@ export function StepDetails({ runId, via, status, canRetry }) {
       [t('finished.at'), status.end_time && dateTime(status.end_time)],
       [t('step.items'), status.items ? number(status.items) : ''],
     ]} />
-    ${
-      status.error &&
-      status.state !== 'SKIPPED' &&
-      html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(status.error))} />`
-    }
-    ${
-      child
-        ? html`<${OnlyChild} key=${child.job_id} child=${child} />`
-        : hasChildren(status) && html`<${Children} runId=${runId} workflow=${via ?? runId} status=${status} />`
-    }
   </section>`
 }
 
-/** The input, result and log of a child. Its job can expire before its workflow does. @param {{child: Api<'Child'>}} props */
-function OnlyChild({ child }) {
+/** @param {{workflow: string, step: Api<'Step'>, child: Api<'Child'>}} props */
+const ChildLink = ({ workflow, step, child }) =>
+  html`<a class="button" href=${childUrl(workflow, step, child)}>${t(isNested(step, child) ? 'step.open.nested' : 'step.open.job')}</a>`
+
+/**
+ * The log, result and input of a child. Its job can expire before its workflow does.
+ * @param {{child: Api<'Child'>, label: string, isOnly?: boolean}} props in a list, the input is folded to keep the next child in view
+ */
+function ChildDetails({ child, label, isOnly }) {
   const runId = `${child.job_id}/0`
   const ended = hasEnded(child)
   const { data, error } = usePolling(
@@ -151,80 +166,81 @@ function OnlyChild({ child }) {
   const hasExpired = error?.status === 404
   const result = hasExpired ? keptResult(child) : data?.result
   return html`${hasExpired ? html`<p class="none">${t('step.child.expired')}</p>` : html`<${LoadError} error=${error} />`}
-    ${data && html`<h3>${t('step.input')}</h3><${JobInput} job=${data.job} text=${data.text} />`}
+    ${data && !hasExpired && html`<${RunLog} runId=${runId} final=${ended} title=${t('log.of', { name: label })} />`}
     ${result && html`<h3>${t('result')}</h3><${Code} text=${result} />`}
-    ${(data || hasExpired) && html`<${RunLog} run=${{ run_id: runId }} final=${ended} />`}`
+    ${data && html`<details open=${isOnly}><summary>${t('step.input')}</summary><${JobInput} job=${data.job} text=${data.text} /></details>`}`
 }
 
-/** One page of a step's children. @param {{runId: string, workflow: string, status: Api<'StepStatus'>}} props */
+/**
+ * One page of a step's children. If any have failed, it opens with those, and with the log of the one that the step's error names.
+ * @param {{runId: string, workflow: string, status: Api<'StepStatus'>}} props
+ */
 function Children({ runId, workflow, status }) {
-  const filter = queryParam('children')
-  const query = { step: status.step.name, filter, page_size: CHILDREN_PER_PAGE, page_token: queryParam('after') }
+  const filter = queryParam('children') || (status.failed ? 'FAILED' : 'ALL')
+  const query = {
+    step: status.step.name,
+    filter: filter === 'ALL' ? '' : filter,
+    page_size: CHILDREN_PER_PAGE,
+    page_token: queryParam('after'),
+  }
   const { data, error } = usePolling(
     (signal) => read(`${runPath(workflow)}/children`, query, signal),
     [JSON.stringify(query), status.state],
     status.state === 'RUNNING' ? 2000 : 0,
   )
-  const counts = { '': status.total, ACTIVE: status.active, SUCCEEDED: status.succeeded, FAILED: status.failed }
-  const labelOf = (/** @type {Api<'Child'>} */ child) => `${status.step.name}[${child.index ?? 0}]`
-  const columns = [
-    {
-      label: t('step.child'),
-      class: 'main-cell',
-      cell: (/** @type {Api<'Child'>} */ child) =>
-        html`<a href=${childUrl(workflow, status.step, child)}>
-          ${labelOf(child)}
-        </a> ${isNested(status.step, child) && html`<span class="tag">${t('workflow')}</span>`}`,
-    },
-    {
-      label: t('step.key'),
-      cell: (/** @type {Api<'Child'>} */ child) =>
-        status.step.planned_times && child.key ? dateTime(child.key) : child.key,
-    },
-    { label: t('state'), cell: (/** @type {Api<'Child'>} */ child) => html`<${StateBadge} state=${child.state} />` },
-    {
-      label: t('duration'),
-      class: 'number',
-      cell: (/** @type {Api<'Child'>} */ child) =>
-        duration((child.end_time ? Date.parse(child.end_time) : now.value) - Date.parse(child.create_time)),
-    },
-    {
-      label: t('outcome'),
-      class: 'child-outcome',
-      cell: (/** @type {Api<'Child'>} */ child) =>
-        child.error
-          ? html`<span class="error">${plainText(displayMessage(child.error))}</span>`
-          : html`<span class="code-like">${keptResult(child)}</span>`,
-    },
-    status.step.approval && {
-      label: '',
-      class: 'end',
-      cell: (/** @type {Api<'Child'>} */ child) =>
-        child.state === 'SUSPENDED' && html`<${ApprovalButtons} child=${child} label=${labelOf(child)} />`,
-    },
-  ]
+  const counts = { ALL: status.total, ACTIVE: status.active, SUCCEEDED: status.succeeded, FAILED: status.failed }
+  const blamed =
+    data?.children.find(({ job_id }) => status.error?.match(/\(job ([\d.]+)\)/)?.[1] === job_id) ?? data?.children[0]
+  const open = queryParam('child') || (filter === 'FAILED' ? blamed?.job_id : '')
+  const pageUrl = (after = '') => urlWith({ open: runId, children: filter, after, child: undefined })
   return html`<h3>${t('step.children')}</h3>
     <${StepProgress} status=${status} />
     <div class="segments" role="group" aria-label=${t('step.children.filter')}>${CHILD_FILTERS.map(
       (value) => html`<button
         type="button"
         aria-pressed=${filter === value ? 'true' : 'false'}
-        onClick=${() => setQuery({ children: value, after: undefined })}>
-        ${t(value ? `step.children.${value}` : 'all')} <span class="count">${number(counts[value] ?? 0)}</span></button>`,
+        onClick=${() => setQuery({ children: value, after: undefined, child: undefined })}>
+        ${t(value === 'ALL' ? 'all' : `step.children.${value}`)} <span class="count">${number(counts[value] ?? 0)}</span></button>`,
     )}</div>
     <${LoadError} error=${error} stale=${Boolean(data)} />
     ${
       data &&
       (data.children.length
-        ? html`<${Table}
-          label=${t('step.children')}
-          columns=${columns}
-          rows=${data.children}
-          keyOf=${(/** @type {Api<'Child'>} */ child) => child.job_id} />`
+        ? html`<ul class="children" aria-label=${t('step.children')}>${data.children.map(
+            (child) =>
+              html`<${ChildItem} key=${child.job_id} workflow=${workflow} step=${status.step} child=${child} isOpen=${open === child.job_id} />`,
+          )}</ul>`
         : html`<p class="none">${t(data.next_page_token ? 'no.results.yet' : 'no.results')}</p>`)
     }
     <nav class="pager" aria-label=${t('step.children.pages')}>
-      ${queryParam('after') && html`<a href=${urlWith({ after: undefined })}>${t('page.first')}</a>`}
-      ${data?.next_page_token && html`<a href=${urlWith({ open: runId, after: data.next_page_token })}>${t('page.next')}</a>`}
+      ${queryParam('after') && html`<a href=${pageUrl()}>${t('page.first')}</a>`}
+      ${data?.next_page_token && html`<a href=${pageUrl(data.next_page_token)}>${t('page.next')}</a>`}
     </nav>`
+}
+
+/** @param {{workflow: string, step: Api<'Step'>, child: Api<'Child'>, isOpen: boolean}} props */
+function ChildItem({ workflow, step, child, isOpen }) {
+  const label = `${step.name}[${child.index ?? 0}]`
+  const elapsed = (child.end_time ? Date.parse(child.end_time) : now.value) - Date.parse(child.create_time)
+  const result = !isOpen && keptResult(child)
+  return html`<li class=${isOpen ? 'open' : ''}>
+    <button type="button" aria-expanded=${isOpen ? 'true' : 'false'} onClick=${() => setQuery({ child: isOpen ? 'none' : child.job_id }, true)}>
+      <${Icon} name="chevron" />
+      <b>${label}</b>
+      <span class="child-key">${step.planned_times && child.key ? dateTime(child.key) : child.key}</span>
+      <${StateBadge} state=${child.state} />
+      <span class="duration">${duration(elapsed)}</span>
+    </button>
+    ${
+      child.error
+        ? html`<p class="child-outcome error-text">${plainText(displayMessage(child.error))}</p>`
+        : result && html`<p class="child-outcome code-like">${result}</p>`
+    }
+    <${Decision} decision=${child.decision} />
+    <div class="actions">
+      ${step.approval && child.state === 'SUSPENDED' && html`<${ApprovalButtons} child=${child} label=${label} />`}
+      ${isOpen && html`<${ChildLink} workflow=${workflow} step=${step} child=${child} />`}
+    </div>
+    ${isOpen && html`<${ChildDetails} child=${child} label=${label} />`}
+  </li>`
 }

@@ -2,11 +2,10 @@
 import { useEffect, useRef } from 'preact/hooks'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
-import { queryParam } from '../app/route.js'
 import { depthsOf, isFanOut, isNested, stepState } from '../app/steps.js'
 import { t } from '../app/i18n.js'
 import { StateBadge } from './common.js'
-import { StepProgress, stepUrl } from './step-progress.js'
+import { selectedStep, StepProgress, stepUrl } from './step-progress.js'
 
 const NODE = { width: 168, height: 56, fanOutHeight: 76 }
 const MARGIN = 6
@@ -146,7 +145,7 @@ function Drawing({ steps, critical }) {
           style=${data.boxes[at]}
           href=${stepUrl(name)}
           title=${name}
-          aria-current=${queryParam('step') === name ? 'true' : undefined}>
+          aria-current=${selectedStep() === name ? 'true' : undefined}>
           <b>${name}</b>
           <${StateBadge} state=${stepState(status)} />
           ${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}

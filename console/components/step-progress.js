@@ -1,11 +1,40 @@
-// What the graph, the table and the details of a step have in common: the step's URL and the progress of its children.
+// What the views of a workflow have in common: a step's URL, its state, its approval and the progress of its children.
 import { html } from '../app/html.js'
-import { urlWith } from '../app/route.js'
-import { number } from '../app/format.js'
+import { queryParam, urlWith } from '../app/route.js'
+import { isFanOut, stepState } from '../app/steps.js'
+import { dateTime, number } from '../app/format.js'
 import { t } from '../app/i18n.js'
+import { StateBadge } from './common.js'
 
-/** Returns the URL that shows a step's details, or closes them if no name is given. @param {string} [name] */
-export const stepUrl = (name) => urlWith({ step: name, children: undefined, after: undefined })
+/** The name of the step whose panel is open. A link may name a nested step by its path, such as `deploy/confirm`. */
+export const selectedStep = () => queryParam('step').split('/')[0]
+
+/**
+ * Returns the URL that shows a step's panel, or closes it if no name is given.
+ * @param {string} [name] @param {string} [runId] defaults to the run that is shown
+ */
+export const stepUrl = (name, runId = queryParam('open')) =>
+  urlWith({ open: runId, step: name, children: undefined, after: undefined, child: undefined })
+
+/** A step's state, with the progress of its children, and who may approve it or has decided. @param {{status: Api<'StepStatus'>}} props */
+export const StepState = ({ status }) => html`<${StateBadge} state=${stepState(status)} />
+  ${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}
+  ${status.awaiting_approval && html`<${Approvers} step=${status.step} />`}
+  <${Decision} decision=${status.decision} />`
+
+/** @param {{step?: Api<'Step'>}} props */
+export const Approvers = ({ step }) =>
+  step?.approvers?.length
+    ? html`<p class="decision">${t('step.approvers', { names: step.approvers.join(', ') })}</p>`
+    : null
+
+/** Who approved or rejected a step, when and why. @param {{decision?: Api<'ApprovalDecision'>}} props */
+export function Decision({ decision }) {
+  if (!decision) return null
+  const { approved, by, reason, time } = decision
+  const verdict = t(`decision.${approved ? 'approved' : 'rejected'}${by ? '.by' : ''}`, { by, time: dateTime(time) })
+  return html`<p class="decision">${verdict} ${reason && html`<q>${reason}</q>`}</p>`
+}
 
 /**
  * Whether a step has or will have children. A skipped step has only those that an earlier run completed.

@@ -1,19 +1,21 @@
-// The steps of a workflow's run: their graph, a table with their timeline, and the details of the selected step.
+// The steps of a workflow: a grid of its runs or the graph and timeline of one run, the panel of the selected step, and the run's log.
+import { useRef } from 'preact/hooks'
 import { jobPath, queryString, read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
-import { queryParam, runUrl } from '../app/route.js'
-import { criticalPath, isFanOut, isNested, spansOf, stepState } from '../app/steps.js'
+import { queryParam, runUrl, urlWith } from '../app/route.js'
+import { criticalPath, isNested, spansOf, stepState } from '../app/steps.js'
 import { duration } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Card, LoadError, StateBadge, Table } from './common.js'
-import { OlderRevision } from './explanation.js'
+import { OlderRevision, withoutCommand } from './explanation.js'
+import { RunLog } from './log-run.js'
 import { localTimes } from './schedule.js'
 import { hasEnded } from './run-timeline.js'
-import { ApprovalButtons, RetryButton, StopButton } from './step-actions.js'
 import { describeCondition, StepDetails } from './step-details.js'
 import { StepGraph } from './step-graph.js'
-import { StepProgress, stepUrl } from './step-progress.js'
+import { StepGrid } from './step-grid.js'
+import { selectedStep, StepState, stepUrl } from './step-progress.js'
 
 /**
  * Links from a child to its step in the parent and, in a nested workflow, to the root.
@@ -32,11 +34,59 @@ export function ParentLinks({ parent: { root_run_id, run_id, step, index = 0 }, 
   </nav>`
 }
 
-/** @param {{id: string}} props the ID of a run, or of a job for its newest run that was not skipped */
-export function Workflow({ id }) {
-  const { data, error } = usePolling((signal) => read(`${jobPath(id)}/steps`, {}, signal), [id], 1000)
-  if (!data?.steps?.length) return html`<${LoadError} error=${error} />`
-  return html`<${StepsCard} id=${id} data=${data} error=${error} />`
+/**
+ * Polls the steps of runs, by run ID. Those of a finished run are read once, and again if a retry takes them over.
+ * @param {Api<'Run'>[]} runs @param {string} shownId a run or a job, which is read even if it is not among `runs`
+ */
+function useSteps(runs, shownId) {
+  const finished = useRef(/** @type {Map<string, Api<'GetStepsResponse'>>} */ (new Map()))
+  const keys = new Map([[shownId, shownId]])
+  for (const { run_id, retried_by } of runs) keys.set(run_id, `${run_id} ${retried_by}`)
+  /** @param {string} id @param {string} key @param {AbortSignal} signal */
+  const load = async (id, key, signal) => {
+    const response = finished.current.get(key) ?? (await read(`${jobPath(id)}/steps`, {}, signal))
+    // A run that was retried reports the progress of its retry, which matters only while that run is shown.
+    const isFinal =
+      response.run?.run_id === id && hasEnded(response.run) && !(id === shownId && isContinuing(response, runs))
+    if (isFinal) finished.current.set(key, response)
+    else finished.current.delete(key)
+    return /** @type {const} */ ([id, response])
+  }
+  return usePolling(
+    async (signal) => {
+      const current = new Set(keys.values())
+      for (const key of finished.current.keys()) if (!current.has(key)) finished.current.delete(key)
+      return new Map(await Promise.all([...keys].map(([id, key]) => load(id, key, signal))))
+    },
+    [[...keys.values()].join(), shownId, runs.map(({ state }) => state).join()],
+    1000,
+  )
+}
+
+/** Whether a retry may still change the steps that a finished run reports. @param {Api<'GetStepsResponse'>} response @param {Api<'Run'>[]} runs */
+const isContinuing = ({ run, continued_by, steps = [] }, runs) =>
+  continued_by
+    ? steps.some(({ state }) => state === 'PENDING' || state === 'RUNNING')
+    : runs.some((retry) => retry.run_id === run.retried_by && retry.has_steps && !hasEnded(retry))
+
+/**
+ * @param {{job: Api<'StoredJob'>, runs: Api<'Run'>[], shown?: Api<'Run'>}} props `runs` is a page of the job's history. Without `shown`,
+ *   the steps are those of the job's next run.
+ */
+export function Workflow({ job, runs, shown }) {
+  const numberOf = (/** @type {Api<'Run'>} */ run) => Number(run.run_id.split('/')[1])
+  const started = runs.filter((run) => run.has_steps).sort((a, b) => numberOf(a) - numberOf(b))
+  const id = shown?.run_id ?? job.job_id
+  const { data, error } = useSteps(started, id)
+  const response = data?.get(id)
+  // A child has only one run.
+  const columns = job.parent ? undefined : started.flatMap((run) => data?.get(run.run_id) ?? [])
+  return html`${
+    response?.steps?.length
+      ? html`<${StepsCard} id=${id} data=${response} columns=${columns} error=${error} />`
+      : html`<${LoadError} error=${error} />`
+  }
+    ${shown?.has_steps && html`<${RunLog} key=${id} class="card wide" runId=${id} final=${hasEnded(shown)} follows=${true} />`}`
 }
 
 /** The steps of a child whose job has expired. Its root keeps them. @param {{jobId: string, via: string}} props */
@@ -51,39 +101,58 @@ export function ExpiredWorkflow({ jobId, via }) {
     <${StepsCard} id=${jobId} via=${via} data=${data} error=${error} />`
 }
 
-/** @param {{id: string, via?: string, data: Api<'GetStepsResponse'>, error: Error}} props `via` is the run's path if its job has expired */
-function StepsCard({ id, via, data, error }) {
+/**
+ * @param {{id: string, via?: string, data: Api<'GetStepsResponse'>, columns?: Api<'GetStepsResponse'>[], error: Error}} props `via` is the
+ *   run's path if its job has expired; without `columns` there is no grid
+ */
+function StepsCard({ id, via, data, columns, error }) {
   const { run, steps, continued_by, parent } = data
-  const start = Date.parse(data.start_time)
-  const spans = spansOf(steps, start, now.value)
-  const critical = criticalPath(steps, spans)
   // Only the newest run of the root can be retried.
   const canRetry = Boolean(run?.has_steps) && hasEnded(run) && !continued_by && !parent
-  const selected = steps.find((status) => status.step.name === queryParam('step'))
-  const note =
-    run &&
-    html`<div class="actions">${t('run')} ${run.run_id} <${StateBadge} state=${run.state} />
-      ${run.has_steps && !hasEnded(run) && html`<${StopButton} runId=${run.run_id} />`}
-      ${canRetry && run.state !== 'SUCCEEDED' && html`<${RetryButton} name="retry" runId=${run.run_id} />`}</div>`
+  const selected = steps.find((status) => status.step.name === selectedStep())
+  const view = columns && queryParam('view') !== 'graph' ? 'grid' : 'graph'
+  const note = html`<div class="actions">
+    ${run && html`${t('run')} ${run.run_id} <${StateBadge} state=${run.state} />`}
+    ${
+      columns &&
+      html`<nav class="segments" aria-label=${t('steps.view')}>${
+        /** @type {const} */ (['grid', 'graph']).map(
+          (
+            name,
+          ) => html`<a href=${urlWith({ view: name === 'graph' ? name : '' })} aria-current=${view === name ? 'true' : undefined}>
+            ${t(`steps.view.${name}`)}
+          </a>`,
+        )
+      }</nav>`
+    }
+  </div>`
   return html`<${Card} title=${t('steps')} class="workflow" note=${note}>
     <${LoadError} error=${error} stale=${true} />
     ${
       continued_by &&
       html`<p class="banner"><a href=${runUrl(continued_by)}>${t('workflow.continued', { id: continued_by })}</a></p>`
     }
-    <${StepGraph} steps=${steps} critical=${critical} />
     ${steps.some((status) => status.awaiting_approval) && html`<${OlderRevision} id=${run.run_id} />`}
-    <${StepTable} steps=${steps} start=${start} spans=${spans} critical=${critical} />
+    ${view === 'grid' ? html`<${StepGrid} columns=${columns} shown=${data} />` : html`<${GraphView} data=${data} />`}
     ${
       selected &&
       html`<${StepDetails}
-        key=${selected.step.name}
+        key=${`${id} ${selected.step.name}`}
         runId=${run?.run_id ?? id}
         via=${via}
         status=${selected}
         canRetry=${canRetry} />`
     }
   <//>`
+}
+
+/** @param {{data: Api<'GetStepsResponse'>}} props */
+function GraphView({ data: { steps, start_time } }) {
+  const start = Date.parse(start_time)
+  const spans = spansOf(steps, start, now.value)
+  const critical = criticalPath(steps, spans)
+  return html`<${StepGraph} steps=${steps} critical=${critical} />
+    <${StepTable} steps=${steps} start=${start} spans=${spans} critical=${critical} />`
 }
 
 /**
@@ -119,14 +188,8 @@ function StepTable({ steps, start, spans, critical }) {
   }
     ${step.only_if && html`<p class="muted">${t('step.only.if')} ${describeCondition(step.only_if)}</p>`}`
   /** @param {Api<'StepStatus'>} status */
-  const state = (
-    status,
-  ) => html`<${StateBadge} state=${stepState(status)} />${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}
-    ${
-      status.awaiting_approval && status.child
-        ? html`<div class="actions"><${ApprovalButtons} child=${status.child} label=${status.step.name} /></div>`
-        : status.state !== 'PENDING' && status.why && html`<p class="muted">${localTimes(status.why)}</p>`
-    }`
+  const state = (status) => html`<${StepState} status=${status} />
+    ${status.state !== 'PENDING' && !status.awaiting_approval && status.why && html`<p class="muted">${withoutCommand(localTimes(status.why))}</p>`}`
   const columns = [
     {
       label: t('step'),

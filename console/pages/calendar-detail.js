@@ -116,7 +116,8 @@ export default function Calendar() {
 
 /** @param {{calendar: Api<'Calendar'>, item: Api<'MonthDay'>, weekday: number, isToday: boolean}} props */
 function Day({ calendar, item, weekday, isToday }) {
-  const { day, listed, runs = [] } = item
+  const { day, listed } = item
+  const runs = (item.runs ?? []).toSorted((a, b) => a.first.local_time.localeCompare(b.first.local_time))
   const type = listed ? (day.working ? 'make-up' : 'holiday') : day.working ? 'working' : 'weekend'
   return html`<li class=${type} aria-current=${isToday ? 'date' : undefined}>
     <div class="day-head">

@@ -2,12 +2,10 @@
 import { encodeSegment, jobPath, PREFIX, queryString, read, readText, runPath } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
-import { navigate, path, queryParam, urlWith } from '../app/route.js'
+import { path, queryParam, urlWith } from '../app/route.js'
 import { isWorkflow } from '../app/steps.js'
 import { dateTime, duration, parseDuration } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
-import { ActionButton, suspendOrResume, wouldOverlap } from '../components/job-actions.js'
-import { BackfillButton } from '../components/backfill.js'
 import {
   Card,
   Code,
@@ -19,19 +17,19 @@ import {
   StateBadge,
   Time,
 } from '../components/common.js'
-import { Explanation, withCommands } from '../components/explanation.js'
-import { describeLimits, GateLink, RunLinks } from '../components/gate.js'
-import { INLINE_PAYLOAD_BYTES_MAX, OverrideButton, PayloadCard } from '../components/job-payload.js'
+import { Explanation, withoutCommand } from '../components/explanation.js'
+import { describeLimits, GateLink, GateWaitLinks } from '../components/gate.js'
+import { HeaderActions } from '../components/job-header-actions.js'
+import { INLINE_PAYLOAD_BYTES_MAX, PayloadCard } from '../components/job-payload.js'
+import { JobProblems } from '../components/job-problems.js'
 import { LogDownload } from '../components/log-download.js'
 import { LogTail } from '../components/log-tail.js'
 import { RevisionHistory } from '../components/revisions.js'
-import { DurationTrend, LastFailure, RunStrip } from '../components/run-summary.js'
-import { hasEnded, isUnresolved, RunTimeline } from '../components/run-timeline.js'
+import { DurationTrend, RunStrip } from '../components/run-summary.js'
+import { hasEnded, RunTimeline } from '../components/run-timeline.js'
 import { calendarUrl, Occurrences, previewCron, Schedule, waitReason } from '../components/schedule.js'
 import { describeFanOut } from '../components/step-details.js'
 import { ExpiredWorkflow, ParentLinks, Workflow } from '../components/workflow.js'
-
-const ACTIVE_STATES = new Set(['WAITING', 'READY', 'EXECUTING', 'SUSPENDED'])
 
 /** Lists the conditions under which a job notifies. @param {ApiInput<'NotifyPolicy'>} policy */
 function notifyConditions({
@@ -40,11 +38,13 @@ function notifyConditions({
   failures_in_a_row = 1,
   running_longer_than = '',
   no_success_for = '',
+  finish_within = '',
 } = {}) {
   const conditions = [
     on_failure && (failures_in_a_row > 1 ? t('failures.in.a.row', { count: failures_in_a_row }) : t('failure')),
     running_longer_than && `${t('notify.running_longer_than')} ${duration(parseDuration(running_longer_than))}`,
     no_success_for && `${t('notify.no_success_for')} ${duration(parseDuration(no_success_for))}`,
+    finish_within && `${t('notify.finish_within')} ${duration(parseDuration(finish_within))}`,
   ].filter(Boolean)
   return conditions.length ? [...conditions, ...(on_recovery ? [t('recovery')] : [])].join(' · ') : t('none')
 }
@@ -100,20 +100,17 @@ export default function Job() {
       ${notFound && html`<${Card}><${EmptyState} title=${error.message}><a href="/jobs">${t('menu.jobs')}</a><//><//>`}`
   }
   const { job, runs, text } = data
-  const { spec } = job
-  const active = ACTIVE_STATES.has(job.state)
+  const { spec, problems = [] } = job
+  const active = !hasEnded(job)
   const periodic = !spec.on_demand && (spec.cron || spec.repeat)
-  const failing = active && job.summary?.failures_in_a_row > 0
-  const logFilter = { 'filter.job_id': job.job_id }
+  const failing = active && problems.some(({ code }) => code === 'failed')
   const taskId = job.parent ? `${spec.task_id} · ${job.parent.step}` : spec.task_id
-  const executing = job.run?.state === 'EXECUTING'
   const isChild = Boolean(job.parent)
-  const isBackfill = Boolean(spec.steps?.[0]?.planned_times)
-  const canCorrect =
-    isWorkflow(spec) && !isChild && !spec.cron && !spec.repeat && ['DEAD', 'FAILED'].includes(job.state)
-  const canTrigger = active || !spec.on_demand
   const openRun = runs.runs.find((run) => run.run_id === open)
-  const shownId = openRun?.run_id ?? job.job_id
+  const shown = openRun ?? runs.runs.find((run) => run.has_steps || run.attempts?.length)
+  const isWaitStated = problems.some(
+    ({ waiting, run_id, child_run_id }) => waiting && [run_id, child_run_id].includes(job.run?.run_id),
+  )
   // A child shows the task ID of its root, so only its job ID finds it.
   const taskPath = `/v1/groups/${encodeSegment(spec.node_group)}/tasks/${encodeSegment(spec.task_id)}`
   const command = `curl -f '${location.origin}${PREFIX}${isChild ? apiPath : taskPath}'`
@@ -131,47 +128,35 @@ export default function Job() {
         ${!(failing && job.state === 'WAITING') && html`<${StateBadge} state=${job.state} />`} <span class="id">
           ${job.job_id}
         </span> · ${enumLabel('type', spec.on_demand ? 'ON_DEMAND' : job.job_type)} · ${spec.kind}`}>
-      ${
-        canTrigger &&
-        (!isChild || job.state === 'WAITING') &&
-        html`<${ActionButton} name="trigger" id=${job.job_id} label=${taskId} primary=${true} overlaps=${wouldOverlap(job)} />`
-      }
-      ${canTrigger && !isChild && html`<${OverrideButton} job=${job} />`}
-      ${periodic && html`<${BackfillButton} job=${job} />`}
-      ${active && html`<${ActionButton} name=${suspendOrResume(job)} id=${job.job_id} label=${taskId} />`}
-      ${executing && html`<${ActionButton} name="terminate" id=${job.run.run_id} label=${taskId} />`}
-      ${!isChild && isUnresolved(job.run) && html`<${ActionButton} name="retry" id=${job.job_id} label=${taskId} />`}
-      ${(active || canCorrect) && html`<a class="button" href=${`/jobs/new?edit=${job.job_id}`}>${t('edit')}</a>`}
-      ${!isChild && !isBackfill && html`<a class="button" href=${`/jobs/new?copy=${job.job_id}`}>${t('clone')}</a>`}
-      ${active && html`<${ActionButton} name="cancel" id=${job.job_id} label=${taskId} />`}
-      ${
-        !active &&
-        html`<${ActionButton}
-          name="delete"
-          id=${job.job_id}
-          label=${taskId}
-          onDone=${(/** @type {Api<'DeleteResponse'>} */ response) => response.outcome === 'DELETED' && navigate('/jobs')} />`
-      }
+      <${HeaderActions} job=${job} label=${taskId} shown=${shown} />
     <//>
     <${LoadError} error=${error} stale=${true} />
     ${isChild && html`<${ParentLinks} parent=${job.parent} via=${via} />`}
     ${spec.description && html`<p class="description">${spec.description}</p>`}
-    ${failing && job.summary.last_failure && html`<p class="banner bad"><${LastFailure} summary=${job.summary} /></p>`}
+    <${JobProblems} problems=${problems} runs=${runs.runs} />
     ${open && data.goneRun === open && html`<p class="banner warn">${t('run.gone', { id: open })}</p>`}
     ${
       job.why_waiting &&
+      !isWaitStated &&
+      // The schedule card names the next run, so this would only distract from a problem.
+      !(problems.length && job.state === 'WAITING') &&
       html`<p class="banner ${job.state === 'READY' ? 'warn' : ''}">
-        <b>${t('wait.reason')}</b> ${job.waiting?.gate ? html`<${GateWait} job=${job} />` : withCommands(waitReason(job))}
+        <b>${t('wait.reason')}</b> ${job.waiting?.gate ? html`<${GateWait} job=${job} />` : withoutCommand(waitReason(job))}
       </p>`
     }
     ${job.cancel_requested && html`<p class="banner warn">${t('cancel.requested')}</p>`}
-    ${(isWorkflow(spec) || (openRun ?? job.run)?.has_steps) && html`<${Workflow} key=${shownId} id=${shownId} />`}
+    ${(isWorkflow(spec) || shown?.has_steps) && html`<${Workflow} job=${job} runs=${runs.runs} shown=${shown} />`}
     <div class="columns job">
       <div>
         <${Card} title=${t('runs')} note=${html`<${Counts} counts=${job.counts} />`}>
           ${
             runs.runs.length
-              ? html`<${RunTimeline} runs=${runs.runs} group=${spec.node_group} isChild=${isChild} onDemand=${spec.on_demand} />`
+              ? html`<${RunTimeline}
+                runs=${runs.runs}
+                group=${spec.node_group}
+                isChild=${isChild}
+                onDemand=${spec.on_demand}
+                shownError=${problems.find(({ code, run_id }) => code === 'failed' && run_id === open)?.error} />`
               : html`<p class="none">${t('runs.none')}</p>`
           }
           <nav class="pager" aria-label=${t('pagination')}>
@@ -179,20 +164,11 @@ export default function Job() {
             ${runs.next_page_token && html`<a href=${urlWith({ page: runs.next_page_token })}>${t('page.older')}</a>`}
           </nav>
         <//>
-        <${Card}
-          title=${t('menu.logs')}
-          note=${html`<div class="actions">
-            <a href=${`/logs?job=${job.job_id}`}>${t('search.log')}</a>
-            <${LogDownload} filter=${logFilter} name=${job.job_id} />
-          </div>`}>
-          <${LogTail} filter=${logFilter} stream=${`${apiPath}/logs/tail`} /><//>
+        ${!openRun && !shown?.has_steps && html`<${JobLog} id=${job.job_id} />`}
         <${RevisionHistory} job=${job} active=${active} />
       </div>
       <div>
-        <${Explanation}
-          id=${shownId}
-          state=${openRun?.state ?? `${job.state} ${job.run?.run_id}`}
-          isActive=${openRun ? !hasEnded(openRun) : active} />
+        <${Explanation} job=${job} run=${openRun} />
         <${Card} title=${t('schedule')}>
           <p class="schedule"><${Schedule} spec=${spec} /></p>
           ${
@@ -271,11 +247,19 @@ export default function Job() {
     </div>`
 }
 
-/** Why a gate holds the job back, with links to the gate and to the runs that are in the way. @param {{job: Api<'StoredJob'>}} props */
-const GateWait = ({
-  job,
-}) => html`${waitReason(job)}<br />${t('gate')}: <${GateLink} group=${job.spec.node_group} gate=${job.waiting.gate} />
-  ${job.waiting.gate.run_ids?.length > 0 && html` <${RunLinks} ids=${job.waiting.gate.run_ids} />`}`
+/** The log of all runs. It gives way to the log of the run that the page shows. @param {{id: string}} props */
+function JobLog({ id }) {
+  const filter = { 'filter.job_id': id }
+  const note = html`<div class="actions">
+    <a href=${`/logs?job=${id}`}>${t('search.log')}</a>
+    <${LogDownload} filter=${filter} name=${id} />
+  </div>`
+  return html`<${Card} title=${t('menu.logs')} note=${note}><${LogTail} filter=${filter} stream=${`${jobPath(id)}/logs/tail`} /><//>`
+}
+
+/** Why a gate holds the job back. @param {{job: Api<'StoredJob'>}} props */
+const GateWait = ({ job }) =>
+  html`${waitReason(job)}<br /><${GateWaitLinks} group=${job.spec.node_group} gate=${job.waiting.gate} />`
 
 /** @param {{counts?: Record<string, number>}} props */
 const Counts = ({ counts = {} }) =>

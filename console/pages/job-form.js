@@ -1,10 +1,12 @@
 // The form that creates, clones or edits a job. It previews a cron expression's next occurrences as the user types.
+import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { jobPath, PREFIX, read, readText, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { leadership, usePolling } from '../app/live.js'
 import { allowedGroups, currentUrl, defaultGroup, isRestricted, navigate, queryParam } from '../app/route.js'
 import { isWorkflow } from '../app/steps.js'
+import { clockChangeNote, zoneNames } from '../app/format.js'
 import { enumLabel, errorText, t, violationText } from '../app/i18n.js'
 import { Card, Code, Heading, LoadError } from '../components/common.js'
 import { CronBuilder } from '../components/cron-builder.js'
@@ -28,6 +30,7 @@ import { payloadOf } from '../components/job-payload.js'
 import { errorDetails, notify, perform } from '../components/notifications.js'
 import { readRevisions, RevisionList } from '../components/revisions.js'
 import { Occurrences, previewCron } from '../components/schedule.js'
+import { SecretParams, secretParamsOf } from '../components/secret-params.js'
 
 const SCHEDULE_TYPES = /** @type {const} */ (['now', 'at', 'delay', 'cron', 'repeat', 'on_demand'])
 const PRESETS = /** @type {const} */ ([
@@ -37,7 +40,7 @@ const PRESETS = /** @type {const} */ ([
   ['workday', '0 0 9 ? * MON-FRI'],
   ['month', '0 0 3 1 * ?'],
 ])
-const ZONES = ['UTC', ...(Intl.supportedValuesOf?.('timeZone') ?? [])]
+const ZONES = zoneNames()
 const DST_RULES = ['AUTO', 'SKIP_SECOND', 'SKIP_FIRST', 'SHIFT_FIRST', 'SHIFT_BOTH']
 const DURATION_PATTERN = '[0-9.]+ *(ms|s|m|min|h|d|w)( *[0-9.]+ *(ms|s|m|min|h|d))*'
 
@@ -80,6 +83,10 @@ function Conflict({ revisions }) {
     <${RevisionList} revisions=${revisions} />
   </div>`
 }
+
+/** The typed values of secrets are never stored. They outlast the form's state, which a new time zone resets, but not the view. */
+const secretValues = signal(/** @type {string[]} */ ([]))
+currentUrl.subscribe(() => (secretValues.value = []))
 
 /** The key gives each cloned or edited job its own form state. */
 export default () => html`<${Form} key=${currentUrl.value} view=${currentUrl.value} />`
@@ -174,6 +181,7 @@ function Form({ view }) {
   }
   const clear = () => {
     change(initial)
+    secretValues.value = []
     setSaved(undefined)
     setFailure(null)
   }
@@ -196,6 +204,18 @@ function Form({ view }) {
       <label><span>${label}</span>${input}</label>
       ${(fieldError(name) || hint) && html`<small>${fieldError(name) || hint}</small>`}
     </div>`
+
+  /**
+   * A time that the user has not edited keeps its stored instant, so it needs no note.
+   * @param {string} name @param {string} label @param {'at' | 'first' | 'start' | 'end'} key
+   */
+  const timeField = (name, label, key) =>
+    field(
+      name,
+      label,
+      html`<input type="datetime-local" step="1" required=${key === 'at'} ...${bind(key)} />`,
+      draft[key] === initial[key] ? '' : clockChangeNote(draft[key]),
+    )
 
   /** Shows what someone else has changed, and moves the user's input to that revision, so that saving again keeps both. */
   const showConflict = async () => {
@@ -222,9 +242,17 @@ function Form({ view }) {
       if (!error.retryable) change(latest.current)
       throw error
     }
+    // Removing every row is a change only if the job has secret parameters.
+    const setsSecrets = draft.secret_names || (editing && draft.replaces_secrets && original?.secrets.length)
+    const secrets = setsSecrets ? { secret_params: secretParamsOf(draft, secretValues.value) } : {}
     if (editing && original) {
       const changes = changesOf(original.draft, draft)
-      const body = { job: changes.job, update_mask: changes.names.join(','), expected_revision: original.revision }
+      const names = [...changes.names, ...Object.keys(secrets)]
+      const body = {
+        job: { ...changes.job, ...secrets },
+        update_mask: names.join(','),
+        expected_revision: original.revision,
+      }
       // A conflict has its own banner. A toast would outlast it and contradict the next save.
       const describe = (/** @type {Api<'UpdateResponse'>} */ { outcome }) =>
         outcome === 'REVISION_CONFLICT'
@@ -233,7 +261,7 @@ function Form({ view }) {
               tone: /** @type {'good' | 'warn'} */ (outcome === 'UPDATED' ? 'good' : 'warn'),
               text: enumLabel('outcome.update', outcome),
             }
-      const response = changes.names.length
+      const response = names.length
         ? await perform(t('save'), () => write(`${jobPath(original.id)}/update`, body).catch(onRejected), describe)
         : { outcome: 'UPDATED' }
       if (response && response.outcome === 'UPDATED') {
@@ -245,7 +273,7 @@ function Form({ view }) {
           notify('bad', `${enumLabel('outcome.update', response.outcome)}\n${errorDetails(error)}`),
         )
     } else {
-      const body = { ...job, on_conflict: job.debounce ? 'REPLACE' : draft.on_conflict }
+      const body = { ...job, ...secrets, on_conflict: job.debounce ? 'REPLACE' : draft.on_conflict }
       saveDraft(view, { typed: editedFields(initial, draft), once: identity })
       const response = await perform(
         t('submit'),
@@ -261,6 +289,11 @@ function Form({ view }) {
       }
     }
     setBusy(false)
+  }
+  /** Entering the values of a restored draft again keeps its idempotency key. @param {string[]} values */
+  const changeSecretValues = (values) => {
+    secretValues.value = values
+    if (failure) setIdentity(newIdentity())
   }
   const periodic = draft.when === 'cron' || draft.when === 'repeat'
   /** @param {'on_failure' | 'on_recovery'} name */
@@ -291,7 +324,7 @@ function Form({ view }) {
           isTooLargeForUrl(view) &&
           html`<p class="banner warn" role="alert">${t('draft.not.transferable', { address: location.host })}</p>`
         }
-        ${original && !editing && html`<p class="banner">${t('clone.secrets')} ${original.secrets.join(', ')}</p>`}
+        ${original && !editing && original.secrets.length > 0 && html`<p class="banner">${t('clone.secrets')} ${original.secrets.join(', ')}</p>`}
         ${editing && original?.set && html`<p class="banner warn">${t('job.set.warning', { name: original.set })}</p>`}
         ${editing && original?.ended && isWorkflow(job) && html`<p class="banner">${t('edit.ended')}</p>`}
         ${
@@ -405,10 +438,7 @@ function Form({ view }) {
             </div>`
           }
           ${job.on_demand && html`<p class="muted">${t('on.demand.hint')}</p>`}
-          ${
-            draft.when === 'at' &&
-            field('trigger_time', t('run.at'), html`<input type="datetime-local" step="1" required ...${bind('at')} />`)
-          }
+          ${draft.when === 'at' && timeField('trigger_time', t('run.at'), 'at')}
           ${
             draft.when === 'delay' &&
             field(
@@ -504,14 +534,14 @@ function Form({ view }) {
                 t('run.count'),
                 html`<input type="number" min="1" ...${bind('count')} placeholder=${t('unlimited')} />`,
               )}
-              ${field('repeat.first_time', t('first.run'), html`<input type="datetime-local" step="1" ...${bind('first')} />`)}
+              ${timeField('repeat.first_time', t('first.run'), 'first')}
             </div>`
           }
           ${
             periodic &&
             html`<div class="fields">
-              ${field('start_time', t('window.start'), html`<input type="datetime-local" step="1" ...${bind('start')} />`)}
-              ${field('end_time', t('window.end'), html`<input type="datetime-local" step="1" ...${bind('end')} />`)}
+              ${timeField('start_time', t('window.start'), 'start')}
+              ${timeField('end_time', t('window.end'), 'end')}
               ${field(
                 'spread',
                 t('spread'),
@@ -520,6 +550,15 @@ function Form({ view }) {
               )}
             </div>`
           }
+        <//>
+        <${Card} title=${t('secrets')}>
+          <${SecretParams}
+            draft=${draft}
+            values=${secretValues.value}
+            stored=${editing ? original?.secrets : []}
+            error=${fieldError('secret_params')}
+            onChange=${change}
+            onValues=${changeSecretValues} />
         <//>
         <${Card} title=${t('form.flow')}>
           <div class="fields">
@@ -681,6 +720,12 @@ function Form({ view }) {
               html`<input pattern=${DURATION_PATTERN} ...${bind('running_longer_than')} placeholder=${t('none')} />`,
               t('duration.hint'),
             )}
+            ${field(
+              'notify.finish_within',
+              t('notify.finish_within'),
+              html`<input pattern=${DURATION_PATTERN} ...${bind('finish_within')} placeholder=${t('none')} />`,
+              t('notify.finish_within.hint'),
+            )}
             ${
               (periodic || job.on_demand) &&
               field(
@@ -820,6 +865,7 @@ function Form({ view }) {
           !editing &&
           html`<details>
             <summary>${t('as.curl')}</summary>
+            ${draft.secret_names && html`<p class="muted">${t('secrets.curl')}</p>`}
             <${Code}
               text=${`curl -f --json '${JSON.stringify(job).replaceAll("'", "'\\''")}' ${location.origin}${PREFIX}/v1/jobs`} />
           </details>`

@@ -1,5 +1,5 @@
 // The Jobs page: all jobs or one queue, with filters, selection and export. The URL holds every filter.
-import { useLayoutEffect, useState } from 'preact/hooks'
+import { useState } from 'preact/hooks'
 import { plainText } from '../app/ansi.js'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
@@ -25,8 +25,8 @@ import {
   Time,
   useGroups,
 } from '../components/common.js'
-import { SelectionBar, selectMatching } from '../components/bulk-actions.js'
-import { RowActions, suspendOrResume, wouldOverlap } from '../components/job-actions.js'
+import { SelectionBar, selectMatching, useSelection } from '../components/bulk-actions.js'
+import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { countJobs, formatCount } from '../components/job-counts.js'
 import { download } from '../components/job-export.js'
 import { findNextMatch } from '../components/continue-search.js'
@@ -45,6 +45,11 @@ const FILTERS = ['task', 'group', 'kind', 'state', 'type', 'owner', 'tag', 'task
 const GROUPED_MAX = 1000
 /** The available page sizes. The first is the default. */
 const PAGE_SIZES = [50, 100, 200, 500]
+
+const stateOptions = () => [
+  ...STATES.map((state) => [state, enumLabel('state', state)]),
+  ['FAILED,DEAD', t('count.failed')],
+]
 
 /** Whether a tab can be sorted. Queues of runs have a fixed order, except for the executing queue. @param {string} queue */
 const hasOrder = (queue) => !RUN_QUEUES.has(queue) || queue === 'EXECUTING'
@@ -93,17 +98,6 @@ const isFailing = ({ state, run }) => state === 'WAITING' && (run?.state === 'FA
 /** @param {Api<'StoredJob'>} row */
 const errorOf = (row) => plainText(displayMessage(row.run?.error))
 
-/**
- * The selection of one view: tab, filters and page. It is empty in any other view, and after a return to this one.
- * @param {string} view @param {string} [loaded] the view whose rows are on the screen, which lags while the next one loads
- * @returns {[Set<string>, (keys: Set<string>) => void]}
- */
-function useSelection(view, loaded) {
-  const [selection, setSelection] = useState(/** @type {{view?: string, keys: Set<string>} | null} */ (null))
-  useLayoutEffect(() => setSelection(null), [view])
-  return [selection?.view === view ? selection.keys : new Set(), (keys) => setSelection({ view: loaded, keys })]
-}
-
 function filter(queue = queryParam('queue')) {
   const timeField =
     queue === 'FINISHED' || queue === 'DEAD'
@@ -120,7 +114,7 @@ function filter(queue = queryParam('queue')) {
     tags: queryParam('tag') ? [queryParam('tag')] : [],
     node_group: queryParam('group'),
     kind: queryParam('kind'),
-    states: suspended ? [queue] : filterValue(queue, 'state') ? [queryParam('state')] : [],
+    states: suspended ? [queue] : filterValue(queue, 'state') ? queryParam('state').split(',') : [],
     job_type: type === 'ON_DEMAND' ? 'REPEAT' : type,
     on_demand: type === 'ON_DEMAND' ? true : type === 'REPEAT' ? false : undefined,
     tasktracker: queryParam('tasktracker'),
@@ -253,7 +247,7 @@ export default function Jobs() {
           names=${rowActionsOf(queue, row)}
           id=${keyOf(row)}
           label=${row.parent ? `${row.spec.task_id} · ${row.parent.step}` : row.spec.task_id}
-          overlaps=${wouldOverlap(row)} />`,
+          job=${row} />`,
     },
   ]
   return html`
@@ -278,10 +272,7 @@ export default function Jobs() {
       <${Filter} name="task" label=${t('search.jobs')} placeholder=${t('search.jobs.hint')} />
       <${GroupFilter} groups=${groups.map((group) => group.name)} />
       <${Filter} name="kind" label=${t('kind')} />
-      ${
-        hasFilter(queue, 'state') &&
-        html`<${Filter} name="state" label=${t('state')} options=${STATES.map((state) => [state, enumLabel('state', state)])} />`
-      }
+      ${hasFilter(queue, 'state') && html`<${Filter} name="state" label=${t('state')} options=${stateOptions()} />`}
       ${
         hasFilter(queue, 'type') &&
         html`<${Filter} name="type" label=${t('type')} options=${TYPES.map((type) => [type, enumLabel('type', type)])} />`

@@ -18,7 +18,7 @@ import {
 } from '../components/common.js'
 import { findNextMatch } from '../components/continue-search.js'
 import { LogDownload } from '../components/log-download.js'
-import { LogPage, LogTail } from '../components/log-tail.js'
+import { ChildGaps, LogPage, LogTail } from '../components/log-tail.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
 
@@ -51,12 +51,14 @@ export default function Logs() {
     // The API takes a job or a run, not both. A run of that job implies the job.
     'filter.job_id': queryParam('run').startsWith(`${queryParam('job')}/`) ? '' : queryParam('job'),
     'filter.run_id': queryParam('run'),
+    'filter.include_children': queryParam('run') ? true : undefined,
     'filter.types': queryParam('type') ? [queryParam('type')] : [],
     'filter.level_min': queryParam('level'),
     'filter.success': queryParam('success'),
     'filter.tasktracker': queryParam('tasktracker'),
     'filter.text': queryParam('text'),
   }
+  const source = queryParam('run') ? 'child' : 'task'
   const range = {
     ...filter,
     'time.from_time': toTimestamp(queryParam('from')),
@@ -105,9 +107,10 @@ export default function Logs() {
       <//>
     </form>
     <${LoadError} error=${error} stale=${Boolean(data)} />
+    <${ChildGaps} gaps=${data?.child_gaps} />
     <${Card} class="tall">${
       following
-        ? html`<${LogTail} filter=${filter} stream=${`/v1/logs/tail${queryString(filter)}`} showTask=${true} />`
+        ? html`<${LogTail} filter=${filter} stream=${`/v1/logs/tail${queryString(filter)}`} source=${source} />`
         : data &&
           (
             data.entries.length
@@ -116,7 +119,7 @@ export default function Logs() {
                 lines=${data.entries}
                 label=${t('log.entries')}
                 atEnd=${data.backwards}
-                showTask=${true} />`
+                source=${source} />`
               : html`<${EmptyState} title=${t(data.next_page_token ? 'no.results.yet' : 'log.none')}>
                 ${
                   data.next_page_token &&

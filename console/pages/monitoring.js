@@ -4,7 +4,7 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { isRestricted, queryParam, urlWith } from '../app/route.js'
-import { dateTime, inUnit, timeOfDay } from '../app/format.js'
+import { dateTime, inUnit, parseLocal, timeOfDay } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Card, EmptyState, Filter, GroupFilter, Heading, LoadError, Table, Tabs } from '../components/common.js'
 import { missingClusterAccess } from '../components/permissions.js'
@@ -71,7 +71,7 @@ export default function Monitoring() {
   const scope = SCOPES.includes(queryParam('of')) ? queryParam('of') : 'NODE_GROUP'
   const [hours, minutes] = RANGES[queryParam('span')] ?? RANGES['1h']
   const step = minutes * 60_000
-  const until = Date.parse(queryParam('until')) || now.value + 1
+  const until = parseLocal(queryParam('until')) || now.value + 1
   const to = Math.ceil(until / step) * step
   const from = to - hours * 3_600_000
   const isGroupScope = scope === 'NODE_GROUP'

@@ -1,147 +1,243 @@
-// The Schedules page: every active periodic job with its health and recent results. The server lists failing and overdue jobs first.
+// The Schedules page: every active periodic job with its health and recent results. The server filters and sorts them.
 import { useState } from 'preact/hooks'
+import { plainText } from '../app/ansi.js'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { isRestricted, queryParam, runUrl, urlWith } from '../app/route.js'
-import { lastNight, toTimestamp } from '../app/format.js'
-import { t } from '../app/i18n.js'
+import { failedWorkflowRun } from '../app/steps.js'
+import { lastNight, number, toTimestamp } from '../app/format.js'
+import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import {
   Card,
+  DisplayOption,
   EmptyState,
   Filter,
   GroupFilter,
   Heading,
   LoadError,
+  MoreFilters,
   Pager,
   StateBadge,
   Table,
   Time,
   useGroups,
 } from '../components/common.js'
+import { SelectionBar, useSelection } from '../components/bulk-actions.js'
 import { findNextMatch } from '../components/continue-search.js'
-import { RowActions, suspendOrResume, wouldOverlap } from '../components/job-actions.js'
+import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { errorDetails, notify } from '../components/notifications.js'
-import { DurationTrend, LastFailure, Ownership, RunStrip } from '../components/run-summary.js'
+import { ProblemAction, ProblemBadge, problemText, problemTitle, problemUrl } from '../components/problems.js'
+import { DurationTrend, LastFailure, Ownership, recentSlowdown, RunStrip } from '../components/run-summary.js'
 import { Schedule, waitReason } from '../components/schedule.js'
 import { TimePresets } from '../components/time-filter.js'
 
-const FILTERS = ['search', 'group', 'owner', 'tag', 'failed']
+const FILTERS = ['search', 'group', 'health', 'owner', 'tag', 'failed']
+const HEALTHS = ['FAILING', 'OVERDUE', 'SUSPENDED', 'HEALTHY']
+const BULK_ACTIONS = ['suspend', 'resume', 'trigger', 'cancel', 'delete']
 const PAGE_SIZE = 100
+/** The server sorts this many schedules at a time, and each page of a selection makes it examine them again. */
+const SELECTED_MAX = 10_000
+/** The search for slower jobs reads every schedule, so it is bounded and rarely repeated. */
+const SLOWER_SEARCH = { pageSize: 1000, pagesMax: 10, refreshMs: 60_000 }
 
 /** Whether a run has become due and has not ended. @param {Api<'Run'>} run */
 const isInProgress = (run) =>
   run?.state === 'EXECUTING' || run?.state === 'READY' || (run?.state === 'WAITING' && run.retries > 0)
 
-/** The run in progress and why it waits, which explains an overdue job. @param {{job: Api<'StoredJob'>}} props */
-function CurrentRun({ job }) {
-  const { run_id, state, attempts, due_time } = job.run
-  const executing = state === 'EXECUTING'
-  return html`<a href=${runUrl(run_id)}>
-    <${StateBadge} state=${state} /> <${Time} at=${(executing && attempts?.at(-1)?.dispatch_time) || due_time} />
-  </a>
-    ${!executing && job.why_waiting && html`<p class="muted">${waitReason(job)}</p>`}`
+/** @param {string} text */
+const detail = (text) => html`<p class="muted" title=${text}>${text}</p>`
+
+/** The most urgent problem, or else the health and why a run in progress waits. @param {Api<'ScheduleStatus'>} schedule */
+function healthCell({ job, health }) {
+  const [problem, ...others] = job.problems ?? []
+  if (problem)
+    return html`<a href=${problemUrl(problem)}><${ProblemBadge} problem=${problem} /></a>
+      ${others.length > 0 && html` <span class="tag" title=${others.map(problemTitle).join('\n')}>+${others.length}</span>`}
+      ${detail(problem.error ? plainText(displayMessage(problem.error)) : problemText(problem))}`
+  const waits = isInProgress(job.run) && job.run.state !== 'EXECUTING' && job.why_waiting
+  return html`<${StateBadge} state=${health} />${waits && detail(waitReason(job))}`
+}
+
+/** @param {{run_id: string, state: string}} run @param {string} at */
+const runLine = ({ run_id, state }, at) =>
+  html`<p><a href=${runUrl(run_id)}><${StateBadge} state=${state} /> <${Time} at=${at} /></a></p>`
+
+/**
+ * The run in progress and the last result. A failure stays visible after a success if it is recent, or if the user searches for failures.
+ * @param {Api<'ScheduleStatus'>} schedule
+ */
+function resultCell({ job: { summary, run } }) {
+  const last = summary?.recent_runs[0]
+  const result = last && runLine(last, last.end_time)
+  if (isInProgress(run))
+    return [
+      runLine(
+        run,
+        (run.state === 'EXECUTING' && (run.attempts?.at(-1)?.dispatch_time ?? run.start_time)) || run.due_time,
+      ),
+      result,
+    ]
+  if (!last) return html`<span class="muted">${t('runs.none')}</span>`
+  const { last_failure: failure, failures_in_a_row: count } = summary
+  if (count > 0) return [result, count > 1 && detail(t('failures.in.a.row', { count }))]
+  const isRecent = failure && (queryParam('failed') || Date.parse(failure.end_time) >= lastNight(now.peek()).from)
+  return [result, isRecent && html`<p><${LastFailure} summary=${summary} /></p>`]
+}
+
+/** A failed job offers its retry, because a new run would repeat the steps that succeeded. @param {Api<'ScheduleStatus'>} schedule */
+function actionsCell({ job }) {
+  const problem = job.problems?.[0]
+  const resolve = html`<${ProblemAction} problem=${problem} />`
+  if (problem?.code === 'awaiting_approval') return resolve
+  const isResolvable = problem?.code === 'failed' || problem?.code === 'gate_halted'
+  // The cell has room for two buttons, and a failed workflow's trigger comes with its retry.
+  const usual = failedWorkflowRun(job) ? ['trigger'] : ['trigger', suspendOrResume(job)]
+  return html`${isResolvable && resolve}<${RowActions}
+    names=${isResolvable ? [suspendOrResume(job)] : usual}
+    id=${job.job_id}
+    label=${job.spec.task_id}
+    job=${job} />`
+}
+
+/** @returns {import('../components/common.js').Column<Api<'ScheduleStatus'>>[]} */
+const columnsOf = () => [
+  {
+    label: t('task.id'),
+    class: 'main-cell',
+    order: { value: 'NAME', direction: 'ascending' },
+    cell: ({ job: { job_id, spec } }) =>
+      html`<a class="row" href=${`/jobs/${job_id}`} title=${[spec.task_id, spec.description].join('\n').trim()}>${spec.task_id}</a>
+        <p><span class="muted">${spec.node_group}${spec.owner && ' ·'}</span> <${Ownership} spec=${spec} /></p>`,
+  },
+  { label: t('health'), class: 'health-cell', order: { value: '', direction: 'ascending' }, cell: healthCell },
+  {
+    label: t('last.result'),
+    class: 'result-cell',
+    order: { value: 'LAST_RESULT', direction: 'descending' },
+    cell: resultCell,
+  },
+  { label: t('recent.runs'), class: 'strip-cell', cell: ({ job }) => html`<${RunStrip} summary=${job.summary} />` },
+  {
+    label: t('duration'),
+    class: 'trend-cell',
+    order: { value: 'DURATION', direction: 'descending' },
+    cell: ({ job }) => html`<${DurationTrend} summary=${job.summary} />`,
+  },
+  {
+    label: t('next.run'),
+    class: 'next-cell',
+    order: { value: 'NEXT_TIME', direction: 'ascending' },
+    cell: ({ job: { state, next_time, spec, problems } }) =>
+      // A problem takes the place of the health, which would otherwise say that the job is suspended.
+      html`${
+        state === 'SUSPENDED' && problems?.length
+          ? html`<${StateBadge} state=${state} />`
+          : html`<${Time} at=${state === 'SUSPENDED' ? undefined : next_time} />`
+      }
+        <p title=${spec.cron && `${spec.cron.expression} ${spec.cron.time_zone || 'UTC'}`}><${Schedule} spec=${spec} /></p>`,
+  },
+  { label: '', class: 'end row-actions', cell: actionsCell },
+]
+
+/** Returns the IDs of all jobs that match the filters. @param {ApiQuery<'/v1/schedules'>} filters */
+async function findAll(filters) {
+  /** @type {Set<string>} */
+  const ids = new Set()
+  let page_token = ''
+  do {
+    // The order by name is stable while runs start and end.
+    const page = await read('/v1/schedules', { ...filters, order: 'NAME', page_size: 1000, page_token })
+    for (const { job } of page.schedules) ids.add(job.job_id)
+    page_token = page.next_page_token
+  } while (page_token && ids.size < SELECTED_MAX)
+  if (page_token) notify('warn', t('select.truncated', { count: number(ids.size) }))
+  return ids
 }
 
 /**
- * The last result. A failure stays visible after a success if it is recent, or if the user searches for failures.
- * @param {{job: Api<'StoredJob'>}} props
+ * Returns the schedules whose last run was slower than usual, and a page token if it stopped early. The server has no such filter.
+ * @param {ApiQuery<'/v1/schedules'>} query @param {AbortSignal} signal
  */
-function LastResult({ job: { summary, run } }) {
-  const last = summary?.recent_runs[0]
-  if (!last) return isInProgress(run) ? null : html`<span class="muted">${t('runs.none')}</span>`
-  const failure = summary.last_failure
-  const showFailure =
-    failure &&
-    (summary.failures_in_a_row > 0 ||
-      queryParam('failed') ||
-      Date.parse(failure.end_time) >= lastNight(now.peek()).from)
-  const isShownFailure = showFailure && failure.run_id === last.run_id
-  return html`${
-    !isShownFailure &&
-    html`<a href=${runUrl(last.run_id)}><${StateBadge} state=${last.state} /> <${Time} at=${last.end_time} /></a>`
-  }
-    ${showFailure && html`<${LastFailure} summary=${summary} />`}`
+async function findSlower(query, signal) {
+  /** @type {Map<string, Api<'ScheduleStatus'>>} */
+  const found = new Map()
+  let { page_token } = query
+  let pages = 0
+  do {
+    const page = await read('/v1/schedules', { ...query, page_size: SLOWER_SEARCH.pageSize, page_token }, signal)
+    for (const schedule of page.schedules)
+      if (recentSlowdown(schedule.job.summary)) found.set(schedule.job.job_id, schedule)
+    page_token = page.next_page_token
+  } while (page_token && ++pages < SLOWER_SEARCH.pagesMax)
+  return { schedules: [...found.values()], next_page_token: page_token }
 }
 
 export default function Schedules() {
-  const query = {
+  const health = queryParam('health')
+  const onlySlower = health === 'slower'
+  const filters = {
     search: queryParam('search'),
     node_group: queryParam('group'),
     owner: queryParam('owner'),
     tags: queryParam('tag') ? [queryParam('tag')] : [],
     failed_since_time: toTimestamp(queryParam('failed')),
-    page_size: PAGE_SIZE,
-    page_token: queryParam('page'),
+    ...(health === 'problems' ? { only_problems: true } : !onlySlower && { health }),
   }
-  const { data, error } = usePolling((signal) => read('/v1/schedules', query, signal), [JSON.stringify(query)], 5000)
+  const query = { ...filters, order: queryParam('order'), page_size: PAGE_SIZE, page_token: queryParam('page') }
+  const view = JSON.stringify([query, onlySlower])
+  const { data, error } = usePolling(
+    async (signal) => ({
+      ...(await (onlySlower ? findSlower(query, signal) : read('/v1/schedules', query, signal))),
+      view,
+    }),
+    [view],
+    onlySlower ? SLOWER_SEARCH.refreshMs : 5000,
+  )
+  const [selected, setSelected] = useSelection(view, data?.view)
   const groups = useGroups(10_000)
-  const [pagesSearched, setPagesSearched] = useState(0)
-  const continueSearch = async () => {
-    await findNextMatch(
-      '/v1/schedules',
-      query,
-      data?.next_page_token,
-      (page) => page.schedules,
-      setPagesSearched,
-    ).catch((error) => notify('bad', errorDetails(error)))
-    setPagesSearched(0)
+  const [isSearching, setIsSearching] = useState(false)
+  /** @param {() => Promise<unknown>} task */
+  const search = async (task) => {
+    setIsSearching(true)
+    await task().catch((error) => notify('bad', errorDetails(error)))
+    setIsSearching(false)
   }
+  const continueSearch = () =>
+    search(() =>
+      findNextMatch(
+        '/v1/schedules',
+        query,
+        data?.next_page_token,
+        (page) => page.schedules,
+        () => {},
+      ),
+    )
+  const selectAll = () => search(async () => setSelected(await findAll(filters)))
   const filtered = FILTERS.some((name) => queryParam(name) && !(name === 'group' && isRestricted()))
-  const columns = [
-    {
-      label: t('task.id'),
-      class: 'main-cell',
-      cell: (/** @type {Api<'ScheduleStatus'>} */ { job }) =>
-        html`<a class="row" href=${`/jobs/${job.job_id}`} title=${job.spec.description}>
-          ${job.spec.task_id}
-        </a> <span class="muted">
-            ${job.spec.node_group}
-          </span>
-          <${Ownership} spec=${job.spec} />`,
-    },
-    {
-      label: t('health'),
-      cell: (/** @type {Api<'ScheduleStatus'>} */ { health }) => html`<${StateBadge} state=${health} />`,
-    },
-    {
-      label: t('last.result'),
-      class: 'result-cell',
-      cell: (/** @type {Api<'ScheduleStatus'>} */ { job }) =>
-        html`${isInProgress(job.run) && html`<${CurrentRun} job=${job} />`}<${LastResult} job=${job} />`,
-    },
-    {
-      label: t('recent.runs'),
-      class: 'time',
-      cell: (/** @type {Api<'ScheduleStatus'>} */ { job }) =>
-        html`<${RunStrip} summary=${job.summary} /><${DurationTrend} summary=${job.summary} />`,
-    },
-    {
-      label: t('next.run'),
-      cell: (/** @type {Api<'ScheduleStatus'>} */ { job }) =>
-        html`<${Time} at=${job.state === 'SUSPENDED' ? undefined : job.next_time} /><br /><${Schedule} spec=${job.spec} />`,
-    },
-    {
-      label: '',
-      class: 'end row-actions',
-      cell: (/** @type {Api<'ScheduleStatus'>} */ { job }) =>
-        html`<${RowActions}
-          names=${['trigger', suspendOrResume(job)]}
-          id=${job.job_id}
-          label=${job.spec.task_id}
-          overlaps=${wouldOverlap(job)} />`,
-    },
-  ]
-  return html`<${Heading} title=${t('menu.schedules')} about=${t('schedules.about')} />
+  const canSelectMore =
+    !onlySlower &&
+    (data?.next_page_token || queryParam('page')) &&
+    data?.schedules.every(({ job }) => selected.has(job.job_id))
+  const columns = columnsOf()
+  return html`<${Heading} title=${t('menu.schedules')} />
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
       <${Filter} name="search" label=${t('search.jobs')} placeholder=${t('search.jobs.hint')} />
       <${GroupFilter} groups=${groups.map((group) => group.name)} />
-      <${Filter} name="owner" label=${t('owner')} />
-      <${Filter} name="tag" label=${t('tag')} />
-      <div class="filters">
+      <${Filter}
+        name="health"
+        label=${t('health')}
+        options=${[['problems', t('attention.all')], ...HEALTHS.map((item) => [item, enumLabel('state', item)]), ['slower', t('schedules.slower')]]} />
+      <${DisplayOption}
+        name="order"
+        label=${t('order')}
+        options=${columns.flatMap(({ order, label }) => (order ? [[order.value, label]] : []))} />
+      <${MoreFilters} filters=${['owner', 'tag', 'failed']}>
+        <${Filter} name="owner" label=${t('owner')} />
+        <${Filter} name="tag" label=${t('tag')} />
         <${Filter} name="failed" type="datetime-local" label=${t('failed.since')} />
         <${TimePresets} since="failed" />
-      </div>
+      <//>
       ${
         filtered &&
         html`<a href=${urlWith({ ...Object.fromEntries(FILTERS.map((name) => [name, undefined])), page: undefined })}>
@@ -150,6 +246,18 @@ export default function Schedules() {
       }
     </form>
     <${LoadError} error=${error} stale=${Boolean(data)} />
+    ${onlySlower && data?.view === view && data.next_page_token && html`<p class="banner warn">${t('schedules.slower.partial')}</p>`}
+    ${
+      selected.size > 0 &&
+      html`<${SelectionBar} selected=${selected} names=${BULK_ACTIONS} onClear=${() => setSelected(new Set())}>
+        ${
+          canSelectMore &&
+          html`<button type="button" disabled=${isSearching} onClick=${selectAll}>
+            ${t(isSearching ? 'searching' : 'select.matching')}
+          </button>`
+        }
+      <//>`
+    }
     ${
       data &&
       html`<${Card} class="schedules">${
@@ -158,12 +266,15 @@ export default function Schedules() {
             label=${t('menu.schedules')}
             columns=${columns}
             rows=${data.schedules}
-            keyOf=${(/** @type {Api<'ScheduleStatus'>} */ { job }) => job.job_id} />`
+            keyOf=${(/** @type {Api<'ScheduleStatus'>} */ { job }) => job.job_id}
+            selected=${selected}
+            onSelect=${setSelected} />`
           : html`<${EmptyState} title=${t(data.next_page_token ? 'no.results.yet' : filtered ? 'no.results' : 'schedules.none')}>
             ${
               data.next_page_token &&
-              html`<button type="button" class="primary" disabled=${pagesSearched > 0} onClick=${continueSearch}>
-                ${t(pagesSearched ? 'searching' : 'search.continue')}
+              !onlySlower &&
+              html`<button type="button" class="primary" disabled=${isSearching} onClick=${continueSearch}>
+                ${t(isSearching ? 'searching' : 'search.continue')}
               </button>`
             }
           <//>`

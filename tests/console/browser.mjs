@@ -43,6 +43,11 @@ export async function open(settings = {}) {
       await named.first().click()
       reader.clicks += 1
     },
+    /** Clicks an action in the menu of a job's page. */
+    choose: async (name) => {
+      await reader.click('More actions')
+      await reader.click(name, page.getByRole('group', { name: 'More actions' }))
+    },
     /** The answer to the question that a page asks before it does harm. */
     agree: (name) => reader.click(name, page.getByRole('dialog')),
     sees: (text, within = page) => within.getByText(text).first().waitFor(),

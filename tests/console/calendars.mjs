@@ -12,6 +12,7 @@ scenario('a month shows holidays, make-up days and runs, which follow a changed 
   const name = '<i>cn</i> 5%?'
   await call('POST', pathOf(name), { days: DAYS, covered_until: '2100-06-30' })
   const { task, id } = await submit(call, 'report', { cron: { expression: '0 30 9 * * ? 2099', time_zone: 'Asia/Shanghai', calendar: name } })
+  const early = await submit(call, 'wake-up', { cron: { expression: '0 0 6 10 10 ? 2099', time_zone: 'Asia/Shanghai', calendar: name } })
   await page.goto('/calendars')
   await sees('2100-06-30', page.getByRole('row', { name }))
   await click(name)
@@ -21,7 +22,7 @@ scenario('a month shows holidays, make-up days and runs, which follow a changed 
   await sees('<b>National Day</b>', dayOf(page, '2099-10-01'))
   await sees('Make-up day', dayOf(page, '2099-10-10'))
   const runsOn = (date) => dayOf(page, date).getByRole('link').allInnerTexts()
-  assert.deepEqual(await Promise.all(['01', '02', '03', '10'].map((day) => runsOn(`2099-10-${day}`))), [[], [`09:30 ${task}`], [], [`09:30 ${task}`]])
+  assert.deepEqual(await Promise.all(['01', '02', '03', '10'].map((day) => runsOn(`2099-10-${day}`))), [[], [`09:30 ${task}`], [], [`06:00 ${early.task}`, `09:30 ${task}`]])
   const [first, thursday] = await Promise.all([dayOf(page, '2099-10-01'), page.locator('.weekdays').getByText('Thu')].map((cell) => cell.boundingBox()))
   assert.equal(Math.round(first.x), Math.round(thursday.x))
   for (const colorScheme of ['light', 'dark']) {
@@ -40,7 +41,7 @@ scenario('a month shows holidays, make-up days and runs, which follow a changed 
   await sees(task, dayOf(page, '2099-10-01'))
   const { calendar } = await call('GET', pathOf(name))
   assert.deepEqual([calendar.days.map(({ date }) => date), calendar.covered_until], [['2099-10-02', '2099-10-10'], '2100-06-30'])
-  await call('POST', `/v1/jobs/${id}/cancel`, {})
+  for (const job of [id, early.id]) await call('POST', `/v1/jobs/${job}/cancel`, {})
 })
 
 scenario('a calendar without a weekend is created, keeps that rule, and is deleted', async ({ page, click, agree, sees }, call) => {

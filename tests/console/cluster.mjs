@@ -61,12 +61,15 @@ export const api = (base, token) => async (method, path, body) => {
   return told
 }
 
-/** Three JobTrackers and a TaskTracker in one process, with something on every page. */
-export async function demoCluster() {
-  const dev = start('dev', ['dev', '--nodes', '3', '--demo', '--port', '0'])
-  const url = await until('the demo runs', () => dev.text().includes('Press Ctrl-C to stop') && dev.text().match(/Console +(http:\S+?)\/?\n/)?.[1])
+/** One JobTracker and a TaskTracker in one process, without jobs, unless the flags say otherwise. */
+export async function devCluster(name = 'dev', flags = []) {
+  const dev = start(name, ['dev', ...flags, '--port', '0'])
+  const url = await until(`${name} runs`, () => dev.text().includes('Press Ctrl-C to stop') && dev.text().match(/Console +(http:\S+?)\/?\n/)?.[1])
   return { url, call: api(url) }
 }
+
+/** Three JobTrackers and a TaskTracker in one process, with something on every page. */
+export const demoCluster = () => devCluster('demo', ['--nodes', '3', '--demo'])
 
 /** Three JobTrackers and a TaskTracker, each a process. */
 export async function processes() {

@@ -1,6 +1,7 @@
 // Checks that each common task takes at most three clicks from the overview.
 import assert from 'node:assert/strict'
 import { scenario, submit } from './browser.mjs'
+import { until } from './until.mjs'
 
 const EACH_SECOND = { cron: { expression: '* * * * * ?' } }
 const LONG = { payload: 'echo begun; sleep 600' }
@@ -34,9 +35,9 @@ inThreeClicks('to see a cron job fire and to read its log', async ({ page, click
 inThreeClicks('to suspend a job', async ({ page, click, sees }, call) => {
   const { task } = await submit(call, 'suspended', EACH_SECOND)
   await click('Jobs')
-  await click(task)
-  await click('Suspend')
+  await click(`Suspend ${task}`)
   await sees('was suspended')
+  await click(task)
   await page.locator('.heading .state.suspended').waitFor()
 })
 
@@ -51,19 +52,18 @@ inThreeClicks('to resume a job', async ({ page, click, sees }, call) => {
 })
 
 inThreeClicks('to stop a run that executes', async ({ page, click, agree }, call) => {
-  const { task } = await submit(call, 'stopped', LONG)
-  await click(page.getByRole('region', { name: 'Executing now' }).getByRole('link', { name: task }))
-  await click('Terminate run')
+  const { task, id } = await submit(call, 'stopped', LONG)
+  await click(page.locator('.tiles a', { hasText: 'Executing' }))
+  await click(`Terminate run ${task}`)
   await agree('Terminate run')
-  await page.locator('.heading .state.failed, .heading .state.dead, .heading .state.cancelled').waitFor()
+  await until('the run has ended', async () => (await call('GET', `/v1/jobs/${id}`)).job.end_time)
 })
 
 inThreeClicks('to find why a job waits', async ({ page, click, sees }, call) => {
   const { task } = await submit(call, 'waits', { node_group: 'nobody-works-here' })
   await click('Jobs')
   await click(task)
-  await sees('Wait reason:')
-  assert.match(await page.locator('.banner').innerText(), /TaskTracker/)
+  await sees('no TaskTracker of node group nobody-works-here is online', page.locator('main .banner'))
 })
 
 inThreeClicks('to pause a node group', async ({ page, click, agree, sees }, call) => {

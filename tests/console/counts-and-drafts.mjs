@@ -36,7 +36,7 @@ scenario('each tile of the first page leads to as many rows as it says', async (
   await call('DELETE', `/v1/jobs/${id}`)
   await until('it is gone', async () => (await call('GET', '/v1/jobs?queue=DEAD')).jobs.every((job) => job.job_id !== id))
   await page.goto('/?group=default')
-  const dead = page.locator('.tiles a', { hasText: 'Dead' })
+  const dead = page.locator('.tiles a.dead')
   await leadsToAsMany(page, dead, dead.locator('strong'))
 })
 
@@ -70,7 +70,7 @@ scenario('a list names the time zone of each cron, UTC too', async ({ page, sees
 })
 
 scenario('the form says what a copy lacks as long as the copy is there', async ({ page, sees }, call) => {
-  const { id } = await submit(call, 'copied', { trigger_delay: '1h', payload_base64: btoa('\xff\xfe') })
+  const { id } = await submit(call, 'copied', { trigger_delay: '1h', payload_base64: btoa('\xff\xfe'), secret_params: { KEY: 'hidden' } })
   await page.goto(`/jobs/new?copy=${id}`)
   const form = page.locator('main form')
   await sees('Secret parameters are not copied', form)

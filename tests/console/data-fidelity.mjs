@@ -88,8 +88,6 @@ scenario('a copy has all that the job has', async ({ page, click, sees }, call) 
   for (const [name, bytes] of Object.entries(payloads)) {
     const { id, task } = await submit(call, name, { ...WHOLE, payload_base64: btoa(bytes) })
     await page.goto(`/jobs/new?copy=${id}`)
-    // These no answer has.
-    await sees('Secret parameters are not copied')
     if (name === 'binary') await sees('The payload is binary')
     await page.getByLabel('Task ID', { exact: true }).fill(`${task}-copy`)
     await click('Submit')
@@ -153,15 +151,20 @@ scenario('an export that has not all that match says so', async (reader, call) =
 
 // At 22:00 in Berlin on the day before the clocks go forward. In UTC the first due time would be tomorrow.
 const EVENING = '2090-03-25T22:00:00+01:00'
-const DAYS = { '2090-03-27T00:30:00+02:00': 'in 2 days', '2090-03-26T23:30:00+02:00': 'tomorrow', '2090-03-24T21:00:00+01:00': 'yesterday', '2090-03-23T23:00:00+01:00': '2 days ago' }
+const DAYS = { '2090-03-27T00:30:00+02:00': 'in 2 days', '2090-03-26T23:30:00+02:00': 'tomorrow', '2090-03-24T21:00:00+01:00': 'yesterday', '2090-03-23T23:00:00+01:00': '2 days ago',
+  '2090-03-25T23:59:00+01:00': 'in 119 min.', '2090-03-26T00:59:00+01:00': 'in 3 hr.' }
+/** Local times around the changes of the clocks: one before, a missing one, one after and a repeated one. */
+const LOCAL = { '2090-03-26T01:30': '2090-03-26T00:30', '2090-03-26T02:30': '2090-03-26T01:30', '2090-03-26T04:00': '2090-03-26T02:00', '2090-10-29T02:30': '2090-10-29T00:30' }
 
-scenario('"tomorrow" and "yesterday" are calendar days in the time zone of the browser', async ({ page }) => {
+scenario('relative times are rounded and name calendar days, and local times follow changes of the clocks', async ({ page }) => {
   const script = await page.locator('script[src]').evaluate((main) => new URL('format.js', main.src).href)
   const labels = await page.evaluate(async ([script, now, times]) => {
     const { relativeTime } = await import(script)
     return times.map((time) => relativeTime(Date.parse(time), Date.parse(now)))
   }, [script, EVENING, Object.keys(DAYS)])
   assert.deepEqual(labels, Object.values(DAYS))
+  const parsed = await page.evaluate(async ([script, times]) => times.map((await import(script)).toTimestamp), [script, Object.keys(LOCAL)])
+  assert.deepEqual(parsed.map((time) => time.slice(0, 16)), Object.values(LOCAL))
 }, { timezoneId: 'Europe/Berlin' })
 
 scenario('a filter that a tab does not show does not apply there', async ({ page, click }, call) => {

@@ -1,4 +1,4 @@
-// Tests changes that need care: edit conflicts, rollbacks, large payloads, overrides and notification targets.
+// Tests changes that need care: edit conflicts, rollbacks, large payloads, overrides, secrets and notification targets.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -35,7 +35,7 @@ scenario('an edit conflict shows the other change and keeps both, and a rollback
   assert.deepEqual(await specOf(call, id), before)
 })
 
-scenario('a large payload loads on request and survives an edit, which warns that files manage the job', async ({ page, click, sees }, call) => {
+scenario('a large payload loads on request and survives an edit, which warns that files manage the job', async ({ page, click, choose, sees }, call) => {
   const payload = 'large '.repeat(4000)
   const job = { task_id: 'from-files', node_group: 'default', kind: 'echo', payload, ...DISTANT }
   const id = (await call('POST', '/v1/job-sets/kitchen/apply', { jobs: [{ job }] })).results[0].job_id
@@ -45,7 +45,7 @@ scenario('a large payload loads on request and survives an edit, which warns tha
   assert.equal(await shown.count(), 0)
   await click(page.getByRole('button', { name: 'Load payload' }))
   assert.equal(await shown.textContent(), payload)
-  await click('Edit')
+  await choose('Edit')
   await sees('The files of the job set kitchen manage this job.')
   await page.getByLabel('Description').fill('Feeds the oven')
   await click('Save')
@@ -54,11 +54,11 @@ scenario('a large payload loads on request and survives an edit, which warns tha
   assert.equal((await specOf(call, id)).payload, payload)
 })
 
-scenario('overrides apply to one run and leave the job unchanged', async ({ page, click, agree, sees }, call) => {
+scenario('overrides apply to one run and leave the job unchanged', async ({ page, click, choose, agree, sees }, call) => {
   const { id } = await submit(call, 'overridden', DISTANT)
   const before = await specOf(call, id)
   await page.goto(`/jobs/${id}`)
-  await click('Run with overrides')
+  await choose('Run with overrides')
   await page.getByRole('dialog').getByLabel('Payload').fill('echo only this once')
   await page.getByRole('dialog').getByLabel('Parameters').fill('day=monday')
   await agree('Run now')
@@ -66,6 +66,35 @@ scenario('overrides apply to one run and leave the job unchanged', async ({ page
   await page.locator('.run > button', { has: page.locator('.state.succeeded') }).click()
   for (const text of ['echo only this once', 'monday']) await sees(text, page.locator('.run-details'))
   assert.deepEqual(await specOf(call, id), before)
+})
+
+scenario('the form sets, keeps and removes secret parameters, and keeps approvers and the deadline', async ({ page, click, sees }, call) => {
+  const steps = [{ name: 'confirm', approval: true, approvers: ['ada'] }]
+  const workflow = await submit(call, 'guarded', { ...DISTANT, kind: 'workflow', steps, notify: { finish_within: '4h' }, secret_params: { old: 'kept-secret' } })
+  const before = await specOf(call, workflow.id)
+  const edit = async (change) => {
+    await page.goto(`/jobs/new?edit=${workflow.id}`)
+    await change()
+    await click('Save')
+    await page.waitForURL(`**/jobs/${workflow.id}`)
+    return (await call('GET', `/v1/jobs/${workflow.id}`)).job
+  }
+  const kept = await edit(() => page.getByLabel('Failures in a row').fill('2'))
+  assert.deepEqual([kept.secret_param_names, kept.spec], [['old'], { ...before, notify: { ...before.notify, failures_in_a_row: 2 } }])
+  const emptied = await edit(() => click('Change secrets').then(() => click('Remove old')))
+  assert.deepEqual([emptied.secret_param_names ?? [], emptied.spec], [[], kept.spec])
+
+  await click('New job')
+  await page.getByLabel('Kind').fill('sh')
+  await page.getByLabel('Payload').fill('echo "lines: $(printenv RAFTSMAN_PARAM_KEY | wc -l)"')
+  await click('Add secret')
+  await page.getByLabel('Name of secret 1').fill('KEY')
+  await page.getByLabel('Value of secret 1').fill('hidden-head\nhidden-tail')
+  await page.getByLabel('Finish within').fill('4h')
+  assert.doesNotMatch(await page.evaluate(() => JSON.stringify(sessionStorage) + document.querySelector('.side').textContent), /hidden-/)
+  await click('Submit')
+  await sees('lines: 2', page.getByRole('log'))
+  assert.equal((await specOf(call, new URL(page.url()).pathname.split('/').at(-1))).notify.finish_within, before.notify.finish_within)
 })
 
 scenario('a target is created, edited without its URL and secret, tested and deleted', async ({ page, click, agree, sees }, call) => {

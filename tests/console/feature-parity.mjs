@@ -80,22 +80,22 @@ scenario('a cron expression is built by choices, which read what was typed', asy
   }
 }, { at: '/jobs/new' })
 
-scenario('a cron job is edited in place, copied, cancelled and deleted', async ({ page, click, agree, sees }, call) => {
+scenario('a cron job is edited in place, copied, cancelled and deleted', async ({ page, click, choose, agree, sees }, call) => {
   const { id, task } = await submit(call, 'edited', { cron: { expression: '0 0 2 * * ?' } })
   await page.goto(`/jobs/${id}`)
-  await click('Edit')
+  await choose('Edit')
   await page.getByLabel('Expression').fill('0 30 4 * * ?')
   await click('Save')
   await page.waitForURL(`**/jobs/${id}`)
   await page.getByText('0 30 4 * * ?').first().waitFor()
-  await click('Clone', page.locator('.heading'))
+  await choose('Clone')
   await page.getByLabel('Task ID', { exact: true }).fill(`${task}-copy`)
   assert.equal(await page.getByLabel('Expression').inputValue(), '0 30 4 * * ?')
   await click('Submit')
   await page.getByRole('heading', { name: `${task}-copy`, level: 1 }).waitFor()
-  await click('Cancel job')
+  await choose('Cancel job')
   await agree('Cancel job')
-  await click('Delete')
+  await choose('Delete')
   await agree('Delete')
   await sees('was deleted')
   await page.waitForURL('**/jobs')
@@ -144,7 +144,7 @@ scenario('the job log is searched by task, event and level, and followed', async
 }, { at: '/logs' })
 
 scenario('each number of the first page leads to what it counts', async ({ page }) => {
-  for (const [tile, query] of [['Executing', 'queue=EXECUTING'], ['Waiting', 'queue=WAITING'], ['Cron', 'queue=CRON'], ['Succeeded', 'state=SUCCEEDED'], ['Failed', 'state=FAILED'], ['Dead', 'queue=DEAD']]) {
+  for (const [tile, query] of [['Executing', 'queue=EXECUTING'], ['Waiting', 'queue=WAITING'], ['Cron', 'queue=CRON'], ['Succeeded', 'state=SUCCEEDED'], ['Failed', 'state=FAILED'], [/^Dead/, 'queue=DEAD']]) {
     await page.locator('.tiles a', { hasText: tile }).click()
     await page.waitForURL(`**/jobs?*${query}*`)
     await page.goBack()

@@ -95,7 +95,7 @@ scenario('a halted key is released', async ({ page, click, agree, sees }, call) 
   await until('the next job has run', async () => (await call('GET', `/v1/jobs/${next.id}`)).job.state === 'SUCCEEDED')
 })
 
-scenario('the form submits a debounced job with a gate, and an edit keeps the other fields', async ({ page, click }, call) => {
+scenario('the form submits a debounced job with a gate, and an edit keeps the other fields', async ({ page, click, choose }, call) => {
   await page.getByLabel('Kind').fill('sh')
   await page.getByLabel('Debounce').fill('1h')
   await page.getByLabel('Longest wait').fill('2h')
@@ -111,7 +111,7 @@ scenario('the form submits a debounced job with a gate, and an edit keeps the ot
   const before = await specOf(call, id)
   assert.deepEqual([before.debounce, before.gate.limits.total_rate, before.gate.limits.total_burst], [{ delay: '3600s', max_wait: '7200s' }, '5/s', 3])
 
-  await click('Edit')
+  await choose('Edit')
   await page.getByLabel('Key', { exact: true }).fill(KEY)
   await click('Save')
   await page.getByRole('link', { name: `search · ${KEY}` }).first().waitFor()

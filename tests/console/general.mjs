@@ -273,6 +273,10 @@ scenario('a phone shows each page without a sideways scroll', async ({ page }) =
 }, { viewport: { width: 390, height: 800 } })
 
 scenario('the scale of a chart is not cut off', async ({ page }) => {
+  // A new cluster has no statistics yet.
+  const points = [{ time: new Date(Date.now() - 60_000).toISOString(), value: 100_000 }]
+  await page.route('**/v1/series?*', (route) => route.fulfill({ json: { series: [{ name: 'waitP99', points }] } }))
+  await page.reload()
   await page.getByRole('region', { name: 'Queue wait time' }).locator('text.scale').first().waitFor()
   const cut = await page.locator('.chart text.scale').evaluateAll((labels) => labels.filter((label) => label.getBBox().x < 0).map((label) => label.textContent))
   assert.deepEqual(cut, [])

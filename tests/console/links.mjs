@@ -54,7 +54,7 @@ async function crawl({ page, faults }, origin) {
     await settled()
     const found = await links()
     // Rows and runs hide some links until they are expanded.
-    const folded = page.locator('main button[aria-expanded=false]').first()
+    const folded = page.locator('main button[aria-expanded=false]:not(.action-menu > *)').first()
     if (await folded.count()) {
       await folded.dispatchEvent('click')
       await settled()

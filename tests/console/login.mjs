@@ -64,7 +64,7 @@ atLogin('the login page reports no outage, and sends no requests that would be r
 
 /** What each page of a node group shows, by its name in the menu. */
 const OF_ONE = { Overview: 'of-trade', Jobs: 'of-trade', Schedules: 'No cron or repeating jobs', 'Node groups': 'Pause trade', TaskTrackers: 'w-trade', 'Job log': 'of-trade', Monitoring: /No data yet|Finished runs by state/, Feedback: 'Unacknowledged feedback for trade' }
-const OF_ALL = { Alarms: '/alarms', 'Audit log': '/audit', Cluster: '/cluster' }
+const OF_ALL = { 'Audit log': '/audit', Cluster: '/cluster' }
 
 /** A token for these node groups, in a cluster that has work for others too; and all that the page is refused from then on. */
 async function team({ page, login }, { call }, name, node_groups) {
@@ -91,6 +91,9 @@ atLogin("a team's token opens each page for its node group, and tells why the ot
     assert.match(page.url(), /=trade/, name)
     assert.equal(await page.getByText('of-other').count(), 0, name)
   }
+  await click('Alarms', menu)
+  await page.getByRole('table', { name: 'Alarms' }).getByText('of-trade').first().waitFor()
+  assert.equal(await page.getByText('of-other').count(), 0)
   await click('New job', menu)
   await page.getByLabel('Kind').fill('sh')
   await page.getByLabel('Payload').fill('echo for the team')

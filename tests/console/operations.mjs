@@ -41,15 +41,12 @@ visit('an alarm is silenced and told again, and a target is tested', own, async 
   assert.ok(news.some((told) => told.state === 'test'))
 })
 
-visit('the alarm banner and the alarm list are translated', own, async ({ page, click, sees }, { call }) => {
+visit('problems and alarms are translated', own, async ({ page, click, sees }, { call }) => {
   await submit(call, 'untaken', { node_group: 'deserted' })
   await page.goto('/')
-  const message = /节点组 deserted 有 \d+ 个实例待执行，但没有在线的 TaskTracker/
-  const banner = page.locator('a.banner.bad')
-  await sees(message, banner)
-  assert.doesNotMatch(await banner.innerText(), /node group|ready runs/)
-  await click(banner)
-  await sees(message, page.getByRole('table', { name: '告警' }))
+  await sees('节点组中没有可用的 TaskTracker', page.locator('.attention'))
+  await click('告警')
+  await sees(/节点组 deserted 有 \d+ 个实例待执行，但没有在线的 TaskTracker/, page.getByRole('table', { name: '告警' }))
 }, { locale: 'zh-CN' })
 
 visit('a retention limit is shown by its new name and saved by its API name', own, async ({ page, click, agree, sees }, { call }) => {

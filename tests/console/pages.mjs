@@ -58,7 +58,7 @@ test('the first page downloads less than 100 kB', { timeout: 90_000 }, async (t)
       const setTimer = window.setTimeout
       window.setTimeout = (callback, delay, ...rest) => (delay > 1000 ? 0 : setTimer(callback, delay, ...rest))
       new MutationObserver(() => {
-        if (document.querySelector('.tiles a')) window.usable ??= performance.now()
+        if (document.querySelector('.attention')) window.usable ??= performance.now()
       }).observe(document, { childList: true, subtree: true })
     })
     await page.goto(url)
@@ -79,7 +79,7 @@ test('all scripts of the first page are asked for at once', { timeout: 90_000 },
   const named = new Set([...text('index.html').matchAll(/(?:src|href)="\/console\/VERSION\/(.+?)"/g)].map(([, path]) => path))
   const needed = new Set(['app/main.js', 'pages/overview.js'])
   for (const path of needed) {
-    for (const [, other] of text(path).matchAll(/^import .* from '(\..+)'$/gm)) needed.add(join(path, '..', other))
+    for (const [, other] of text(path).matchAll(/^(?:import .*|\}) from '(\..+)'$/gm)) needed.add(join(path, '..', other))
   }
   assert.deepEqual([...needed].filter((path) => !named.has(path)), [])
 })

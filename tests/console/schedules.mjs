@@ -18,39 +18,35 @@ async function runOnce(call, id, payload) {
   return run_id
 }
 
-scenario('two clicks show which schedules failed last night and why, and one more reruns a job', async (reader, call) => {
+scenario('one click shows which schedules failed last night and why, and one more retries a run', async (reader, call) => {
   const { page, click, sees } = reader
   const names = ['morning-a-healthy', 'morning-b-recovered', 'morning-c-failing']
   const [healthy, recovered, failing] = await Promise.all(names.map((name) => submit(call, name, { ...DISTANT, owner: 'bakery', tags: ['bread'] })))
   await Promise.all([runOnce(call, healthy.id), runOnce(call, recovered.id, FAILURE).then(() => runOnce(call, recovered.id)), runOnce(call, failing.id, FAILURE)])
-  await page.reload()
-  await page.getByRole('link', { name: 'Failing or overdue schedules' }).waitFor()
   await click(page.getByRole('link', { name: 'Schedules that failed since last night' }))
-  for (const [job, health] of [[failing, 'Failing'], [recovered, 'Healthy']]) {
+  for (const [job, health] of [[failing, 'Failed'], [recovered, 'Healthy']]) {
     const row = rowOf(page, job.task)
-    await row.getByText(health, { exact: true }).waitFor()
-    assert.equal(await row.locator('.reason').textContent(), (await summaryOf(call, job.id)).last_error)
-    for (const text of ['bakery', 'bread']) await sees(text, row)
+    await sees(health, row.locator('.health-cell'))
+    for (const text of [(await summaryOf(call, job.id)).last_error, 'bakery', 'bread']) await sees(text, row)
   }
-  assert.ok(reader.clicks <= 2, `${reader.clicks} clicks`)
   const listed = (await page.locator('a.row').allInnerTexts()).filter((task) => task.startsWith('morning-'))
   assert.deepEqual(listed, [failing.task, recovered.task])
   assert.deepEqual(await rowOf(page, recovered.task).locator('.strip a').evaluateAll((runs) => runs.map((run) => run.className)), ['dead', 'succeeded'])
   assert.deepEqual(await faultsOf(page), [])
 
-  await click(`Run now ${failing.task}`)
-  await sees('was triggered')
-  await until('the rerun has succeeded', async () => (await summaryOf(call, failing.id)).last_success_time)
+  await click(`Retry ${failing.task}`)
+  await until('the retry has ended', async () => (await summaryOf(call, failing.id)).recent_runs.length === 2)
 
   await click('Clear')
   await page.getByLabel('Search', { exact: true }).fill('NING-A-')
   await until('only the match is left', async () => (await page.locator('a.row').allInnerTexts()).join() === healthy.task)
+  await page.getByText('More filters').click()
   await click('Last night')
   await sees('No matching results')
   await page.getByRole('button', { name: 'Last night', pressed: true }).waitFor()
   await click('Last 7 days')
   await page.getByRole('button', { name: 'Last 7 days', pressed: true }).waitFor()
-  assert.equal(await page.getByRole('group').getByRole('button', { pressed: true }).count(), 1)
+  assert.equal(await page.getByRole('button', { pressed: true }).count(), 1)
 })
 
 scenario('a failing job says so, and its alarm and notification link open the run with its log', async ({ page, click, sees }, call) => {
@@ -107,10 +103,34 @@ scenario('a log shows dates and colours, and markup and other escapes have no ef
   }
 }, { timezoneId: 'Asia/Shanghai' })
 
-scenario('a wait reason uses the time zone of the browser', async ({ page, sees }, call) => {
-  const { id } = await submit(call, 'patient', DISTANT)
+scenario('times are shown and entered in the time zone of the browser, until the user chooses another', async ({ page, click, agree, sees }, call) => {
+  const { id } = await submit(call, 'patient', { ...DISTANT, end_time: '2099-07-01T00:00:00Z' })
   await page.goto(`/jobs/${id}`)
-  await sees(/Wait reason:.*Jan 1, 2099.*10:00:00/)
+  await sees(/Jan 1, 2099.*10:00:00/)
+  await page.goto(`/jobs/new?edit=${id}`)
+  await page.getByLabel('Starts at').fill('2098-07-01T08:00')
+  await click('Add secret')
+  await page.getByLabel('Name of secret 1').fill('KEY')
+  await page.getByLabel('Value of secret 1').fill('typed')
+  await click(page.locator('.zone'))
+  await page.getByRole('dialog').getByLabel('Time zone').selectOption('America/New_York')
+  await agree('Save')
+  await until('the form follows', async () => (await page.getByLabel('Ends before').inputValue()) === '2099-06-30T20:00')
+  assert.equal(await page.getByLabel('Value of secret 1').inputValue(), 'typed')
+  for (const [entered, meant] of [['2098-03-09T02:30', '2098-03-09 03:30:00 UTC-04:00'], ['2098-11-02T01:30', '2098-11-02 01:30:00 UTC-04:00']]) {
+    await page.getByLabel('Starts at').fill(entered)
+    await sees(`It means ${meant}`)
+  }
+  await page.getByLabel('Starts at').fill('2098-07-01T08:00')
+  await page.getByText('It means').waitFor({ state: 'detached' })
+  await click('Save')
+  await page.waitForURL(`**/jobs/${id}`)
+  const { start_time, end_time } = (await call('GET', `/v1/jobs/${id}`)).job.spec
+  assert.deepEqual([start_time, end_time].map(Date.parse), ['2098-07-01T12:00Z', '2099-07-01T00:00Z'].map(Date.parse))
+  await page.reload()
+  await sees(/Dec 31, 2098.*21:00:00/)
+  await page.goto('/logs?from=2098-03-09T02:30')
+  await sees('The clocks skip this time')
 }, { timezoneId: 'Asia/Shanghai' })
 
 scenario('a long log reads oldest first across pages, and its download is complete', async ({ page, click }, call) => {

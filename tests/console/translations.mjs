@@ -1,5 +1,5 @@
 // Checks that field errors appear in Chinese. The console translates them by matching the server's English text, so these tests fail
-// when that text changes. The translated alarm banner is tested in `operations.mjs`, whose cluster raises alarms quickly.
+// when that text changes. Translated alarms are tested in `operations.mjs`, whose cluster raises alarms quickly.
 import assert from 'node:assert/strict'
 import { scenario } from './browser.mjs'
 

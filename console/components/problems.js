@@ -1,0 +1,38 @@
+// Describes the problems that the server reports for a job. A code from a newer server keeps its English description.
+import { plainText } from '../app/ansi.js'
+import { html } from '../app/html.js'
+import { runUrl } from '../app/route.js'
+import { enumLabel, serverText, t } from '../app/i18n.js'
+import { lazy } from './lazy.js'
+import { gateValues, localTimes, withPlainKey } from './schedule.js'
+
+/** A few words, such as "Key halted". @param {Api<'Problem'>} problem */
+export const problemTitle = ({ code }) => enumLabel('problem', code)
+
+/** The class of a problem's banner. @param {Api<'Problem'>} problem */
+export const problemTone = ({ code }) => (code === 'failed' || code === 'step_failed' ? 'bad' : 'warn')
+
+/** The title as a state badge. @param {{problem: Api<'Problem'>}} props */
+export function ProblemBadge({ problem }) {
+  const style =
+    problem.code === 'awaiting_approval' ? problem.code : problemTone(problem) === 'bad' ? 'failed' : 'warning'
+  return html`<span class="state ${style}">${problemTitle(problem)}</span>`
+}
+
+/** One sentence in the user's language and time zone. It includes the error, if any. @param {Api<'Problem'>} problem */
+export function problemText({ code, description, error, run_id, step, child_path, waiting }) {
+  const gate = waiting?.gate
+  const values = { run: run_id, ...(gate && gateValues(gate)) }
+  const sentence = serverText(`${gate?.code === code ? 'wait' : 'problem'}.${code}`, '', values)
+  if (!sentence)
+    return localTimes(plainText(withPlainKey(description, gate))).replace(/^./, (first) => first.toUpperCase())
+  return [step && t('step.named', { name: child_path || step }), sentence, plainText(error ?? '')]
+    .filter(Boolean)
+    .join('：')
+}
+
+/** The page of the run that has the problem, or of the job. @param {Api<'Problem'>} problem */
+export const problemUrl = ({ job_id, run_id }) => (run_id ? runUrl(run_id) : `/jobs/${job_id}`)
+
+/** The button or link that resolves a problem. See `problem-action.js` for its properties. */
+export const ProblemAction = lazy(async () => (await import('./problem-action.js')).ProblemAction)
