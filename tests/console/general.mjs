@@ -243,7 +243,7 @@ scenario('a reader of Chinese gets Chinese, and either language can be chosen an
 scenario('what the API says is Chinese too', async ({ page, sees }, call) => {
   const { id } = await submit(call, 'waits', { node_group: 'nobody-works-here' })
   await page.goto(`/jobs/${id}`)
-  await sees('节点组 nobody-works-here 没有在线的 TaskTracker')
+  await sees('无法开始，因为节点组中没有可用的 TaskTracker')
   const cron = await submit(call, 'chinese', { cron: { expression: '0 15 10 ? * MON-FRI' } })
   await page.goto(`/jobs/${cron.id}`)
   await sees('星期一至星期五，10:15（UTC）')

@@ -87,8 +87,12 @@ atLogin("a team's token opens each page for its node group, and tells why the ot
     await click(name, menu)
     await page.getByRole('heading', { name, level: 1 }).waitFor()
     await page.locator('main').getByText(shown).or(page.locator('main').getByLabel(shown)).first().waitFor()
-    assert.deepEqual(await groupOf(page).locator('option').allInnerTexts(), ['trade'], name)
-    assert.match(page.url(), /=trade/, name)
+    // The overview covers all node groups of the token, so it has no filter.
+    if (name !== 'Overview') {
+      await groupOf(page).waitFor()
+      assert.deepEqual(await groupOf(page).locator('option').allInnerTexts(), ['trade'], name)
+      assert.match(page.url(), /=trade/, name)
+    }
     assert.equal(await page.getByText('of-other').count(), 0, name)
   }
   await click('Alarms', menu)
