@@ -45,8 +45,10 @@ const EXAMPLES = {
 const form = readFileSync(new URL('pages/job-form.js', CONSOLE), 'utf8')
 // The form builds the names of these inputs from lists.
 const isListed = (name) => /^(when|gate_|on_failure|on_recovery)/.test(name)
+// The inputs of times get their name as the last argument of `timeField`.
+const hasInput = (name) => form.includes(`bind('${name}')`) || new RegExp(`timeField\\(.*, '${name}'\\)`).test(form)
 for (const [task_id, inputs] of Object.entries(EXAMPLES)) {
-  for (const name of Object.keys(inputs)) assert.ok(isListed(name) || form.includes(`bind('${name}')`), `the form has no input ${name}`)
+  for (const name of Object.keys(inputs)) assert.ok(isListed(name) || hasInput(name), `the form has no input ${name}`)
   const draft = { ...emptyDraft(), task_id, node_group: process.argv[2], kind: 'k', ...inputs }
   const response = await fetch(`http://${process.env.RAFTSMAN_ADDR.split(',')[0]}/v1/jobs`, {
     method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ ...jobOf(draft), on_conflict: draft.on_conflict }),

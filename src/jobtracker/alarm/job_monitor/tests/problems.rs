@@ -289,8 +289,8 @@ fn schedule_behind_a_run_that_does_not_execute_gets_a_command_that_fits_that_run
         }
         harness.submit(JobSpec { rely_on_previous_cycle: !overlaps, ..gated(repeating("behind", 40, None)) });
         harness.apply(0, Command::Tick);
-        harness.apply(40, Command::Tick);
-        assert_eq!(harness.evaluate(61), ["raise job_blocked trade/gate_order/db"]);
+        harness.apply(41, Command::Tick);
+        assert_eq!(harness.evaluate(62), ["raise job_blocked trade/gate_order/db"]);
         assert!(harness.text().ends_with(command), "{}", harness.text());
     }
 }
