@@ -57,7 +57,7 @@ def measure(binary: Path, count: int) -> tuple[float, float, float]:
             call(cluster, "jobs", schedule("last", no_success_for="1ms"))
         # Both clusters are asked, so that the questions cost them the same.
         wait_until(
-            lambda: [call(cluster, "alarms?rule=job_stale").get("alarms") for cluster in clusters][0],
+            lambda: any(call(cluster, "alarms?rule=job_stale").get("alarms") for cluster in (resting, evaluating)),
             "the sweep has reached the last job",
             timeout_seconds=TIMEOUT_SECONDS,
             pause_seconds=5,
