@@ -17,6 +17,7 @@ pub struct NodeGroupStatus {
     /// The statistics of the last completed minute, or the defaults if none were recorded.
     pub last_minute: GroupStats,
     /// The slots that the group could use now. Only the metrics fill this in.
+    #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only the metrics read it"))]
     pub(crate) usable_slots: u64,
 }
 
