@@ -21,9 +21,9 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   second_fan_out  the CPU time of a shell fan-out that follows another one
   health          the CPU time of evaluating the health of 100,000 idle schedules
   restore         the time to restore a million jobs from a snapshot
-  python_peers    the Python SDK against Celery, DBOS, Restate and Temporal
+  sdk_peers       each SDK against Celery, BullMQ, River or db-scheduler; isolation between node groups; the memory of workers
+  workflow_peers  chains and fan-outs against Celery, DBOS, Restate and Temporal
   sdk_python_cpu  CPU-bound Python jobs in processes against threads
-  sdk_java        short jobs on a Java TaskTracker
 
 ARGS=--help lists a benchmark's options. Without BINARY, the checkout is built and measured. See benches/README.md.
 EOF
@@ -40,7 +40,10 @@ run_cargo() {
         cargo "$1" --profile dev "${@:2}"
     else
         scripts/build/setup.sh --no-libraries
-        scripts/build/with-static-rocksdb.sh cargo "$1" --profile "$profile" -p raftsman -p raftsman-benches --features raftsman-benches/jemalloc "${@:2}"
+        # For `cargo bench`, the package `raftsman` would bring its dev-dependencies, and the server would be compiled again.
+        local product=()
+        [ "$1" = bench ] || product=(-p raftsman)
+        scripts/build/with-static-rocksdb.sh cargo "$1" --profile "$profile" "${product[@]}" -p raftsman-benches --features raftsman-benches/jemalloc "${@:2}"
     fi
 }
 
@@ -63,12 +66,17 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | restore | second_fan_out | health | python_peers | sdk_python_cpu | sdk_java)
+    realistic | versions | restore | second_fan_out | health | sdk_peers | workflow_peers | sdk_python_cpu)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help
         build_binary
-        [ "$name" != python_peers ] || benches/python_peers/setup.sh
+        [ ! -f "benches/$name/setup.sh" ] || "benches/$name/setup.sh"
+        if [ "$name" = sdk_peers ]; then
+            client=$(run_cargo bench --bench sdk_peers_client --no-run --message-format json-render-diagnostics |
+                sed -n 's/.*"executable":"\([^"]*sdk_peers_client[^"]*\)".*/\1/p')
+            set -- "$@" --rust-client "$client"
+        fi
         exec "$script" "$BINARY" "$@"
         ;;
     "")

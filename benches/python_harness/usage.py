@@ -1,4 +1,4 @@
-"""Reads from Linux how much CPU time and disk processes have used."""
+"""Reads from Linux how much CPU time, memory and disk processes have used."""
 
 import contextlib
 import os
@@ -18,18 +18,28 @@ def cpu_seconds(pid: int) -> float:
 
 def tree_cpu_seconds(pids: Iterable[int]) -> float:
     """User and system time of the processes and all their descendants, including those that have exited."""
-    ticks, children = {}, defaultdict(list)
+    # After the name, fields 11 to 14 are utime, stime, cutime and cstime.
+    return sum_over_tree(pids, slice(11, 15)) / TICKS_PER_SECOND
+
+
+def resident_bytes(pids: Iterable[int]) -> int:
+    """The resident memory of the processes and all their descendants. A shared page counts for each process."""
+    return sum_over_tree(pids, slice(21, 22)) * os.sysconf("SC_PAGE_SIZE")
+
+
+def sum_over_tree(pids: Iterable[int], wanted: slice) -> int:
+    """Adds up fields of /proc/PID/stat, which are counted from the one after the name."""
+    values, children = {}, defaultdict(list)
     for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            # After the name, field 1 is the parent, and 11 to 14 are utime, stime, cutime and cstime.
             fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-            ticks[pid] = sum(map(int, fields[11:15]))
+            values[pid] = sum(map(int, fields[wanted]))
             children[int(fields[1])].append(pid)
 
     def total(pid: int) -> int:
-        return ticks.get(pid, 0) + sum(map(total, children[pid]))
+        return values.get(pid, 0) + sum(map(total, children[pid]))
 
-    return sum(map(total, pids)) / TICKS_PER_SECOND
+    return sum(map(total, pids))
 
 
 def host_cpu_seconds() -> float:

@@ -8,4 +8,5 @@ command -v npm > /dev/null || { echo "SKIPPED the TypeScript SDK: npm is not ins
 link_dev_dependencies
 node_modules/.bin/tsc
 node_modules/.bin/biome check --error-on-warnings
+(cd ../../benches/sdk_peers/clients/typescript && "$OLDPWD/node_modules/.bin/biome" lint --error-on-warnings client.mjs)
 echo "TypeScript lint: ok"

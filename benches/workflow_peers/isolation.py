@@ -7,9 +7,9 @@ import struct
 from pathlib import Path
 
 from python_harness import ROOT
+from python_harness.peer_servers import PEERS
 from python_kit import HOST, run
 
-from .installation import PEERS
 from .settings import Settings
 
 UNSHARE = ("unshare", "--net", "--mount", "--propagation", "private")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares Raftsman with Celery, DBOS, Restate and Temporal, each through its own Python SDK.
+"""Compares the workflows of Raftsman with those of Celery, DBOS, Restate and Temporal, each through its own Python SDK.
 
 setup.sh installs the peers, and a missing one is skipped with the reason. The output ends with one line of JSON. The exit status is 1
 if a job is lost, a result is wrong or a time limit is reached. benches/README.md explains the method and its caveats.
@@ -8,12 +8,9 @@ if a job is lost, a result is wrong or a time limit is reached. benches/README.m
 import argparse
 import dataclasses
 import json
-import os
 import shutil
 import signal
-import statistics
 import sys
-import tempfile
 import time
 from pathlib import Path
 
@@ -27,14 +24,15 @@ from python_harness.arguments import (
     positive_float,
     positive_int,
 )
+from python_harness.peer_servers import describe_host
 
-from python_peers import installation
-from python_peers.launcher import run_system
-from python_peers.report import against_best_peer, print_report, problems
-from python_peers.settings import WORKLOADS, Options
-from python_peers.systems import SYSTEMS
+from workflow_peers import installation
+from workflow_peers.launcher import run_system
+from workflow_peers.report import against_best_peer, print_report, problems
+from workflow_peers.settings import WORKLOADS, Options
+from workflow_peers.systems import SYSTEMS
 
-TINY = {"jobs": 10, "seconds": 0.5, "chains": 2, "children": 20}
+TINY = {"chains": 2, "children": 20}
 #: Each system that has yet to run keeps this share of the budget, so that one that hangs leaves time for the others.
 RESERVED_SHARE = 1 / 7
 
@@ -47,7 +45,7 @@ def main() -> int:
     # The exception ends the running system's processes.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     installation.FOLDER.mkdir(parents=True, exist_ok=True)
-    host = f"{os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f} at the start, fdatasync p50 {sync_time_ms():.2f} ms"
+    host = describe_host()
     print(host)
     results, deadline = {}, time.monotonic() + arguments.budget
     for position, system in enumerate(arguments.only, 1):
@@ -59,7 +57,7 @@ def main() -> int:
     print()
     print_report(results, options)
     summary = {"host": host, "options": chosen, "results": results, "against_best_peer": against_best_peer(results)}
-    print(json.dumps({"bench": "python_peers", **summary}))
+    print(json.dumps({"bench": "workflow_peers", **summary}))
     return 1 if any(map(problems, results.values())) else 0
 
 
@@ -71,33 +69,18 @@ def parse_arguments() -> argparse.Namespace:
     add("--only", type=names_among(SYSTEMS), default=",".join(SYSTEMS), help="the systems to run")
     add("--workloads", type=names_among(WORKLOADS), default=",".join(WORKLOADS), help="the workloads to run")
     add("--tiny", action="store_true", help="use tiny sizes, only to check that everything works")
-    add("--jobs", type=positive_int, default=200, help="the number of latency samples")
-    add("--seconds", type=positive_float, default=8, help="the duration of the throughput workload")
     add("--chains", type=positive_int, default=20, help="the number of timed chains")
     add("--fan-outs", type=positive_int, default=1, help="the number of timed fan-outs")
     add("--children", type=positive_int, default=1000, help="the size of a fan-out")
     add("--celery-pool", choices=("prefork", "threads"), default="prefork", help="Celery's worker pool")
     add("--redis-fsync", choices=("always", "everysec"), default="always", help="Redis's appendfsync")
     add("--dbos-poll", type=positive_float, default=0.01, help="seconds between DBOS's polls; its own default is 1")
-    add("--temporal-job", choices=("activity", "workflow"), default="activity", help="a standalone activity, or one in a workflow")
     add("--budget", type=positive_float, default=345, help="the time limit of the whole run, in seconds")
     add("--keep", action="store_true", help="keep the data and logs, as after a failure")
     arguments = parser.parse_args()
     if not (arguments.sdk / "raftsman").is_dir():
         parser.error(f"argument --sdk: {arguments.sdk} does not contain the package raftsman")
     return arguments
-
-
-def sync_time_ms() -> float:
-    """The median time to sync 4 KiB on the disk that holds the systems' data."""
-    times_ms = []
-    with tempfile.TemporaryFile(dir=installation.FOLDER, buffering=0) as file:
-        for _ in range(100):
-            file.write(bytes(4096))
-            began = time.monotonic()
-            os.fdatasync(file.fileno())
-            times_ms.append((time.monotonic() - began) * 1000)
-    return statistics.median(times_ms)
 
 
 if __name__ == "__main__":

@@ -4,14 +4,9 @@ import json
 from dataclasses import asdict, dataclass, field
 
 SLOTS = 16
-PRODUCERS = 16
-#: The jobs of one producer that may be submitted but not yet started.
-WINDOW = 16
 STEPS = 10
-PAYLOAD_BYTES = 2048
 RESULT_TIMEOUT_SECONDS = 90
-#: Throughput is last, because its aftermath would disturb the others.
-WORKLOADS = ("latency", "chain", "fan-out", "throughput")
+WORKLOADS = ("chain", "fan-out")
 #: The client writes lines of JSON to this file in its folder.
 RESULTS_FILE = "results.jsonl"
 
@@ -23,15 +18,12 @@ class Options:
     binary: str
     sdk: str
     workloads: list[str]
-    jobs: int
-    seconds: float
     chains: int
     fan_outs: int
     children: int
     celery_pool: str
     redis_fsync: str
     dbos_poll: float
-    temporal_job: str
 
 
 @dataclass(frozen=True)

@@ -4,11 +4,11 @@ from importlib.metadata import version
 from typing import Any
 
 import celery
-from python_kit import HOST, run
+from python_harness.peer_servers import redis_version, start_redis
+from python_kit import HOST
 
-from ..installation import CONDA
 from ..job import work
-from ..settings import PRODUCERS, RESULT_TIMEOUT_SECONDS, SLOTS, STEPS, Settings
+from ..settings import RESULT_TIMEOUT_SECONDS, SLOTS, STEPS, Settings
 from .base import System
 
 
@@ -22,17 +22,14 @@ class Celery(System):
         self.port = settings.ports[0]
         url = f"redis://{HOST}:{self.port}"
         self.app = celery.Celery("bench", broker=f"{url}/0", backend=f"{url}/1")
-        self.app.conf.update(task_acks_late=True, task_reject_on_worker_lost=True, broker_pool_limit=PRODUCERS)
+        self.app.conf.update(task_acks_late=True, task_reject_on_worker_lost=True)
         self.work, self.total = self.app.task(name="work")(work), self.app.task(name="total")(total)
 
     def versions(self) -> str:
-        redis = run(CONDA / "redis-server", "--version").split()[2].removeprefix("v=")
-        return f"celery {version('celery')} ({self.options.celery_pool} pool), Redis {redis} (appendfsync {self.options.redis_fsync})"
+        return f"celery {version('celery')} ({self.options.celery_pool} pool), {redis_version()} (appendfsync {self.options.redis_fsync})"
 
     def start(self) -> None:
-        storage = ("--dir", self.folder, "--appendonly", "yes", "--appendfsync", self.options.redis_fsync, "--save", "")
-        self.servers.spawn("redis", CONDA / "redis-server", "--bind", HOST, "--port", self.port, *storage)
-        self.servers.wait_for_port(self.port)
+        start_redis(self.servers, self.port, self.options.redis_fsync)
         self.start_worker()
 
     def run_worker(self) -> None:
@@ -40,12 +37,6 @@ class Celery(System):
 
     async def connect(self) -> None:
         """Celery connects on first use."""
-
-    async def submit(self, job: dict[str, Any]) -> Any:
-        return self.work.delay(job).id
-
-    async def result(self, handle: Any) -> Any:
-        return self.app.AsyncResult(handle).get(RESULT_TIMEOUT_SECONDS)
 
     async def chain(self, first: int) -> Any:
         steps = [self.work.s(first), *(self.work.s() for _ in range(STEPS - 1))]

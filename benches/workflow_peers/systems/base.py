@@ -26,7 +26,7 @@ class System(ABC):
     they run without an event loop.
     """
 
-    #: Producers are threads if the SDK blocks, and otherwise asyncio tasks.
+    #: Whether the SDK blocks instead of using asyncio.
     blocking = True
     stop_signal = signal.SIGTERM
 
@@ -51,14 +51,6 @@ class System(ABC):
         """Creates the client."""
 
     @abstractmethod
-    async def submit(self, job: dict[str, Any]) -> Any:
-        """Submits one job, and returns the handle that `result` takes."""
-
-    @abstractmethod
-    async def result(self, handle: Any) -> Any:
-        """Waits for a job's result."""
-
-    @abstractmethod
     async def chain(self, first: int) -> Any:
         """Runs a workflow whose steps each pass their result to the next, and returns the last result."""
 
@@ -67,7 +59,7 @@ class System(ABC):
         """Runs a workflow with one child for each number, and returns the sum of their results."""
 
     def start_worker(self) -> None:
-        self.workers.spawn("worker", sys.executable, "-m", "python_peers.worker", self.settings.to_json())
+        self.workers.spawn("worker", sys.executable, "-m", "workflow_peers.worker", self.settings.to_json())
 
     def wait_for_success(self, description: str, attempt: Callable[[], object]) -> None:
         """Repeats a command or request until the starting server accepts it. It fails at once if a server exits."""

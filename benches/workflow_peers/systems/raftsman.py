@@ -46,9 +46,6 @@ class Raftsman(System):
     async def connect(self) -> None:
         self.client = raftsman.JobClient(self.addresses_file.read_text())
 
-    async def submit(self, job: dict[str, Any]) -> Any:
-        return self.client.submit("work", job)
-
     async def result(self, handle: Any) -> Any:
         return handle.result(RESULT_TIMEOUT_SECONDS)
 

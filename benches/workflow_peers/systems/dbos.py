@@ -1,16 +1,15 @@
-"""DBOS on one PostgreSQL with default settings. A job is a workflow without steps, which is its cheapest unit."""
+"""DBOS on one PostgreSQL with default settings. A child is a workflow without steps, which is its cheapest unit."""
 
-import os
 import signal
 from importlib.metadata import version
 from typing import Any
 
 from dbos import DBOS, DBOSClient
-from python_kit import HOST, run, wait_until
+from python_harness.peer_servers import postgres_version, start_postgres
+from python_kit import HOST, wait_until
 
-from ..installation import AS_POSTGRES_USER, CONDA, POSTGRES_UID
 from ..job import work
-from ..settings import PRODUCERS, SLOTS, STEPS
+from ..settings import SLOTS, STEPS
 from .base import System
 
 
@@ -23,17 +22,10 @@ class Dbos(System):
         return f"postgresql://bench@{HOST}:{self.settings.ports[0]}/bench"
 
     def versions(self) -> str:
-        postgres = run(CONDA / "postgres", "--version").split()[-1]
-        return f"dbos {version('dbos')} (polling every {self.options.dbos_poll * 1000:g} ms), PostgreSQL {postgres}"
+        return f"dbos {version('dbos')} (polling every {self.options.dbos_poll * 1000:g} ms), {postgres_version()}"
 
     def start(self) -> None:
-        data, address = self.folder / "postgres", ("-h", HOST, "-p", self.settings.ports[0])
-        data.mkdir()
-        if AS_POSTGRES_USER:
-            os.chown(data, POSTGRES_UID, POSTGRES_UID)
-        run(CONDA / "initdb", "-D", data, "-U", "bench", "-A", "trust", "-E", "UTF8", "--locale=C", **AS_POSTGRES_USER)
-        self.servers.spawn("postgres", CONDA / "postgres", "-D", data, *address, "-k", "", **AS_POSTGRES_USER)
-        self.wait_for_success("the database is created", lambda: run(CONDA / "createdb", *address, "-U", "bench", "bench"))
+        start_postgres(self.servers, self.settings.ports[0])
         self.start_worker()
         wait_until((self.folder / "launched").exists, "the worker has started", check=self.workers.check_running)
 
@@ -68,10 +60,7 @@ class Dbos(System):
         signal.pause()
 
     async def connect(self) -> None:
-        self.client = DBOSClient(system_database_url=self.url, system_database_pool_size=PRODUCERS)
-
-    async def submit(self, job: dict[str, Any]) -> Any:
-        return self._enqueue("job", job)
+        self.client = DBOSClient(system_database_url=self.url)
 
     async def result(self, handle: Any) -> Any:
         return handle.get_result(polling_interval_sec=self.options.dbos_poll)

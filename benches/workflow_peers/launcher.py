@@ -28,7 +28,7 @@ def run_system(system: str, options: Options, time_limit_seconds: float) -> Resu
     # PostgreSQL may run as another user.
     folder.chmod(0o755)
     settings = Settings(system, str(folder), isolation.current_namespaces(), options)
-    command = [*unshare, str(installation.PYTHON), "-m", "python_peers.client", settings.to_json()]
+    command = [*unshare, str(installation.PYTHON), "-m", "workflow_peers.client", settings.to_json()]
     result: Result = {"folder": str(folder)}
     with (folder / "client.log").open("w") as log:
         environment = isolation.environment(settings)

@@ -1,4 +1,4 @@
-"""Temporal's development server on a SQLite file. By default a job is a standalone activity, which is its cheapest unit."""
+"""Temporal's development server on a SQLite file."""
 
 import asyncio
 from collections.abc import Awaitable
@@ -16,25 +16,17 @@ from temporalio.worker.workflow_sandbox import (
     SandboxRestrictions,
 )
 
-from ..installation import CONDA
+from ..installation import TEMPORAL
 from ..job import work
 from ..settings import RESULT_TIMEOUT_SECONDS, SLOTS, STEPS
 from .base import System
 
-TEMPORAL = CONDA / "temporal"
 QUEUE = "jobs"
 TIMEOUT = timedelta(seconds=RESULT_TIMEOUT_SECONDS)
 
 
 def execute_work(job: Any) -> Awaitable[Any]:
     return workflow.execute_activity("work", job, start_to_close_timeout=TIMEOUT)
-
-
-@workflow.defn(name="job")
-class JobWorkflow:
-    @workflow.run
-    async def run(self, job: Any) -> Any:
-        return await execute_work(job)
 
 
 @workflow.defn(name="chain")
@@ -62,7 +54,7 @@ class Temporal(System):
 
     def versions(self) -> str:
         server = run(TEMPORAL, "--version").split("(")[1].split(",")[0]
-        return f"temporalio {version('temporalio')} (job = {self.options.temporal_job}), dev {server} on SQLite"
+        return f"temporalio {version('temporalio')}, dev {server} on SQLite"
 
     def start(self) -> None:
         port, http_port, metrics_port, _ = self.settings.ports
@@ -73,7 +65,6 @@ class Temporal(System):
             *("--db-filename", self.folder / "temporal.db"),
             *("--sqlite-pragma", "journal_mode=WAL", "--sqlite-pragma", "synchronous=FULL"),
             *("--dynamic-config-value", "frontend.enableServerVersionCheck=false"),
-            *("--dynamic-config-value", "activity.enableStandalone=true"),
             *("--disable-config-file", "--disable-config-env"),
         )
         describe = ("operator", "namespace", "describe", "-n", "default", "--address", self.address, "--disable-config-file")
@@ -86,27 +77,18 @@ class Temporal(System):
             await Worker(
                 self.client,
                 task_queue=QUEUE,
-                workflows=[JobWorkflow, ChainWorkflow, FanOutWorkflow],
+                workflows=[ChainWorkflow, FanOutWorkflow],
                 activities=[activity.defn(work)],
                 activity_executor=ThreadPoolExecutor(SLOTS),
                 max_concurrent_activities=SLOTS,
                 # Otherwise the sandbox would import this package again for every workflow.
-                workflow_runner=SandboxedWorkflowRunner(SandboxRestrictions.default.with_passthrough_modules("python_peers")),
+                workflow_runner=SandboxedWorkflowRunner(SandboxRestrictions.default.with_passthrough_modules("workflow_peers")),
             ).run()
 
         asyncio.run(serve())
 
     async def connect(self) -> None:
         self.client = await Client.connect(self.address)
-
-    async def submit(self, job: dict[str, Any]) -> Any:
-        name = f"job-{job['n']}"
-        if self.options.temporal_job == "workflow":
-            return await self.client.start_workflow("job", job, id=name, task_queue=QUEUE)
-        return await self.client.start_activity("work", job, id=name, task_queue=QUEUE, start_to_close_timeout=TIMEOUT)
-
-    async def result(self, handle: Any) -> Any:
-        return await handle.result()
 
     async def chain(self, first: int) -> Any:
         return await self.client.execute_workflow("chain", first, id=f"chain-{first}", task_queue=QUEUE)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the systems of the Python comparison under RAFTSMAN_PEERS. It starts nothing, and changes nothing outside that folder
+# Installs the systems of the workflow comparison under RAFTSMAN_PEERS. It starts nothing, and changes nothing outside that folder
 # except the package managers' caches. It needs Linux and Python 3.11 or later; the servers also need micromamba and npm.
 # A failed installation is reported, and the benchmark then skips that system.
 set -euo pipefail
@@ -19,10 +19,10 @@ from_pypi dbos==3.9.0 || failed "DBOS from PyPI" DBOS
 from_pypi 'restate-sdk[client,serve]==1.5.5' || failed "Restate's SDK from PyPI" Restate
 from_pypi temporalio==1.38.0 || failed "Temporal's SDK from PyPI" Temporal
 
+"$(dirname "$0")/../python_harness/install-servers.sh"
 [ -x "$folder/conda/bin/temporal" ] ||
-    micromamba create --yes --quiet --prefix "$folder/conda" --override-channels --channel conda-forge \
-        redis-server=8.8.0 postgresql=18.6 temporalio-cli=1.7.0 ||
-    failed "the servers from conda-forge with micromamba" "Celery, DBOS and Temporal"
+    micromamba create --yes --quiet --prefix "$folder/conda" --override-channels --channel conda-forge temporalio-cli=1.7.0 ||
+    failed "Temporal's server from conda-forge with micromamba" Temporal
 
 # --ignore-scripts keeps the package's install-time analytics (Scarf) from running.
 npm install --prefix "$folder/npm" --ignore-scripts --no-audit --no-fund --no-update-notifier --silent \

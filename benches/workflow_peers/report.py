@@ -8,13 +8,8 @@ from .settings import STEPS, WORKLOADS, Options
 #: One system's figures by workload. Other keys are `versions`, `folder`, `skipped` and `error`.
 Result = dict[str, Any]
 
-#: The main figure of each workload, and the function that picks its best value.
-MAIN_FIGURES = {
-    "latency": ("p50_ms", min),
-    "throughput": ("jobs_per_second", max),
-    "chain": ("p50_ms", min),
-    "fan-out": ("seconds", min),
-}
+#: The main figure of each workload. Lower is better.
+MAIN_FIGURES = {"chain": "p50_ms", "fan-out": "seconds"}
 
 
 def problems(result: Result) -> list[str]:
@@ -25,11 +20,11 @@ def problems(result: Result) -> list[str]:
 def against_best_peer(results: dict[str, Result]) -> dict[str, dict[str, Any]]:
     """For each workload, Raftsman's main figure divided by that of the best peer that completed it."""
     comparisons = {}
-    for workload, (figure, best_of) in MAIN_FIGURES.items():
+    for workload, figure in MAIN_FIGURES.items():
         values = {system: result[workload][figure] for system, result in results.items() if figure in result.get(workload, {})}
         own = values.pop("raftsman", None)
         if own is not None and values:
-            peer = best_of(values, key=values.__getitem__)
+            peer = min(values, key=values.__getitem__)
             comparisons[workload] = {"figure": figure, "peer": peer, "ratio": round(own / values[peer], 3)}
     return comparisons
 
@@ -50,16 +45,6 @@ def print_report(results: dict[str, Result], options: Options) -> None:
 
 def print_table(results: dict[str, Result], options: Options) -> None:
     rows = [
-        ("Submit to start, p50 ms", "latency", "p50_ms", ".1f"),
-        ("  p99 ms", "latency", "p99_ms", ".1f"),
-        ("  samples", "latency", "samples", "d"),
-        ("Jobs per second", "throughput", "jobs_per_second", ",.0f"),
-        ("  CPU ms per job: servers", "throughput", "server_cpu_ms", ".2f"),
-        ("  CPU ms per job: worker", "throughput", "worker_cpu_ms", ".2f"),
-        ("  CPU ms per job: client", "throughput", "client_cpu_ms", ".2f"),
-        ("  CPU ms per job: total", "throughput", "total_cpu_ms", ".2f"),
-        ("  jobs", "throughput", "jobs", ",d"),
-        ("  cores used by other processes", "throughput", "other_cores", ".2f"),
         (f"Chain of {STEPS} steps, p50 ms", "chain", "p50_ms", ".1f"),
         ("  max ms", "chain", "max_ms", ".1f"),
         ("  samples", "chain", "samples", "d"),

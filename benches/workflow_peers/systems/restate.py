@@ -20,11 +20,6 @@ from .base import System
 service = restate.Service("bench")
 
 
-@service.handler(name="job")
-async def handle_job(ctx: restate.Context, given: dict) -> int:  # type: ignore[type-arg]
-    return int(work(given))
-
-
 @service.handler(name="child")
 async def handle_child(ctx: restate.Context, number: int) -> int:
     return int(work(number))
@@ -94,13 +89,6 @@ class Restate(System):
         # The client stays open for as long as its context manager is referenced.
         self._client_context = restate.create_client(f"http://{HOST}:{self.ingress_port}")
         self.client: Any = await self._client_context.__aenter__()
-
-    async def submit(self, job: dict[str, Any]) -> Any:
-        # The idempotency key makes Restate keep the result, as the other systems do.
-        return (await self.client.service_send(handle_job, job, idempotency_key=f"job-{job['n']}")).invocation_id
-
-    async def result(self, handle: Any) -> Any:
-        return (await self.client.client.get(f"/restate/invocation/{handle}/attach")).raise_for_status().json()
 
     async def chain(self, first: int) -> Any:
         return await self.client.service_call(handle_chain, first, idempotency_key=f"chain-{first}")

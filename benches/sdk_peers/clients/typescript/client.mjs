@@ -1,0 +1,72 @@
+// The client of the TypeScript SDK and of BullMQ. ../../client.py describes its arguments and commands.
+import { randomBytes } from "node:crypto";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+
+const [system, address, group, ...numbers] = process.argv.slice(2);
+const [producerCount, concurrency, backlog, padBytes] = numbers.map(Number);
+
+/** Each function starts a worker, and returns the function that submits a job. */
+const systems = {
+  async raftsman(handle) {
+    const { defineJob, JobClient, Worker } = await import("raftsman");
+    const noop = defineJob("noop", { nodeGroup: group });
+    await new Worker({ addresses: address, concurrency }).handle(noop, async (job) => handle(job.payload)).start();
+    const client = new JobClient({ addresses: address });
+    return (payload) => client.submit(noop, payload);
+  },
+  async bullmq(handle) {
+    const { Queue, Worker } = await import("bullmq");
+    const [host, port] = address.split(":");
+    const connection = { host, port: Number(port) };
+    await new Worker(group, async (job) => handle(job.data), { connection, concurrency }).waitUntilReady();
+    const queue = new Queue(group, { connection });
+    return (payload) => queue.add("noop", payload);
+  },
+};
+
+const noise = randomBytes(6 << 20).toString("base64");
+/** The producers that wait for room in the backlog. */
+const waiting = [];
+let [submitted, started, idSum, isLoading, producers] = [0, 0, 0, false, []];
+
+const submit = await systems[system](({ id, sent, pad }) => {
+  if (sent) console.log(performance.now() - sent);
+  if (pad.length !== padBytes) throw new Error(`job ${id} has a damaged payload`);
+  started++;
+  idSum += id;
+  waiting.shift()?.();
+});
+
+function send(sent) {
+  const id = submitted++;
+  const offset = (id * padBytes) % (noise.length - padBytes);
+  return submit({ id, sent, pad: noise.slice(offset, offset + padBytes) });
+}
+
+async function produce() {
+  while (isLoading) await (submitted - started < backlog ? send(0) : new Promise((resolve) => waiting.push(resolve)));
+}
+
+const commands = {
+  load() {
+    isLoading = true;
+    producers = Array.from({ length: producerCount }, produce);
+  },
+  count: () => console.log(started),
+  async drain() {
+    isLoading = false;
+    await Promise.all(producers);
+    while (started < submitted) await sleep(10);
+    console.log(submitted, started, idSum);
+  },
+  probe: () => void send(performance.now()),
+  heap() {
+    globalThis.gc();
+    console.log(process.memoryUsage().heapUsed);
+  },
+};
+
+console.log("ready");
+for await (const command of createInterface(process.stdin)) await commands[command]();
+process.exit();

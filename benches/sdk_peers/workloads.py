@@ -1,0 +1,117 @@
+"""The measurements of one round. Each starts new servers, and fails if a job is lost or starts twice."""
+
+import math
+import random
+import time
+
+from python_harness.usage import host_cpu_seconds, resident_bytes, tree_cpu_seconds
+
+from .client import Client, Load
+from .systems import System, deploy
+
+Figures = dict[str, float]
+
+WARM_UP_SECONDS, THROUGHPUT_SECONDS = 6, 20
+#: On two busy cores, the JVM takes this long to compile the code of a job.
+JAVA_WARM_UP_SECONDS = 40
+LATENCY_JOBS = 200
+#: The standard load of the Rust benchmarks. Its backlog would take a second to drain.
+FLOOD = Load("flood", producers=4_000, concurrency=4_000, backlog=20_000, pad_bytes=170)
+SMALL_GROUP_JOBS_PER_SECOND = 10
+IDLE_SECONDS, FLOOD_SECONDS = 30, 90
+MEMORY_JOBS = (50_000, 500_000)
+
+
+def speed(system: System, scale: float) -> Figures:
+    """The time from submit to start on an idle system, and then the sustained throughput."""
+    with deploy(system) as deployment:
+        client = deployment.start_client(Load())
+        client.send("load")
+        time.sleep((JAVA_WARM_UP_SECONDS if system.language == "java" else WARM_UP_SECONDS) * scale)
+        deployment.verify("bench", client.drain())
+        deployment.end_warm_up()
+        samples = math.ceil(LATENCY_JOBS * scale)
+        # The first jobs warm up the code that only a lone job runs.
+        latencies = [probe_alone(client) for _ in range(samples // 2 + samples)][-samples:]
+
+        def read() -> tuple[float, ...]:
+            cpu = tree_cpu_seconds(deployment.clients.pids), tree_cpu_seconds(deployment.servers.pids), host_cpu_seconds()
+            return client.ask("count"), time.monotonic(), *cpu
+
+        client.send("load")
+        readings = []
+        for seconds in (1, THROUGHPUT_SECONDS / 2, THROUGHPUT_SECONDS / 2):
+            time.sleep(seconds * scale)
+            readings.append(read())
+        deployment.verify("bench", client.drain())
+    first, middle, last = readings
+    jobs, duration, client_cpu, server_cpu, host_cpu = (after - before for before, after in zip(first, last))
+    return {
+        "jobs_per_second": jobs / duration,
+        "second_half": (last[0] - middle[0]) / (last[1] - middle[1]) / (jobs / duration),
+        "p50_ms": percentile(latencies, 50),
+        "p99_ms": percentile(latencies, 99),
+        "client_cpu_ms": 1000 * client_cpu / max(jobs, 1),
+        "server_cpu_ms": 1000 * server_cpu / max(jobs, 1),
+        "other_cores": max(host_cpu - client_cpu - server_cpu, 0) / duration,
+    }
+
+
+def probe_alone(client: Client) -> float:
+    """The pause is random, so that the samples do not lock onto a polling interval."""
+    time.sleep(random.uniform(0.008, 0.016))
+    client.send("probe")
+    return float(client.receive())
+
+
+def isolation(system: System, scale: float) -> Figures:
+    """The time from submit to start in a small node group, on an idle cluster and then beside another group's flood."""
+    with deploy(system) as deployment:
+        small, flood = deployment.start_client(Load("small")), deployment.start_client(FLOOD)
+        probe_steadily(small, 1)
+        idle = probe_steadily(small, IDLE_SECONDS * scale)
+        flood.send("load")
+        began = time.monotonic()
+        flooded = probe_steadily(small, FLOOD_SECONDS * scale)
+        flood_rate = flood.ask("count") / (time.monotonic() - began)
+        deployment.verify("flood", flood.drain())
+        deployment.verify("small", small.drain())
+    return {
+        "idle_p50_ms": percentile(idle, 50),
+        "idle_p99_ms": percentile(idle, 99),
+        "flooded_p50_ms": percentile(flooded, 50),
+        "flooded_p99_ms": percentile(flooded, 99),
+        "flooded_max_ms": max(flooded),
+        "p99_ratio": percentile(flooded, 99) / percentile(idle, 99),
+        "flood_jobs_per_second": flood_rate,
+    }
+
+
+def probe_steadily(client: Client, seconds: float) -> list[float]:
+    """A slow job does not postpone the next submit, so a stall counts for every job that meets it."""
+    count, began = math.ceil(seconds * SMALL_GROUP_JOBS_PER_SECOND), time.monotonic()
+    for number in range(count):
+        time.sleep(max(began + (number + random.random()) / SMALL_GROUP_JOBS_PER_SECOND - time.monotonic(), 0))
+        client.send("probe")
+    return [float(client.receive()) for _ in range(count)]
+
+
+def memory(system: System, scale: float) -> Figures:
+    """The client's memory after 50,000 and after 500,000 jobs."""
+    figures = {}
+    with deploy(system) as deployment:
+        client = deployment.start_client(Load())
+        for name, jobs in zip(("early", "late"), MEMORY_JOBS):
+            client.send("load")
+            while client.ask("count") < jobs * scale:
+                time.sleep(0.1)
+            figures[f"{name}_resident_mib"] = resident_bytes(deployment.clients.pids) / 2**20
+            deployment.verify("bench", client.drain())
+            if heap := client.ask("heap"):
+                figures[f"{name}_heap_mib"] = heap / 2**20
+    kinds = [kind for kind in ("resident", "heap") if f"late_{kind}_mib" in figures]
+    return figures | {f"{kind}_ratio": figures[f"late_{kind}_mib"] / figures[f"early_{kind}_mib"] for kind in kinds}
+
+
+def percentile(values: list[float], percent: int) -> float:
+    return sorted(values)[math.ceil(len(values) * percent / 100) - 1]
