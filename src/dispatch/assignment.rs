@@ -14,25 +14,26 @@ use super::tasktrackers::{Load, Roster};
 /// The number of ready runs of each kind for which no `Dispatch` has been proposed yet.
 pub type ReadyCounts = BTreeMap<Kind, usize>;
 
-/// Assigns the ready runs of a node group to its TaskTrackers and reserves the slots. `load_of` returns a session's
+/// Assigns up to `runs_max` ready runs of a node group to its TaskTrackers and reserves the slots. `load_of` returns a session's
 /// current load, or `None` if the roster's is current.
 pub(super) fn assign(
     roster: &mut Roster,
     group: &NodeGroup,
     mut ready: ReadyCounts,
+    runs_max: u32,
     load_of: impl Fn(SessionId) -> Option<Load>,
 ) -> Vec<(SessionId, u32)> {
     ready.retain(|_, count| *count > 0);
-    let mut left: usize = ready.values().sum();
+    let mut left = u32::try_from(ready.values().sum::<usize>()).unwrap_or(u32::MAX).min(runs_max);
     let mut assigned: BTreeMap<SessionId, u32> = BTreeMap::new();
-    let mut order = candidates(roster, group, &ready, load_of);
+    let mut order = candidates(roster, group, &ready, left, load_of);
     while left > 0 && !order.is_empty() {
-        let chunk = u32::try_from(left.div_ceil(order.len())).unwrap_or(u32::MAX);
+        let chunk = left.div_ceil(u32::try_from(order.len()).unwrap_or(u32::MAX));
         let before = left;
         for (session, free, kinds) in &mut order {
-            let runs = take(&mut ready, kinds, chunk.min(*free));
+            let runs = take(&mut ready, kinds, chunk.min(*free).min(left));
             *free -= runs;
-            left -= runs as usize;
+            left -= runs;
             *assigned.entry(*session).or_default() += runs;
         }
         order.retain(|(_, free, _)| *free > 0);
@@ -48,15 +49,15 @@ pub(super) fn assign(
 }
 
 /// Returns the TaskTrackers that can take one of the ready runs, with their free slots, least recently used first. It
-/// stops once each run has a TaskTracker of its own, so that the rest of a large fleet costs nothing.
+/// stops once each of the `left` runs has a TaskTracker of its own, so that the rest of a large fleet costs nothing.
 fn candidates<'a>(
     roster: &'a Roster,
     group: &'a NodeGroup,
     ready: &ReadyCounts,
+    mut left: u32,
     load_of: impl Fn(SessionId) -> Option<Load>,
 ) -> Vec<(SessionId, u32, &'a BTreeSet<Kind>)> {
     let (mut found, mut unplaced) = (Vec::new(), ready.clone());
-    let mut left: usize = ready.values().sum();
     for (session, tracker, kinds) in roster.by_use(group) {
         if left == 0 {
             break;
@@ -66,7 +67,7 @@ fn candidates<'a>(
         }
         let free = load_of(session).map_or_else(|| tracker.free(), |load| tracker.free_with(load));
         if free > 0 {
-            left -= take(&mut unplaced, kinds, 1) as usize;
+            left -= take(&mut unplaced, kinds, 1);
             found.push((session, free, kinds));
         }
     }
@@ -112,7 +113,7 @@ mod tests {
 
     fn check(roster: &mut Roster, ready: &[(&str, usize)], expected: &[(u64, u32)]) {
         let ready = ready.iter().map(|(name, count)| (kind(name), *count)).collect();
-        let assignments = assign(roster, &group(), ready, |_| None);
+        let assignments = assign(roster, &group(), ready, u32::MAX, |_| None);
         let expected: Vec<_> = expected.iter().map(|(id, runs)| (SessionId::from_u64(*id), *runs)).collect();
         assert_eq!(assignments, expected);
     }
@@ -156,7 +157,7 @@ mod tests {
                 consulted.set(consulted.get() + 1);
                 Some(Load { executing: if session == SessionId::from_u64(2) { 4 } else { 0 }, slots: 4 })
             };
-            let assigned = assign(&mut roster, &group(), [(kind(name), count)].into(), load_of);
+            let assigned = assign(&mut roster, &group(), [(kind(name), count)].into(), u32::MAX, load_of);
             (assigned.iter().map(|(session, _)| session.as_u64()).collect::<Vec<_>>(), consulted.get())
         };
         assert_eq!(run("a", 0), (vec![], 0));
@@ -180,6 +181,20 @@ mod tests {
         assert_eq!(roster.reserved(&group()), 3);
         roster.started(SessionId::from_u64(2), 3, 3);
         assert_eq!(roster.reserved(&group()), 0);
+    }
+
+    #[test]
+    fn limited_assignments_reach_every_tracker_in_turn() {
+        let mut roster = roster(&[(1, 64, &["a"]), (2, 64, &["a"]), (3, 64, &["b"])]);
+        let mut run = |runs_max| {
+            let ready = [(kind("a"), 1000), (kind("b"), 1)].into();
+            let assigned = assign(&mut roster, &group(), ready, runs_max, |_| None);
+            assigned.iter().map(|(session, runs)| (session.as_u64(), *runs)).collect::<Vec<_>>()
+        };
+        assert_eq!(run(0), []);
+        assert_eq!(run(2), [(1, 1), (2, 1)]);
+        assert_eq!(run(2), [(1, 1), (3, 1)]);
+        assert_eq!(run(9).iter().map(|(_, runs)| runs).sum::<u32>(), 9);
     }
 
     #[test]

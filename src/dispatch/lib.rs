@@ -136,7 +136,7 @@ impl Dispatcher {
             Event::Ready { groups } => {
                 return groups
                     .into_iter()
-                    .flat_map(|(group, ready)| self.assign(&group, ready, |_| None))
+                    .flat_map(|(group, ready)| self.assign(&group, ready, u32::MAX, |_| None))
                     .collect();
             }
             Event::Tick => return self.tick(now),
@@ -166,15 +166,16 @@ impl Dispatcher {
         &self.roster
     }
 
-    /// Assigns a group's plain ready runs and reserves the slots. `load_of` replaces [`Event::Synced`], and is called only
+    /// Assigns up to `runs_max` of a group's plain ready runs and reserves the slots. `load_of` replaces [`Event::Synced`], and is called only
     /// for the sessions that may receive a run.
     pub fn assign(
         &mut self,
         group: &NodeGroup,
         ready: ReadyCounts,
+        runs_max: u32,
         load_of: impl Fn(SessionId) -> Option<Load>,
     ) -> Vec<Intent> {
-        let assigned = assignment::assign(&mut self.roster, group, ready, load_of).into_iter();
+        let assigned = assignment::assign(&mut self.roster, group, ready, runs_max, load_of).into_iter();
         assigned.map(|(session, runs_max)| Intent::Dispatch { session, runs_max }).collect()
     }
 

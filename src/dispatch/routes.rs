@@ -57,6 +57,14 @@ impl RoutedDemand {
         RoutedDemand { demands, in_flight }
     }
 
+    /// Limits the demand to about `runs_max` runs. Each route gets an equal share, so that none starves.
+    pub fn at_most(mut self, runs_max: u32) -> RoutedDemand {
+        let routes = self.demands.iter().filter(|demand| demand.runs > 0).count();
+        let share = (runs_max as usize).div_ceil(routes.max(1));
+        self.demands.iter_mut().for_each(|demand| demand.runs = demand.runs.min(share));
+        self
+    }
+
     /// Spreads each demand evenly over its sessions, least recently used first, and reserves the slots.
     pub(super) fn assign(self, roster: &mut Roster) -> BTreeMap<SessionId, u32> {
         let mut assigned: BTreeMap<SessionId, u32> = BTreeMap::new();

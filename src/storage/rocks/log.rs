@@ -22,7 +22,7 @@ use super::purged_ranges::KeyRange;
 use super::{MANIFEST_BYTES_MAX, SST_PARTITION_BY_TABLE, file_check, max_open_files, usage, wal_headers};
 use crate::engine::{Change, DiskUsage, EngineError, FileCheck, LogEngine, Records};
 
-/// The size of memtables and files. Writing a 64 MiB file, or deleting one on a file system with discard
+/// The largest size of memtables and files. Writing a 64 MiB file, or deleting one on a file system with discard
 /// enabled, stalls every fsync for tenths of a second. With small files, fsyncs can run in between.
 const FILE_BYTES: usize = 8 << 20;
 /// The number of memtables that may wait in memory while the disk is behind.
@@ -171,7 +171,8 @@ pub(super) fn options() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.set_compression_type(DBCompressionType::None);
-    options.set_write_buffer_size(FILE_BYTES);
+    // A flush slows the syncs of its node. With equal memtables, all replicas would flush at the same entry.
+    options.set_write_buffer_size(fastrand::usize(FILE_BYTES / 2..=FILE_BYTES));
     options.set_max_write_buffer_number(MEMTABLES_MAX);
     options.set_target_file_size_base(FILE_BYTES as u64);
     options.set_enable_blob_files(true);

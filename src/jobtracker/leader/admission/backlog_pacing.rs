@@ -12,7 +12,7 @@ use raftsman_domain::NodeGroup;
 
 /// The average number of jobs per entry. Under overload, half this value performed no better and twice this
 /// value performed worse.
-const JOBS_PER_ENTRY: usize = 256;
+pub(crate) const JOBS_PER_ENTRY: usize = 256;
 /// A submission is never split, so a large one also uses up the quota of later entries, but of at most this
 /// many.
 const ENTRIES_MAX: usize = 8;
@@ -22,8 +22,8 @@ const ENTRIES_MAX: usize = 8;
 pub(crate) struct BacklogPacing(BTreeMap<NodeGroup, usize>);
 
 impl BacklogPacing {
-    pub(crate) fn is_throttled(&self, group: &NodeGroup) -> bool {
-        self.0.get(group).is_some_and(|jobs| *jobs >= JOBS_PER_ENTRY)
+    pub(crate) fn is_throttled(&self, group: &NodeGroup, quota: usize) -> bool {
+        self.0.get(group).is_some_and(|jobs| *jobs >= quota)
     }
 
     pub(crate) fn count(&mut self, group: &NodeGroup, jobs: usize) {
@@ -31,9 +31,9 @@ impl BacklogPacing {
         *used = (*used + jobs).min(ENTRIES_MAX * JOBS_PER_ENTRY);
     }
 
-    pub(crate) fn next_entry(&mut self) {
+    pub(crate) fn next_entry(&mut self, quota: usize) {
         self.0.retain(|_, jobs| {
-            *jobs = jobs.saturating_sub(JOBS_PER_ENTRY);
+            *jobs = jobs.saturating_sub(quota);
             *jobs > 0
         });
     }

@@ -70,6 +70,15 @@ pub fn weight(command: &Command) -> usize {
     COMMAND_BYTES + encoded_len(command) + ITEM_BYTES * items
 }
 
+/// How the submissions of node groups are throttled in one entry.
+pub(crate) struct Pacing<F> {
+    /// Selects the groups whose jobs count against their quota.
+    pub(crate) applies_to: F,
+    pub(crate) jobs_per_entry: usize,
+    /// Whether an entry that would otherwise be empty takes a throttled submission.
+    pub(crate) fills_empty_entry: bool,
+}
+
 /// The commands that wait for an entry. Each is paired with its origin, which receives the result.
 #[derive(Debug)]
 pub(crate) struct CommandQueues<O> {
@@ -111,28 +120,31 @@ impl<O> CommandQueues<O> {
     }
 
     /// Removes as many commands as fit into one entry, in priority order.
-    pub(crate) fn take_entry(&mut self, has_backlog: impl Fn(&NodeGroup) -> bool) -> Vec<(Command, O)> {
+    pub(crate) fn take_entry(&mut self, pacing: Pacing<impl Fn(&NodeGroup) -> bool>) -> Vec<(Command, O)> {
         let mut entry = EntryBuilder { taken: Vec::new(), bytes: 0 };
-        if entry.take_all(&mut self.drain) && self.take_requests(&mut entry, has_backlog) {
+        if entry.take_all(&mut self.drain) && self.take_requests(&mut entry, &pacing) {
             entry.take_all(&mut self.log);
         }
         self.requests.resume_all();
-        if !entry.taken.is_empty() {
-            self.throttle.next_entry();
-        }
         entry.taken
+    }
+
+    /// Renews the quotas of throttled groups. Every entry counts, even one without a queued command.
+    pub(crate) fn end_entry(&mut self, jobs_per_entry: usize) {
+        self.throttle.next_entry(jobs_per_entry);
     }
 
     /// Adds client requests to the entry. Returns false if the entry is full.
     fn take_requests(
         &mut self,
         entry: &mut EntryBuilder<O>,
-        has_backlog: impl Fn(&NodeGroup) -> bool,
+        pacing: &Pacing<impl Fn(&NodeGroup) -> bool>,
     ) -> bool {
         while let Some(weight) = self.requests.next_weight() {
+            let next = self.requests.next_group();
             let is_throttled =
-                self.requests.next_group().is_some_and(|group| self.throttle.is_throttled(group));
-            if is_throttled && !entry.taken.is_empty() {
+                next.is_some_and(|group| self.throttle.is_throttled(group, pacing.jobs_per_entry));
+            if is_throttled && !(pacing.fills_empty_entry && entry.taken.is_empty()) {
                 self.requests.suspend_next();
                 continue;
             }
@@ -140,7 +152,7 @@ impl<O> CommandQueues<O> {
                 return false;
             }
             let Some((command, origin)) = self.requests.pop() else { break };
-            if let Some(group) = group_of(&command).filter(|group| has_backlog(group)) {
+            if let Some(group) = group_of(&command).filter(|group| (pacing.applies_to)(group)) {
                 self.throttle.count(group, jobs_of(&command).count());
             }
             entry.taken.push((command, origin));
@@ -207,7 +219,13 @@ mod tests {
     use raftsman_state_machine::schema::job_set::ApplyJobs;
     use raftsman_state_machine::schema::workflow::Emit;
 
+    use super::super::backlog_pacing::JOBS_PER_ENTRY;
     use super::*;
+
+    fn with_backlog(name: &str) -> Pacing<impl Fn(&NodeGroup) -> bool> {
+        let applies_to = move |group: &NodeGroup| group.as_str() == name;
+        Pacing { applies_to, jobs_per_entry: JOBS_PER_ENTRY, fills_empty_entry: true }
+    }
 
     fn command(n: usize) -> Command {
         match n % 2 {
@@ -226,7 +244,7 @@ mod tests {
                 n,
             );
         }
-        let order: Vec<_> = queues.take_entry(|_| false).into_iter().map(|(_, n)| n).collect();
+        let order: Vec<_> = queues.take_entry(with_backlog("none")).into_iter().map(|(_, n)| n).collect();
         assert_eq!(order, [0, 2, 4, 1, 3, 5]);
     }
 
@@ -237,7 +255,7 @@ mod tests {
         queues.push(AdmissionQueue::Completion, command(0), 10);
         queues.promote_logs(|n| n % 2 == 1);
         queues.push(AdmissionQueue::Completion, command(0), 11);
-        let order: Vec<_> = queues.take_entry(|_| false).into_iter().map(|(_, n)| n).collect();
+        let order: Vec<_> = queues.take_entry(with_backlog("none")).into_iter().map(|(_, n)| n).collect();
         assert_eq!(order, [10, 1, 3, 11, 0, 2]);
     }
 
@@ -246,7 +264,8 @@ mod tests {
         let mut queues = CommandQueues::new();
         (0..10_000).for_each(|n| queues.push(AdmissionQueue::Completion, Command::Tick, n));
         let sizes: Vec<_> =
-            std::iter::from_fn(|| Some(queues.take_entry(|_| false).len()).filter(|len| *len > 0)).collect();
+            std::iter::from_fn(|| Some(queues.take_entry(with_backlog("none")).len()).filter(|len| *len > 0))
+                .collect();
         assert_eq!(sizes, [4096, 4096, 1808]);
     }
 
@@ -295,13 +314,16 @@ mod tests {
             Arc::make_mut(&mut submit.jobs[0]).params.insert("p".into(), "x".repeat(60_000));
             queues.push(AdmissionQueue::Request, Command::Submit(submit), n);
         }
-        let bytes: usize = queues.take_entry(|_| false).iter().map(|(command, _)| encoded_len(command)).sum();
+        let bytes: usize =
+            queues.take_entry(with_backlog("none")).iter().map(|(command, _)| encoded_len(command)).sum();
         assert!((ENTRY_BYTES_MAX / 2..=ENTRY_BYTES_MAX).contains(&bytes), "{bytes} bytes");
     }
 
     /// Returns the origins in the next entry, given that the group `flood` has a backlog.
     fn next(queues: &mut CommandQueues<&'static str>) -> Vec<&'static str> {
-        queues.take_entry(|group| group.as_str() == "flood").into_iter().map(|(_, origin)| origin).collect()
+        let taken = queues.take_entry(with_backlog("flood"));
+        queues.end_entry(JOBS_PER_ENTRY);
+        taken.into_iter().map(|(_, origin)| origin).collect()
     }
 
     #[test]

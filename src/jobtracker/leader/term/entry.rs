@@ -14,7 +14,10 @@ use raftsman_state_machine::{BaseError, Command, Indexes, LogEntry, StateMachine
 
 use super::LeaderState;
 use super::proposal::{BuiltEntry, InFlightEntry, Origin};
+use crate::leader::IN_FLIGHT_MAX;
+use crate::leader::admission::backlog_pacing::JOBS_PER_ENTRY;
 use crate::leader::admission::controller::AdmissionQueue;
+use crate::leader::admission::queues::{Pacing, group_of};
 
 /// When many runs become due together, only this many are dispatched in the same entry as the tick, and the
 /// rest in the next entry. Each one may need a disk read, which blocks the leader's loop.
@@ -30,29 +33,64 @@ impl LeaderState {
             return None;
         }
         self.queue_group_stats(at);
+        let jobs_max = self.isolation.jobs_max(now);
+        let mut taken = self.take_commands(jobs_max, jobs_max.is_none());
+        if !self.ticking && self.next_due.is_some_and(|due| due <= at) {
+            self.ticking = true;
+            taken.push((Command::Tick, Origin::Tick));
+        }
+        let mut expected = self.predict_ready(now, at, &taken);
+        taken.extend(self.dispatches(now, jobs_max));
+        // Without a next entry, a throttled submission would wait for ever.
+        if taken.is_empty() && jobs_max.is_some() && self.entries_in_flight == 0 {
+            taken = self.take_commands(jobs_max, true);
+            expected = self.predict_ready(now, at, &taken);
+            taken.extend(self.dispatches(now, jobs_max));
+        }
+        if taken.is_empty() {
+            return None;
+        }
+        self.entries_in_flight += 1;
+        self.queues.end_entry(submits_per_entry(jobs_max));
+        self.record_activity(now, &taken);
+        let freed_groups = self.groups_freed_by(&taken);
+        let (commands, origins): (_, Vec<Origin>) = taken.into_iter().unzip();
+        let received =
+            origins.iter().filter_map(Origin::received).min().unwrap_or_else(tokio::time::Instant::now);
+        Some((
+            LogEntry { at, commands },
+            InFlightEntry { origins, received, built: now, expected, freed_groups },
+        ))
+    }
+
+    /// Takes queued commands. `jobs_max` is the limit that isolates node groups from each other.
+    fn take_commands(&mut self, jobs_max: Option<u32>, fills_empty_entry: bool) -> Vec<(Command, Origin)> {
         let (roster, machine) = (self.dispatcher.roster(), &self.machine);
-        let mut taken = self.queues.take_entry(|group| {
-            // Throttling submissions gains nothing if no run of the group can start.
+        // Throttling submissions gains their own group nothing if none of its runs can start.
+        let has_backlog = |group: &NodeGroup| {
             roster.sessions(group).next().is_some() && {
                 let machine = machine.read();
                 let indexes = machine.tables().indexes();
                 indexes.unblocked_runs(group) > 0 && !indexes.is_paused(group)
             }
-        });
-        if !self.ticking && self.next_due.is_some_and(|due| due <= at) {
-            self.ticking = true;
-            taken.push((Command::Tick, Origin::Tick));
+        };
+        self.queues.take_entry(Pacing {
+            applies_to: |group: &NodeGroup| jobs_max.is_some() || has_backlog(group),
+            jobs_per_entry: submits_per_entry(jobs_max),
+            fills_empty_entry,
+        })
+    }
+
+    fn record_activity(&mut self, now: Instant, taken: &[(Command, Origin)]) {
+        for (command, origin) in taken {
+            let group = match origin {
+                Origin::Dispatch { session, .. } => self.dispatcher.roster().group_of(*session),
+                _ => group_of(command),
+            };
+            if let Some(group) = group {
+                self.isolation.record_activity(now, group);
+            }
         }
-        let expected = self.predict_ready(now, at, &taken);
-        taken.extend(self.dispatches(now));
-        if taken.is_empty() {
-            return None;
-        }
-        let freed_groups = self.groups_freed_by(&taken);
-        let (commands, origins): (_, Vec<Origin>) = taken.into_iter().unzip();
-        let received =
-            origins.iter().filter_map(Origin::received).min().unwrap_or_else(tokio::time::Instant::now);
-        Some((LogEntry { at, commands }, InFlightEntry { origins, received, expected, freed_groups }))
     }
 
     /// Returns the groups in which the commands free slots without a session's message, as a reclaim after a timeout or a
@@ -167,7 +205,7 @@ impl LeaderState {
         due.into_iter().filter_map(|waiter| tables.job_row(waiter.job()).transpose()).collect()
     }
 
-    fn dispatches(&mut self, now: Instant) -> Vec<(Command, Origin)> {
+    fn dispatches(&mut self, now: Instant, jobs_max: Option<u32>) -> Vec<(Command, Origin)> {
         if self.dirty.is_empty() {
             return Vec::new();
         }
@@ -208,11 +246,15 @@ impl LeaderState {
                     }
                     with_suspects.extend(self.dispatcher.roster().sessions(&group));
                 }
-                routed.extend(self.dispatcher.assign_routed(demand));
+                // The results of the dispatches in flight make the group dirty again.
+                let reserved = self.dispatcher.roster().reserved(&group);
+                let runs_max = jobs_max.map_or(u32::MAX, |jobs| jobs.saturating_sub(reserved));
+                routed.extend(self.dispatcher.assign_routed(demand.at_most(runs_max)));
                 let quarantining = self.quarantining.get(&group).copied();
                 plain.extend(
-                    self.dispatcher
-                        .assign(&group, ready, |session| Some(load(indexes, session, quarantining))),
+                    self.dispatcher.assign(&group, ready, runs_max, |session| {
+                        Some(load(indexes, session, quarantining))
+                    }),
                 );
             }
         }
@@ -244,6 +286,10 @@ impl LeaderState {
             self.dispatcher.step(now, Event::Synced { session, executing, slots });
         }
     }
+}
+
+fn submits_per_entry(jobs_max: Option<u32>) -> usize {
+    jobs_max.map_or(JOBS_PER_ENTRY, |jobs| jobs as usize / IN_FLIGHT_MAX)
 }
 
 /// Reads a session's load from the tables. `quarantining` is the session of its group to which a suspected poison job is being

@@ -30,6 +30,7 @@ use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{Applied, BaseError, Command, Effect, Reply, StateMachine};
 
 use super::admission::controller::AdmissionQueue;
+use super::admission::isolation::GroupIsolation;
 use super::admission::queues::CommandQueues;
 use crate::session_messages::{SessionRejection, ToTracker};
 use cleanup_schedule::CleanupSchedule;
@@ -52,6 +53,8 @@ pub(super) struct LeaderState {
     machine: Arc<RwLock<StateMachine>>,
     dispatcher: Dispatcher,
     queues: CommandQueues<Origin>,
+    isolation: GroupIsolation,
+    entries_in_flight: usize,
     streams: BTreeMap<SessionId, OpenStream>,
     by_stream: BTreeMap<u64, SessionId>,
     /// The sessions whose stream did not accept a message and must be closed.
@@ -98,6 +101,8 @@ impl LeaderState {
             machine: Arc::clone(&machine),
             dispatcher,
             queues: CommandQueues::new(),
+            isolation: GroupIsolation::default(),
+            entries_in_flight: 0,
             streams: BTreeMap::new(),
             by_stream: BTreeMap::new(),
             stalled: Vec::new(),
@@ -244,6 +249,7 @@ impl LeaderState {
         proposed: InFlightEntry,
         result: Result<Applied, ProposalOutcome>,
     ) -> Result<(), BaseError> {
+        self.entries_in_flight -= 1;
         for (group, kind, count) in &proposed.expected {
             self.expected.remove(group, kind, *count);
         }
@@ -258,6 +264,7 @@ impl LeaderState {
                 return Ok(());
             }
         };
+        self.isolation.record_commit(now, now.saturating_duration_since(proposed.built));
         for (origin, reply) in proposed.origins.into_iter().zip(replies) {
             self.release_in_flight(now, &origin);
             self.handle_reply(now, origin, index, reply)?;

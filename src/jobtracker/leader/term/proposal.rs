@@ -153,6 +153,7 @@ pub(in crate::leader) struct InFlightEntry {
     pub(super) origins: Vec<Origin>,
     /// When the entry's earliest command was admitted.
     pub(in crate::leader) received: Instant,
+    pub(super) built: std::time::Instant,
     /// The runs that the entry will make ready, so that later entries take them into account.
     pub(super) expected: Vec<(NodeGroup, Kind, usize)>,
     /// The groups that need a dispatch after the entry, because it frees slots that no origin accounts for.
