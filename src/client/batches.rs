@@ -7,7 +7,8 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use pb::job_service_client::JobServiceClient;
 use prost::Message as _;
-use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_protocol::{Reason, RpcError, SHARED_HEADER, pb};
+use tonic::metadata::MetadataValue;
 
 use super::ClientError;
 use super::counters::AtomicCounters;
@@ -44,13 +45,33 @@ pub(super) struct BatchSender {
 impl BatchSender {
     /// Submits `jobs` as one batch and returns one result per job.
     pub(super) async fn submit(&self, jobs: Vec<pb::Job>) -> Result<Vec<BatchItem>, ClientError> {
-        let count = jobs.len();
-        let items = match &self.fail_store {
-            None => self.send(&jobs, None).await.map_err(|(error, _)| error),
-            Some(fail_store) => self.send_or_save(jobs, fail_store).await,
-        };
-        self.count(&items, count);
+        let items = self.submit_uncounted(&jobs, false).await;
+        self.count(&items, jobs.len());
         items
+    }
+
+    /// Submits the jobs of different callers as one batch. The cluster rejects a whole request if the token may not submit one
+    /// of its jobs, so after a rejection each job is sent alone.
+    pub(super) async fn submit_shared(&self, jobs: Vec<pb::Job>) -> Vec<Result<BatchItem, ClientError>> {
+        let items = self.submit_uncounted(&jobs, jobs.len() > 1).await;
+        let may_be_one_job = |error: &RpcError| error.reason != Reason::Unauthenticated;
+        if jobs.len() > 1 && matches!(&items, Err(ClientError::Refused(error)) if may_be_one_job(error)) {
+            let alone = jobs.into_iter().map(|job| self.submit(vec![job]));
+            return join_all(alone).await.into_iter().flat_map(|items| per_job(items, 1)).collect();
+        }
+        self.count(&items, jobs.len());
+        per_job(items, jobs.len())
+    }
+
+    async fn submit_uncounted(
+        &self,
+        jobs: &[pb::Job],
+        is_shared: bool,
+    ) -> Result<Vec<BatchItem>, ClientError> {
+        match &self.fail_store {
+            None => self.send(jobs, is_shared, None).await.map_err(|(error, _)| error),
+            Some(fail_store) => self.send_or_save(jobs, is_shared, fail_store).await,
+        }
     }
 
     /// Submits one job under the caller's own idempotency key. It bypasses the FailStore, because the caller keeps the job.
@@ -119,20 +140,21 @@ impl BatchSender {
 
     async fn send_or_save(
         &self,
-        jobs: Vec<pb::Job>,
+        jobs: &[pb::Job],
+        is_shared: bool,
         fail_store: &FailStoreHandle,
     ) -> Result<Vec<BatchItem>, ClientError> {
         // The replay checks the feature level of jobs that were admitted while the cluster could not be asked.
-        let is_unchecked = level_of_jobs(&jobs).is_some_and(|needed| !self.sequences.has_seen_level(needed));
-        if is_unchecked || !fail_store.may_send(&jobs).await {
-            return fail_store.save(jobs, None, None).await;
+        let is_unchecked = level_of_jobs(jobs).is_some_and(|needed| !self.sequences.has_seen_level(needed));
+        if is_unchecked || !fail_store.may_send(jobs).await {
+            return fail_store.save(jobs.to_vec(), None, None).await;
         }
-        match self.send(&jobs, Some(fail_store)).await {
+        match self.send(jobs, is_shared, Some(fail_store)).await {
             Err((ClientError::NotDone(rpc_error), _)) if rpc_error.reason.is_retryable() => {
-                fail_store.save(jobs, None, Some(rpc_error)).await
+                fail_store.save(jobs.to_vec(), None, Some(rpc_error)).await
             }
             Err((ClientError::Unknown(rpc_error), Some(key))) if rpc_error.reason.is_retryable() => {
-                fail_store.save(jobs, Some(key), Some(rpc_error)).await
+                fail_store.save(jobs.to_vec(), Some(key), Some(rpc_error)).await
             }
             Err((error, _)) => Err(error),
             Ok(items) => Ok(items),
@@ -143,11 +165,15 @@ impl BatchSender {
     async fn send(
         &self,
         jobs: &[pb::Job],
+        is_shared: bool,
         fail_store: Option<&FailStoreHandle>,
     ) -> Result<Vec<BatchItem>, (ClientError, Option<pb::Idempotency>)> {
         let timeout = fail_store.map_or(self.caller.request_timeout, FailStoreHandle::save_after);
         let (item, key) = mutate(&self.caller, &self.sequences, timeout, |via, idempotency| {
-            let request = pb::SubmitRequest { jobs: jobs.to_vec(), idempotency };
+            let mut request = tonic::Request::new(pb::SubmitRequest { jobs: jobs.to_vec(), idempotency });
+            if is_shared {
+                request.metadata_mut().insert(SHARED_HEADER, MetadataValue::from_static("1"));
+            }
             async move { JobServiceClient::new(via).submit(request).await }
         })
         .await;

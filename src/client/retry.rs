@@ -249,10 +249,13 @@ fn is_local_timeout(status: &Status) -> bool {
 /// Converts a permanent error. The outcome is unknown if the rejection does not rule out that an earlier
 /// attempt was applied, as when the cluster has purged the sequence number.
 fn permanent_error(rpc_error: RpcError, maybe_done: bool) -> ClientError {
+    // The token's permissions or the rate limits may have changed since the earlier attempt.
+    let is_denied_late =
+        maybe_done && matches!(rpc_error.reason, Reason::PermissionDenied | Reason::RequestTooLarge);
     let maybe_done = maybe_done || rpc_error.certainty == Certainty::Unknown;
     let is_inconclusive =
         rpc_error.is_foreign() || matches!(rpc_error.reason, Reason::ClientUnknown | Reason::Internal);
-    if rpc_error.reason == Reason::SequenceForgotten || (is_inconclusive && maybe_done) {
+    if rpc_error.reason == Reason::SequenceForgotten || is_denied_late || (is_inconclusive && maybe_done) {
         ClientError::Unknown(rpc_error)
     } else {
         ClientError::Refused(rpc_error)

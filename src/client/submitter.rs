@@ -14,11 +14,15 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::ClientError;
-use super::batches::{BATCH_BYTES_MAX, BATCH_JOBS_MAX, BatchItem, BatchSender};
+use super::batches::{BATCH_BYTES_MAX, BatchItem, BatchSender};
 
 /// Batches in flight per node group: enough to hide the round trip, and few enough that batches grow under
 /// load.
-const IN_FLIGHT_MAX: usize = 4;
+const IN_FLIGHT_MAX: u32 = 4;
+/// A full batch cannot grow by waiting, so more of those may be in flight.
+const FULL_IN_FLIGHT_MAX: u32 = 32;
+/// The leader never splits a request, so a larger one would delay other node groups. It would save 3% of the CPU time.
+const SHARED_JOBS_MAX: usize = 128;
 /// The queue capacity per node group. When the queue is full, callers wait (backpressure).
 const WAITING_MAX: usize = 4096;
 
@@ -85,9 +89,15 @@ impl Submitter {
 }
 
 async fn run_queue(mut waiting: mpsc::Receiver<QueuedSubmit>, batches: Arc<BatchSender>) {
-    let in_flight = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
+    let in_flight = Arc::new(Semaphore::new(FULL_IN_FLIGHT_MAX as usize));
     while let Some(first) = waiting.recv().await {
-        let permit = Arc::clone(&in_flight).acquire_owned().await.expect("the semaphore is never closed");
+        let is_full = 1 + waiting.len() >= SHARED_JOBS_MAX;
+        let permit = Arc::clone(&in_flight).acquire_many_owned(if is_full {
+            1
+        } else {
+            FULL_IN_FLIGHT_MAX / IN_FLIGHT_MAX
+        });
+        let permit = permit.await.expect("the semaphore is never closed");
         let batch = batch(first, &mut waiting);
         let batches = Arc::clone(&batches);
         tokio::spawn(async move {
@@ -101,7 +111,7 @@ async fn run_queue(mut waiting: mpsc::Receiver<QueuedSubmit>, batches: Arc<Batch
 fn batch(first: QueuedSubmit, waiting: &mut mpsc::Receiver<QueuedSubmit>) -> Vec<QueuedSubmit> {
     let mut bytes = first.job.encoded_len();
     let mut batch = vec![first];
-    while batch.len() < BATCH_JOBS_MAX && bytes < BATCH_BYTES_MAX {
+    while batch.len() < SHARED_JOBS_MAX && bytes < BATCH_BYTES_MAX {
         let Ok(next) = waiting.try_recv() else { break };
         bytes += next.job.encoded_len();
         batch.push(next);
@@ -112,9 +122,7 @@ fn batch(first: QueuedSubmit, waiting: &mut mpsc::Receiver<QueuedSubmit>) -> Vec
 async fn send(batch: Vec<QueuedSubmit>, batches: &BatchSender) {
     let (jobs, replies): (Vec<pb::Job>, Vec<_>) =
         batch.into_iter().map(|one| (*one.job, (one.reply, one.queue))).unzip();
-    let submitted = batches.submit(jobs).await;
-    for (index, (reply, _queue)) in replies.into_iter().enumerate() {
-        let one = submitted.as_ref().map_err(Clone::clone).map(|all| all[index].clone());
+    for ((reply, _queue), one) in replies.into_iter().zip(batches.submit_shared(jobs).await) {
         // The caller may have stopped waiting.
         let _ = reply.send(one);
     }

@@ -62,6 +62,9 @@ pub const FRAME_BYTES: u32 = 256 << 10;
 #[doc(hidden)]
 pub const FRAME_HEADER_BYTES: usize = 5;
 
+/// The header of a batch of submits that an SDK has combined by itself. If the batch is rejected, the SDK sends each job alone.
+pub const SHARED_HEADER: &str = "x-raftsman-shared";
+
 /// The public protocol, generated from `proto/raftsman/v1`.
 #[rustfmt::skip]
 #[path = "generated/raftsman.v1.rs"]

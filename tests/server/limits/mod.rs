@@ -5,4 +5,5 @@ mod bad_input;
 mod connections;
 mod full_groups;
 mod request_sizes;
+mod shared_batches;
 mod stalled_bodies;

@@ -12,15 +12,18 @@ use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, Method, Request
 use axum::response::Response;
 use futures_util::{TryFutureExt as _, stream};
 use prost_reflect::{DynamicMessage, MessageDescriptor};
-use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
+use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError, SHARED_HEADER};
 use tonic::codec::{DecodeBuf, Decoder};
 use tonic::{Code, Status, Streaming};
 
 use super::requests::PendingRequest;
 
-/// The W3C trace context headers.
-static TRACE_CONTEXT: [HeaderName; 2] =
-    [HeaderName::from_static("traceparent"), HeaderName::from_static("tracestate")];
+/// The headers that the services read: the W3C trace context, and the mark of a shared request.
+static PASSED_HEADERS: [HeaderName; 3] = [
+    HeaderName::from_static("traceparent"),
+    HeaderName::from_static("tracestate"),
+    HeaderName::from_static(SHARED_HEADER),
+];
 
 /// The gRPC services of the client port, including the checks that all calls share.
 pub(crate) trait GrpcServices {
@@ -41,9 +44,9 @@ pub(super) async fn call(
     *request.uri_mut() = pending.rule.grpc_path.clone();
     *request.method_mut() = Method::POST;
     *request.version_mut() = Version::HTTP_2;
-    let traced =
-        TRACE_CONTEXT.iter().filter_map(|name| Some((name.clone(), pending.headers.get(name)?.clone())));
-    request.headers_mut().extend(traced);
+    let passed =
+        PASSED_HEADERS.iter().filter_map(|name| Some((name.clone(), pending.headers.get(name)?.clone())));
+    request.headers_mut().extend(passed);
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     *request.extensions_mut() = extensions;
     *request.body_mut() = Body::from_stream(stream::once(pending.into_frame(body).map_err(Status::from)));

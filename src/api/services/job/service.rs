@@ -80,6 +80,7 @@ impl JobService for JobHandler {
         &self,
         request: Request<pb::SubmitRequest>,
     ) -> Result<Response<pb::SubmitResponse>, Status> {
+        super::shared_batch::check(&self.0, &request)?;
         let trace = trace_context::from_metadata(request.metadata());
         let mut request = request.into_inner();
         let key = submit_key(&mut request)?;

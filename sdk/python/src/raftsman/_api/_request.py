@@ -62,4 +62,6 @@ class Request(NamedTuple):
         headers = {} if self.body is None and self.encoded is None else {"Content-Type": "application/json"}
         if self.request_id:
             headers["Idempotency-Key"] = self.request_id
+        if self.is_shared:
+            headers["X-Raftsman-Shared"] = "1"
         return headers

@@ -118,6 +118,8 @@ final class ApiClient implements Closeable {
         boolean maybeDone;
         /** Whether a failed attempt is repeated. An attempt that is abandoned after an election always is. */
         boolean isRetried = true;
+        /** Whether the request combines the submits of several callers. */
+        boolean isShared;
         /** Decides which failures are retried. */
         Predicate<RaftsmanException> retryRule = failure -> failure instanceof UnavailableException;
 
@@ -140,6 +142,11 @@ final class ApiClient implements Closeable {
         Request expecting(String list, int size) {
             isComplete = response -> Json.objects(response, list).size() == size;
             return this;
+        }
+
+        private String headers() {
+            return (key == null ? "" : "idempotency-key: " + key + "\r\n")
+                    + (isShared ? "x-raftsman-shared: 1\r\n" : "");
         }
 
         /** Returns whether the body of a success response is what the cluster returns for this request. */
@@ -184,13 +191,15 @@ final class ApiClient implements Closeable {
             try {
                 request.sentAt = MonotonicClock.now();
                 HttpConnection.Response response =
-                        pool.send(attempt, request.method, request.path, request.key, body, request.readTimeout);
+                        pool.send(attempt, request.method, request.path, request.headers(), body, request.readTimeout);
                 if (response.status < 300 && request.accept(response.body)) {
                     return response.body;
                 }
                 ErrorMapper.ErrorResponse error = new ErrorMapper.ErrorResponse(response);
                 boolean isUncertain = !error.isNotApplied || attempt.hasLostResponse;
                 request.maybeDone |= request.key != null && isUncertain && (error.isTransient() || error.status >= 500);
+                // After a rejection, the jobs of a shared request would be sent again under other keys.
+                request.maybeDone |= request.isShared && attempt.hasLostResponse;
                 failure = ErrorMapper.of(error, request.maybeDone);
                 lastError = error;
                 retryAfter = error.retryAfter;

@@ -144,11 +144,11 @@ final class ConnectionPool implements Closeable {
 
     /** Makes one attempt at a request. If a pooled connection is stale, another connection is tried immediately. */
     HttpConnection.Response send(
-            Attempt attempt, String method, String path, String key, String body, Duration readTimeout)
+            Attempt attempt, String method, String path, String headers, String body, Duration readTimeout)
             throws IOException {
         Future<?> timer = count() > 1 ? elections.startTimer(attempt.address) : null;
         try {
-            HttpConnection.Response response = sendOnAnyConnection(attempt, method, path, key, body, readTimeout);
+            HttpConnection.Response response = sendOnAnyConnection(attempt, method, path, headers, body, readTimeout);
             String leader = response.headers.get(LEADER_HEADER);
             if (leader != null && !attempt.isAbandoned()) {
                 preferLeader(leader);
@@ -168,13 +168,13 @@ final class ConnectionPool implements Closeable {
     }
 
     private HttpConnection.Response sendOnAnyConnection(
-            Attempt attempt, String method, String path, String key, String body, Duration readTimeout)
+            Attempt attempt, String method, String path, String headers, String body, Duration readTimeout)
             throws IOException {
         HttpConnection connection = takeIdle(attempt.address);
         while (connection != null) {
             try {
                 attempt.use(connection.tcpSocket);
-                HttpConnection.Response response = send(connection, method, path, key, body, readTimeout);
+                HttpConnection.Response response = send(connection, method, path, headers, body, readTimeout);
                 boolean isDenied = response.status == 401 || response.status == 403;
                 if (!isDenied || hasCurrentToken(connection)) {
                     release(attempt, connection);
@@ -192,7 +192,7 @@ final class ConnectionPool implements Closeable {
             connection = takeIdle(attempt.address);
         }
         connection = connect(attempt);
-        HttpConnection.Response response = send(connection, method, path, key, body, readTimeout);
+        HttpConnection.Response response = send(connection, method, path, headers, body, readTimeout);
         release(attempt, connection);
         return response;
     }
@@ -207,11 +207,11 @@ final class ConnectionPool implements Closeable {
     }
 
     private HttpConnection.Response send(
-            HttpConnection connection, String method, String path, String key, String body, Duration readTimeout)
+            HttpConnection connection, String method, String path, String headers, String body, Duration readTimeout)
             throws IOException {
         boolean hasResponse = false;
         try {
-            HttpConnection.Response response = connection.send(method, path, key, body, readTimeout);
+            HttpConnection.Response response = connection.send(method, path, headers, body, readTimeout);
             hasResponse = true;
             return response;
         } finally {

@@ -72,13 +72,14 @@ final class HttpConnection implements Closeable {
     /**
      * Sends a request and reads the whole response.
      *
-     * @param key the Idempotency-Key, or null
+     * @param extraHeaders header lines that each end with CRLF, or null
      * @param body the JSON body, or null
      * @param readTimeout the longest time to wait for data
      */
-    Response send(String method, String path, String key, String body, Duration readTimeout) throws IOException {
+    Response send(String method, String path, String extraHeaders, String body, Duration readTimeout)
+            throws IOException {
         isUnusable = true;
-        writeRequest(method, path, key, body, readTimeout);
+        writeRequest(method, path, extraHeaders, body, readTimeout);
         Map<String, String> headers = new HashMap<>();
         int status = readHead(headers);
         byte[] content = readBody(status, headers);
@@ -105,14 +106,14 @@ final class HttpConnection implements Closeable {
         return "chunked".equalsIgnoreCase(headers.get("transfer-encoding")) ? new ChunkedInputStream() : in;
     }
 
-    private void writeRequest(String method, String path, String key, String body, Duration readTimeout)
+    private void writeRequest(String method, String path, String extraHeaders, String body, Duration readTimeout)
             throws IOException {
         socket.setSoTimeout((int) Math.min(Integer.MAX_VALUE, Math.max(1, readTimeout.toMillis())));
         byte[] content = body == null ? new byte[0] : body.getBytes(StandardCharsets.UTF_8);
         StringBuilder head =
                 new StringBuilder(256).append(method).append(' ').append(path).append(commonHeaders);
-        if (key != null) {
-            head.append("idempotency-key: ").append(key).append("\r\n");
+        if (extraHeaders != null) {
+            head.append(extraHeaders);
         }
         if (body != null) {
             head.append("content-type: application/json\r\ncontent-length: ")

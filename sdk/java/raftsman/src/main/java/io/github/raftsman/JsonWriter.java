@@ -55,16 +55,26 @@ final class JsonWriter {
 
     private void text(String text) {
         out.append('"');
-        for (int i = 0; i < text.length(); i++) {
+        int plain = 0;
+        while (plain < text.length() && !needsEscape(text.charAt(plain))) {
+            plain++;
+        }
+        // Only a whole string is copied in bulk. A payload's base64 is the longest, and needs no escapes.
+        out.append(text.substring(0, plain));
+        for (int i = plain; i < text.length(); i++) {
             char c = text.charAt(i);
-            if (c == '"' || c == '\\') {
-                out.append('\\').append(c);
-            } else if (c < ' ') {
+            if (c < ' ') {
                 out.append("\\u00").append(HEX[c >> 4]).append(HEX[c & 15]);
+            } else if (needsEscape(c)) {
+                out.append('\\').append(c);
             } else {
                 out.append(c);
             }
         }
         out.append('"');
+    }
+
+    private static boolean needsEscape(char c) {
+        return c < ' ' || c == '"' || c == '\\';
     }
 }

@@ -216,8 +216,8 @@ final class SubmitBatcher {
                     request.maybeDone = true;
                     send(request);
                 }
-            } catch (InvalidRequestException e) {
-                // The invalid job may be another caller's, and an earlier attempt may have been accepted.
+            } catch (InvalidRequestException | AccessException e) {
+                // The rejected job may be another caller's, and an earlier attempt may have been accepted.
                 throw unavailable(e, true);
             } finally {
                 turn.unlock();
@@ -225,7 +225,9 @@ final class SubmitBatcher {
         }
 
         private ApiClient.Request request(long deadline) {
-            return ApiClient.postRequest("/v1/jobs/batch", key, body, deadline);
+            ApiClient.Request request = ApiClient.postRequest("/v1/jobs/batch", key, body, deadline);
+            request.isShared = true;
+            return request;
         }
 
         private void send(ApiClient.Request request) {
