@@ -97,7 +97,9 @@ export class ValueType<Input, Output> {
 
   encode(value: Input): Buffer {
     try {
-      return Buffer.from(this.codec.encode(value));
+      const bytes = this.codec.encode(value);
+      // Another codec may return memory that its caller changes later.
+      return this.codec === jsonCodec ? (bytes as Buffer) : Buffer.from(bytes);
     } catch (cause) {
       throw new InvalidValueError(`cannot encode the ${this.subject}: ${messageOf(cause)}`, { cause });
     }

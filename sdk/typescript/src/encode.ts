@@ -63,16 +63,18 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
   maySpawn: (targets) => ({ may_spawn: [...new Map(spawnTargets(targets).map((target) => [JSON.stringify(target), target])).values()] }),
 };
 
+const JOB_ENCODER_ENTRIES = Object.entries(JOB_ENCODERS);
+
 /** Encodes job options, and further options that `extra` describes. The caller has checked their names and types. */
 export function encodeOptions<Extra = object>(options: object, extra?: Encoders<Extra>): Fields {
   const values = options as Fields;
-  const encoders: Record<string, (value: never) => Fields> = { ...JOB_ENCODERS, ...extra };
+  const encoders: [string, (value: never) => Fields][] = extra ? Object.entries({ ...JOB_ENCODERS, ...extra }) : JOB_ENCODER_ENTRIES;
   for (const group of EXCLUSIVE_OPTIONS) {
     const [first, second] = group.filter((name) => (values[name] ?? false) !== false);
     if (second) throw invalidArgument(second, `cannot be combined with ${first}; pass only one of them`);
   }
   const fields: Fields = {};
-  for (const [name, encode] of Object.entries(encoders)) {
+  for (const [name, encode] of encoders) {
     if (values[name] === undefined) continue;
     for (const [field, value] of Object.entries(encode(values[name] as never))) {
       // Several options contribute to `retry` and to `gate`.

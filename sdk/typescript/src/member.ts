@@ -31,9 +31,21 @@ export function generateIdentity(): string {
   return `${hostname().slice(0, 40)}-${process.pid}-${randomBytes(3).toString("hex")}`;
 }
 
-/** Adds an entry, and evicts the oldest one if the map is full. */
-export function remember<Value>(recent: Map<string, Value>, key: string, value: Value): void {
-  recent.delete(key);
-  recent.set(key, value);
-  if (recent.size > REMEMBERED_MAX) recent.delete(recent.keys().next().value as string);
+/** A map that keeps at least the latest `REMEMBERED_MAX` entries. It evicts in bulk, because deleting a `Map`'s oldest entries is slow. */
+export class Recent<Value> {
+  #newer = new Map<string, Value>();
+  #older = new Map<string, Value>();
+
+  has(key: string): boolean {
+    return this.#newer.has(key) || this.#older.has(key);
+  }
+
+  get(key: string): Value | undefined {
+    return (this.#newer.has(key) ? this.#newer : this.#older).get(key);
+  }
+
+  set(key: string, value: Value): void {
+    if (this.#newer.size >= REMEMBERED_MAX) [this.#older, this.#newer] = [this.#newer, new Map()];
+    this.#newer.set(key, value);
+  }
 }

@@ -180,9 +180,11 @@ const MERGED_OPTIONS = ["params", "secretParams", "labels", "notify"];
 
 /** Applies options to defaults. Maps and `notify` are merged by key, and `undefined` keeps the default. */
 export function withDefaults<Options extends object>(defaults: Options, options: Options): Options {
+  const merged: Record<string, unknown> = { ...(defaults as object) };
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
-  const replaced = EXCLUSIVE_OPTIONS.filter((group) => given.some(([name, value]) => value !== false && group.includes(name))).flat();
-  const merged = Object.fromEntries(Object.entries(defaults).filter(([name]) => !replaced.includes(name)));
-  for (const [name, value] of given) merged[name] = MERGED_OPTIONS.includes(name) ? { ...merged[name], ...value } : value;
+  for (const group of EXCLUSIVE_OPTIONS) {
+    if (given.some(([name, value]) => value !== false && group.includes(name))) for (const name of group) delete merged[name];
+  }
+  for (const [name, value] of given) merged[name] = MERGED_OPTIONS.includes(name) ? { ...(merged[name] as object), ...value } : value;
   return merged as Options;
 }

@@ -47,8 +47,9 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
 
 /** Settles like `promise`, or rejects with the signal's reason if that comes first. */
 export function abortable<T>(promise: Promise<T>, signal?: AbortSignal): Promise<T> {
+  if (!signal) return promise;
   return new Promise((resolve, reject) => {
-    const detach = onAbort(signal, () => reject(signal?.reason));
+    const detach = onAbort(signal, () => reject(signal.reason));
     promise.then(resolve, reject).finally(detach);
   });
 }

@@ -51,6 +51,9 @@ it("the untyped Client and TaskTracker keep working", async () => {
     assert.equal(await client.cancel(waiting.job_id), "CANCELLED");
     const isInvalidCron = (error: unknown) => error instanceof CallError && error.fields.includes("cron.expression");
     await assert.rejects(finish("echo", { cron: { expression: "never" } }), isInvalidCron);
+    const stored = await client.submit({ task_id: "json", node_group, kind: "echo", payload: '{"b":1,"1":2}', trigger_delay: "1h" });
+    const { spec } = (await client.call("GET", `/v1/jobs/${stored.job_id}`)).answer.job;
+    assert.deepEqual([spec.payload, atob(spec.payload_base64)], [{ b: 1, 1: 2 }, '{"b":1,"1":2}']);
     assert.equal(String(bytes("ignored", "aGk=")), "hi");
   } finally {
     tracker.drain();

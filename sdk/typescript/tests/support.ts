@@ -61,6 +61,7 @@ export async function listen(server: Server): Promise<string> {
 /** The members of a request body that tests look at. */
 export interface Body {
   task_id?: string;
+  jobs?: Body[];
   poll_number?: number;
   results?: { action: string; error: string }[];
   logs?: { lines: { text: string }[] }[];

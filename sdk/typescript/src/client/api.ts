@@ -1,11 +1,12 @@
 /** The requests of a client: reads, idempotent changes and paged lists. */
 
 import * as is from "../checks/values.js";
-import { type Fields, query, toRecord } from "../http/json.js";
-import { type Feature, FeatureLevel } from "../http/levels.js";
+import { type Fields, path, query, toRecord } from "../http/json.js";
+import { type Feature, FeatureLevel, featureOf } from "../http/levels.js";
 import type { Request, Transport } from "../http/transport.js";
 import { orderedId } from "../ids.js";
 import { type Duration, milliseconds } from "../time.js";
+import { Batcher } from "./batcher.js";
 import type { Page } from "./records.js";
 
 /** The options that every call accepts. */
@@ -41,12 +42,14 @@ const PAGE_SIZE = 200;
 
 export class Api {
   readonly #level: FeatureLevel;
+  readonly #batcher: Batcher;
 
   constructor(
     readonly transport: Transport,
     private readonly requestTimeoutMs: number,
   ) {
     this.#level = new FeatureLevel(transport);
+    this.#batcher = new Batcher(transport);
   }
 
   limits({ signal, requestTimeout }: CallOptions): { signal?: AbortSignal; timeoutMs: number } {
@@ -62,6 +65,15 @@ export class Api {
     const { requestId = orderedId() } = options;
     await this.#level.require(feature, this.limits(options));
     return this.#call({ method: body ? "POST" : "DELETE", path, body, requestId, ...this.limits(options) });
+  }
+
+  /** Submits one job. The cluster stores one response under an idempotency key, so the caller's own key needs its own request. */
+  async submit<T>(job: Fields, options: ChangeOptions): Promise<T> {
+    const feature = featureOf([job]);
+    if (options.requestId !== undefined) return this.change(path("jobs"), job, options, feature);
+    const limits = this.limits(options);
+    if (feature) await this.#level.require(feature, limits);
+    return toRecord(await this.#batcher.submit(job, limits));
   }
 
   /** Reads one page of the list `name`. Options other than those of the call become query parameters. */

@@ -6,7 +6,7 @@ import { isOutage } from "../http/response.js";
 import { persist } from "../http/retry.js";
 import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Transport } from "../http/transport.js";
 import type { Log } from "../logger.js";
-import { checkCloseOptions, DRAIN_TIMEOUT_MS, generateIdentity, LEAVE_TIMEOUT_MS, type Member, newMember, remember } from "../member.js";
+import { checkCloseOptions, DRAIN_TIMEOUT_MS, generateIdentity, LEAVE_TIMEOUT_MS, type Member, newMember, Recent } from "../member.js";
 import { type Duration, milliseconds, onAbort, TIMER_MS_MAX } from "../time.js";
 import { truncate } from "../worker/job-log.js";
 import type { FinalState } from "./records.js";
@@ -64,7 +64,7 @@ export class Listener {
   /** Runs whose feedback was accepted, and whose outcome the cluster has not confirmed. */
   readonly #handling = new Set<string>();
   /** The last handled attempt of recent runs, with the error if the handler failed. */
-  readonly #handled = new Map<string, { attempt: number; error?: string }>();
+  readonly #handled = new Recent<{ attempt: number; error?: string }>();
   #unreported: string[] = [];
   #polls = 0;
   #hasConnected = false;
@@ -164,7 +164,7 @@ export class Listener {
       this.#log.write("error", `the feedback handler for run ${runId} failed`, { runId, attempt, error: thrown });
       error = truncate(messageOf(thrown), ERROR_BYTES_MAX);
     }
-    remember(this.#handled, runId, { attempt, error });
+    this.#handled.set(runId, { attempt, error });
     this.#unreported.push(runId);
     this.#pump();
   }

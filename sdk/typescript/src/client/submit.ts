@@ -32,8 +32,9 @@ export class Submitter {
   ) {}
 
   /** `adjust` can change the encoded job after all middleware has seen it. */
-  async one(job: PreparedJob, call: ChangeOptions, adjust?: (fields: Fields) => Promise<Fields>): Promise<SubmitResult> {
-    const send = async (fields: Fields) => this.#sendOne(adjust ? await adjust(fields) : fields, call);
+  one(job: PreparedJob, call: ChangeOptions, adjust?: (fields: Fields) => Promise<Fields>): Promise<SubmitResult> {
+    const send = (fields: Fields) =>
+      adjust ? adjust(fields).then((adjusted) => this.#sendOne(adjusted, call)) : this.#sendOne(fields, call);
     return abortable(this.#throughMiddleware(job, call.requestId, send), call.signal);
   }
 
@@ -83,15 +84,21 @@ export class Submitter {
         throw invalidArgument("taskId", "it is required with debounce, which merges the submits that have the same task id");
       }
       const bytes = await definition.payloadType.encodeValid(submission.payload);
-      const fields = { kind, task_id: taskId, content_type: definition.payloadType.contentType, ...encodeOptions(options) };
-      return send({ ...fields, payload_base64: bytes.toString("base64") });
+      const { contentType } = definition.payloadType;
+      return send({
+        kind,
+        task_id: taskId,
+        content_type: contentType,
+        payload_base64: bytes.toString("base64"),
+        ...encodeOptions(options),
+      });
     };
     const defaults = withDefaults<JobOptions>({ nodeGroup: this.nodeGroup, trace: currentJob()?.trace }, definition.defaults);
     return dispatch(0, { kind: definition.kind, payload, options: withDefaults(defaults, job.options) });
   }
 
   async #sendOne(fields: Fields, call: ChangeOptions): Promise<SubmitResult> {
-    return accepted(await this.api.change(path("jobs"), fields, call, featureOf([fields])));
+    return accepted(await this.api.submit(fields, call));
   }
 
   async #sendMany(encoded: Map<number, Fields>, call: ChangeOptions): Promise<Map<number, BatchResult | undefined>> {

@@ -11,8 +11,9 @@ export interface Exchange {
   credentials: Credentials;
   method: string;
   path: string;
-  body?: string;
+  body?: Buffer;
   requestId?: string;
+  isShared?: boolean;
   timeoutMs: number;
   signal: AbortSignal;
   stream?: EventStream;
@@ -53,6 +54,7 @@ export function exchange({
   path,
   body,
   requestId,
+  isShared,
   timeoutMs,
   signal,
   stream,
@@ -64,6 +66,7 @@ export function exchange({
   const headers: Record<string, string> = {};
   if (body !== undefined) headers["content-type"] = "application/json";
   if (requestId) headers["idempotency-key"] = requestId;
+  if (isShared) headers["x-raftsman-shared"] = "1";
   if (credentials.token) headers.authorization = `Bearer ${credentials.token}`;
   let cleanUp = () => {};
   return new Promise<HttpResponse>((resolve, reject) => {

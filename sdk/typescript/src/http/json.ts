@@ -3,30 +3,70 @@
 /** The fields of a request. */
 export type Fields = Record<string, unknown>;
 
-/** Strings, punctuation, and the text between them. */
-const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}:,]|[^"[\]{}:,]+/g;
-const DEPTH_CHANGE: Record<string, number> = { "[": 1, "{": 1, "]": -1, "}": -1 };
+/** The name of a payload or result whose value is not a string. */
+const JSON_BYTES = /"(?:payload|result)":(?!\s*")/g;
 
-/** Parses a response. Each JSON payload and result also gets its exact bytes, because JavaScript turns `{"b":1,"1":2.0}` into `{"1":2,"b":1}`. */
-export function parseResponse(text: string): unknown {
-  const plain = JSON.parse(text);
-  if (!/"(payload|result)":[^"]/.test(text)) return plain;
-  const tokens = text.match(TOKENS) ?? [];
-  for (let at = 2; at < tokens.length; at++) {
-    const name = /^"(payload|result)"$/.exec(tokens[at - 2] as string)?.[1];
-    if (!name || tokens[at - 1] !== ":" || tokens[at]?.startsWith('"')) continue;
-    const from = at;
-    for (let depth = DEPTH_CHANGE[tokens[at] as string] ?? 0; depth > 0; ) depth += DEPTH_CHANGE[tokens[++at] as string] ?? 0;
-    const exact = Buffer.from(tokens.slice(from, at + 1).join("")).toString("base64");
-    // If the JobTracker also sent the field in base64, it comes later and takes precedence.
-    tokens[at] += `,"${name}_base64":"${exact}"`;
+/**
+ * Parses a response. Each JSON payload and result becomes a `Buffer` with its exact bytes, because JavaScript would turn
+ * `{"b":1,"1":2.0}` into `{"1":2,"b":1}`. Until the rest is parsed, its place holds its index.
+ */
+export function parseResponse(text: string, restore = restoreAsBytes): unknown {
+  const values: Buffer[] = [];
+  let [rest, from] = ["", 0];
+  for (JSON_BYTES.lastIndex = 0; JSON_BYTES.test(text); JSON_BYTES.lastIndex = from) {
+    const start = JSON_BYTES.lastIndex;
+    rest += text.slice(from, start) + values.length;
+    from = endOfValue(text, start);
+    values.push(Buffer.from(text.slice(start, from)));
   }
-  return JSON.parse(tokens.join(""));
+  const response = JSON.parse(rest + text.slice(from));
+  if (values.length) restoreAll(response, values, restore);
+  return response;
+}
+
+/** Returns the position of the comma or bracket that follows the value at `start`. */
+function endOfValue(text: string, start: number): number {
+  for (let [at, depth] = [start, 0]; at < text.length; at++) {
+    const char = text[at];
+    if (char === '"') at = endOfString(text, at);
+    else if (char === "{" || char === "[") depth++;
+    else if (char === "," ? depth === 0 : (char === "}" || char === "]") && depth-- === 0) return at;
+  }
+  return text.length;
+}
+
+/** Returns the position of the closing quote. */
+function endOfString(text: string, start: number): number {
+  for (let quote = text.indexOf('"', start + 1); quote >= 0; quote = text.indexOf('"', quote + 1)) {
+    let backslashes = 0;
+    while (text[quote - backslashes - 1] === "\\") backslashes++;
+    if (backslashes % 2 === 0) return quote;
+  }
+  return text.length;
+}
+
+function restoreAll(fields: Fields, values: Buffer[], restore: typeof restoreAsBytes): void {
+  for (const name of Object.keys(fields)) {
+    const member = fields[name];
+    if (typeof member === "object" && member !== null) restoreAll(member as Fields, values, restore);
+    else if (typeof member === "number" && (name === "payload" || name === "result")) restore(fields, name, values[member] as Buffer);
+  }
+}
+
+function restoreAsBytes(fields: Fields, name: string, value: Buffer): void {
+  fields[name] = value;
+}
+
+/** The untyped API exposes whole responses, in which the value is parsed and its exact bytes are in the base64 field. */
+export function restoreAsJson(fields: Fields, name: string, value: Buffer): void {
+  fields[name] = JSON.parse(value.toString());
+  fields[`${name}_base64`] ??= value.toString("base64");
 }
 
 /** Returns the bytes of a payload or result in a response, given its text and its base64 field. */
 export function bytes(shown?: unknown, exact?: string): Buffer {
-  return exact === undefined ? Buffer.from((shown as string) ?? "") : Buffer.from(exact, "base64");
+  if (exact !== undefined) return Buffer.from(exact, "base64");
+  return Buffer.isBuffer(shown) ? shown : Buffer.from((shown as string) ?? "");
 }
 
 export function snakeCase(name: string): string {

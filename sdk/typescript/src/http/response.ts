@@ -1,7 +1,7 @@
 /** Distinguishes the cluster's responses from foreign ones, such as a proxy's error page, by sdk/conformance/rules/responses.json. */
 import { CallError, redact } from "../errors.js";
 import type { HttpResponse } from "./exchange.js";
-import { type Fields, parseResponse } from "./json.js";
+import { type Fields, parseResponse, restoreAsJson } from "./json.js";
 
 /** The request that a response belongs to. */
 export interface Call {
@@ -10,6 +10,8 @@ export interface Call {
   body?: object;
   /** Makes a web page a final error, because it probably means that the address is wrong. */
   isFirstPoll?: boolean;
+  /** Returns JSON payloads and results parsed, and not as bytes. */
+  isUntyped?: boolean;
 }
 
 interface ErrorBody {
@@ -54,7 +56,7 @@ const REQUIRED_FIELDS = Object.entries({
 
 /** Returns the body of the cluster's success, and throws the error of any other response. */
 export function readResponse(call: Call, { status, headers, text }: HttpResponse): unknown {
-  const body = parseObject(text);
+  const body = parseObject(text, call);
   if (status === 200 && body && isComplete(call, body)) return body;
   const rejection = body?.error as ErrorBody | undefined;
   const details = Array.isArray(rejection?.details) ? rejection.details : [];
@@ -88,9 +90,9 @@ export function rejectsContent(error: unknown): boolean {
   return error instanceof CallError && !error.foreign && [400, 413].includes(error.status);
 }
 
-function parseObject(text: string): Fields | undefined {
+function parseObject(text: string, call: Call): Fields | undefined {
   try {
-    return /^\s*\{/.test(text) ? (parseResponse(text) as Fields) : undefined;
+    return /^\s*\{/.test(text) ? (parseResponse(text, call.isUntyped ? restoreAsJson : undefined) as Fields) : undefined;
   } catch {
     return undefined;
   }

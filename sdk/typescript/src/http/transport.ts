@@ -11,6 +11,8 @@ import { BACKOFF_MS_MAX, BACKOFF_MS_MIN, delayAfter } from "./retry.js";
 
 export interface Request extends Call {
   method: "GET" | "POST" | "DELETE";
+  /** The body, if it is already encoded. */
+  json?: string;
   /** The idempotency key. Only requests that change state have one. */
   requestId?: string;
   /** The time limit, including retries. By default, there is none. */
@@ -19,6 +21,8 @@ export interface Request extends Call {
   signal?: AbortSignal;
   /** Ends the call once every JobTracker has been tried. */
   isSingleRound?: boolean;
+  /** The request has several callers. It is retried only while its outcome is unknown, and no rejection replaces that outcome. */
+  isShared?: boolean;
   onRetry?: (error: CallError) => void;
 }
 
@@ -90,11 +94,13 @@ export class Transport {
 
   async #retry<T>(request: Request, signal: AbortSignal): Promise<Response<T>> {
     const { addresses } = this.#access;
-    const { method, path, requestId } = request;
+    const { method, path, requestId, isShared } = request;
     const deadline = performance.now() + (request.timeoutMs ?? Infinity);
-    const body = request.body && JSON.stringify(request.body);
+    const json = request.json ?? (request.body && JSON.stringify(request.body));
+    const body = json === undefined ? undefined : Buffer.from(json);
     let [maybeDone, backoff, setupFailures] = [false, BACKOFF_MS_MIN, 0];
     let lastResponse: CallError | undefined;
+    let firstFailure: CallError | undefined;
     for (let attempts = 1; ; attempts++) {
       signal.throwIfAborted();
       const index = this.#current;
@@ -102,7 +108,7 @@ export class Transport {
       const timeoutMs = Math.min(Math.max(deadline - sentAt, 1), request.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS);
       const attempt = new AbortController();
       try {
-        const response = await this.#watched(index, attempt, { method, path, body, requestId, timeoutMs, signal });
+        const response = await this.#watched(index, attempt, { method, path, body, requestId, isShared, timeoutMs, signal });
         const value = readResponse(request, response) as T;
         this.#current = this.#findLeader(String(response.headers[LEADER_HEADER])) ?? this.#current;
         return { value, sentAt };
@@ -117,6 +123,8 @@ export class Transport {
         }
         // Even if this call ends here, the next one should not start at an address that has failed.
         if (index === this.#current && (isOutage(error) || error instanceof SetupError)) this.#current = (index + 1) % addresses.length;
+        firstFailure ??= error;
+        if (isShared && !(maybeDone && error.retryable)) throw Object.assign(firstFailure, { maybeDone });
         if (error instanceof SetupError ? ++setupFailures === addresses.length : !error.retryable) throw error;
         if (error.status) lastResponse = error;
         const triedAll = attempts % addresses.length === 0;

@@ -126,7 +126,8 @@ export class Client {
   private async once(call: Call, request: RequestInit): Promise<unknown> {
     try {
       const response = await fetch(this.addresses[this.asked % this.addresses.length] + call.path, request);
-      return readResponse(call, { status: response.status, headers: Object.fromEntries(response.headers), text: await response.text() });
+      const reply = { status: response.status, headers: Object.fromEntries(response.headers), text: await response.text() };
+      return readResponse({ ...call, isUntyped: true }, reply);
     } catch (problem) {
       if (problem instanceof CallError) return problem;
       const cause = (problem as { cause?: { code?: string; message?: string } }).cause;

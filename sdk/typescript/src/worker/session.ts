@@ -7,7 +7,7 @@ import { exceedsProxyLimit, isOutage } from "../http/response.js";
 import { persist } from "../http/retry.js";
 import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Response, type Transport } from "../http/transport.js";
 import type { Log } from "../logger.js";
-import { LEAVE_TIMEOUT_MS, type Member, remember } from "../member.js";
+import { LEAVE_TIMEOUT_MS, type Member, Recent } from "../member.js";
 import { milliseconds } from "../time.js";
 import { type Completion, execute, type Runner } from "./execute.js";
 import type { FailStore } from "./fail-store.js";
@@ -61,7 +61,7 @@ export class Session {
   /** Executions whose functions are still pending although the cluster no longer counts them. */
   readonly #abandoned = new Set<Execution>();
   /** Recently ended executions, each with its reason if it was returned. */
-  readonly #ended = new Map<string, ReturnReason | undefined>();
+  readonly #ended = new Recent<ReturnReason | undefined>();
   #limits = DEFAULT_LIMITS;
   /** Why the credentials of the last poll were rejected, until a poll succeeds. */
   #rejection?: string;
@@ -244,7 +244,7 @@ export class Session {
   #complete({ push, log, startTime }: Execution, completion: Completion): void {
     const { execution, run_id } = push;
     this.#running.delete(execution);
-    remember(this.#ended, execution, undefined);
+    this.#ended.set(execution, undefined);
     this.#reporter.queueResult(
       { execution, run_id, start_time: startTime, end_time: new Date().toISOString(), ...completion.outcome },
       log,
@@ -259,7 +259,7 @@ export class Session {
   }
 
   #return(execution: string, reason: ReturnReason, log?: JobLog): void {
-    remember(this.#ended, execution, reason);
+    this.#ended.set(execution, reason);
     this.#reporter.queueReturn(execution, reason, log);
   }
 

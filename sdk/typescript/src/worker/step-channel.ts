@@ -15,7 +15,7 @@ export class StepChannel {
   #batchBytes = 0;
   #first = 0;
   /** Requests are sent in order. Once one fails this stays rejected, so the execution cannot succeed with items missing. */
-  #sent: Promise<unknown> = Promise.resolve();
+  #sent?: Promise<unknown>;
 
   constructor(readonly call: StepCall) {}
 
@@ -37,7 +37,7 @@ export class StepChannel {
 
   /** Sends the last items and the returned steps. */
   async finish(steps?: Fields): Promise<void> {
-    await this.#flush();
+    if (this.#sent || this.#batch.length) await this.#flush();
     if (steps) await this.#enqueue(() => this.call("emit", { first: this.#first, ...steps }));
   }
 
@@ -61,7 +61,7 @@ export class StepChannel {
   }
 
   async #enqueue(send: () => Promise<unknown>): Promise<void> {
-    this.#sent = this.#sent.then(send);
+    this.#sent = (this.#sent ?? Promise.resolve()).then(send);
     try {
       await this.#sent;
     } catch (cause) {

@@ -1,0 +1,69 @@
+import assert from "node:assert/strict";
+import { describe, it, type TestContext } from "node:test";
+import { defineJob, JobClient, textCodec } from "raftsman";
+import { fakeJobTracker, until } from "./support.js";
+
+const echo = defineJob("echo", { payloadCodec: textCodec });
+
+/** Returns a client, and the task ids of each request. The JobTracker responds once `gate` has resolved. */
+async function connect(t: TestContext, gate?: Promise<void>) {
+  const requests: string[][] = [];
+  const addresses = await fakeJobTracker(t, async (_, body) => {
+    const ids = (body.jobs ?? [body]).map((job) => String(job.task_id));
+    requests.push(ids);
+    await gate;
+    const results = ids.map((job_id) => ({ job_id, outcome: "ACCEPTED" }));
+    return body.jobs ? { results } : results[0];
+  });
+  const client = new JobClient({ addresses });
+  t.after(() => client.close());
+  return { client, requests };
+}
+
+describe("concurrent submits", () => {
+  it("share a request unless they have another node group or their own key", async (t) => {
+    const { client, requests } = await connect(t);
+    const options = [{ taskId: "a" }, { taskId: "b", nodeGroup: "other" }, { taskId: "c", requestId: "key" }, { taskId: "d" }];
+    const jobs = await Promise.all(options.map((each) => client.submit(echo, "", each)));
+    assert.equal(jobs.map((job) => job.id).join(), "a,b,c,d");
+    assert.deepEqual(requests.sort(), [["a", "d"], ["b"], ["c"]]);
+  });
+
+  it("stay within the limits of a batch", async (t) => {
+    for (const [count, bytes, sizes] of [
+      [300, 1, [256, 44]],
+      [5, 120_000, [3, 2]],
+    ] as const) {
+      const { client, requests } = await connect(t);
+      await Promise.all(Array.from({ length: count }, () => client.submit(echo, "x".repeat(bytes))));
+      assert.deepEqual(
+        requests.map((ids) => ids.length).sort((a, b) => b - a),
+        sizes,
+      );
+    }
+  });
+
+  it("are sent while an application's test fakes the timers", async (t) => {
+    const { client } = await connect(t);
+    t.mock.timers.enable();
+    assert.equal((await client.submit(echo, "", { taskId: "a" })).id, "a");
+    t.mock.timers.reset();
+  });
+
+  it("are aborted one by one", async (t) => {
+    let respond = () => {};
+    const { client, requests } = await connect(t, new Promise((resolve) => (respond = resolve)));
+    const [early, late] = [new AbortController(), new AbortController()];
+    const aborted = [early, late].map(({ signal }, index) =>
+      assert.rejects(client.submit(echo, "", { taskId: `aborted ${index}`, signal }), { name: "AbortError" }),
+    );
+    const kept = client.submit(echo, "", { taskId: "kept" });
+    early.abort();
+    await until(() => requests.length > 0);
+    late.abort();
+    await Promise.all(aborted);
+    respond();
+    assert.equal((await kept).id, "kept");
+    assert.deepEqual(requests, [["aborted 1", "kept"]]);
+  });
+});
