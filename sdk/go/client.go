@@ -58,6 +58,7 @@ type Client struct {
 	middleware     []SubmitMiddleware
 	logger         *slog.Logger
 	featureLevel   atomic.Int32
+	submits        batcher[SubmitResult]
 }
 
 // NewClient returns a client, or an error if a setting is invalid or a file cannot be read. It does not contact the cluster.
@@ -66,13 +67,15 @@ func NewClient(config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{
+	client := &Client{
 		transport:      newTransport(access, config.Logger),
 		nodeGroup:      firstOf(config.NodeGroup, "default"),
 		requestTimeout: firstOf(config.RequestTimeout, defaultRequestTimeout),
 		middleware:     slices.Clone(config.Middleware),
 		logger:         config.Logger,
-	}, nil
+	}
+	client.submits.send = client.sendShared
+	return client, nil
 }
 
 // New returns a client for a comma-separated list of JobTrackers, or for RAFTSMAN_ADDR if the list is empty. The other settings of
@@ -107,13 +110,17 @@ func (c *Client) request(ctx context.Context, request call, response any) error 
 	if err := c.check(); err != nil {
 		return err
 	}
-	if _, hasDeadline := ctx.Deadline(); !hasDeadline && c.requestTimeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.requestTimeout)
-		defer cancel()
-	}
+	ctx, cancel := c.withTimeout(ctx)
+	defer cancel()
 	_, err := c.transport.send(ctx, request, response)
 	return err
+}
+
+func (c *Client) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, hasDeadline := ctx.Deadline(); hasDeadline || c.requestTimeout <= 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, c.requestTimeout)
 }
 
 // persist sends a call until it has a final response or ctx ends. It also repeats the call after the errors that shouldRetry accepts.

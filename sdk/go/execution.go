@@ -42,13 +42,13 @@ type Execution struct {
 	// Parent is set for the child of a workflow.
 	Parent *Parent
 
-	ctx       context.Context
-	cancel    context.CancelCauseFunc
-	startTime time.Time
-	decoding  Decoding
-	appLogger *slog.Logger
-	log       logBuffer
-	steps     stepChannel
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+	startTime  time.Time
+	decoding   Decoding
+	baseLogger *slog.Logger
+	log        logBuffer
+	steps      stepChannel
 }
 
 type executionKey struct{}
@@ -69,7 +69,14 @@ func (e *Execution) Log(level, text string) { e.log.add(level, text) }
 // Logger returns a logger that writes both to the job log and to the TaskTracker's logger. The latter also gets the kind, run id and
 // attempt.
 func (e *Execution) Logger() *slog.Logger {
-	return slog.New(&logHandler{next: firstOf(e.appLogger, slog.Default()).Handler(), job: e})
+	return slog.New(&logHandler{next: e.appLogger().Handler(), job: e})
+}
+
+func (e *Execution) appLogger() *slog.Logger {
+	if e.baseLogger == nil {
+		return slog.Default()
+	}
+	return e.baseLogger.With("kind", e.Kind, "run_id", e.RunID, "attempt", e.Attempt)
 }
 
 // Progress reports how many units of work are done. A total of 0 means unknown.
@@ -106,8 +113,7 @@ func (e *Execution) LogValue() slog.Value { return slog.StringValue(e.String()) 
 
 // begin creates the job's context. The caller must call the returned function after the job has returned.
 func (e *Execution) begin(parent context.Context, logger *slog.Logger, timeout time.Duration, limits limits) (release func()) {
-	e.startTime = time.Now()
-	e.appLogger = logger.With("kind", e.Kind, "run_id", e.RunID, "attempt", e.Attempt)
+	e.startTime, e.baseLogger = time.Now(), logger
 	e.log.bytesMax, e.log.changed = limits.LogBytes, make(chan struct{}, 1)
 	e.ctx, e.cancel = context.WithCancelCause(context.WithValue(WithTrace(parent, e.Trace), executionKey{}, e))
 	stopTimer := func() {}

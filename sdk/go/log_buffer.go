@@ -87,6 +87,12 @@ func (b *logBuffer) close() {
 	b.tail, b.dropped, b.isClosed = nil, 0, true
 }
 
+func (b *logBuffer) isEmpty() bool {
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
+	return len(b.lines) == 0 && b.progress == nil
+}
+
 func (b *logBuffer) pendingLines() []logLine {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()

@@ -196,7 +196,8 @@ func serveJobs(t *testing.T, jobs string) (*raftsman.TaskTracker, <-chan string)
 			pushed = ""
 			time.Sleep(20 * time.Millisecond)
 		}
-		fmt.Fprintf(response, `{"stop_working_after":"3600s","limits":{"terminate_grace":"10ms"},"answers":[{}],"jobs":[%s]}`, pushed)
+		more := strings.Repeat(",{}", max(strings.Count(string(body), `"action"`)-1, 0))
+		fmt.Fprintf(response, `{"stop_working_after":"3600s","limits":{"terminate_grace":"10ms"},"answers":[{}%s],"jobs":[%s]}`, more, pushed)
 	})), "g")
 	raftsman.AddWorker(tracker, echo, func(context.Context, *raftsman.Execution, string) (string, error) {
 		reports <- "started"
@@ -210,7 +211,11 @@ func TestBlockedJobsFailAndStopTheTaskTracker(t *testing.T) {
 	tracker, reports := serveJobs(t, `{"execution":"1","kind":"echo","run_timeout":"1ms"},{"execution":"2","kind":"echo","run_timeout":"1ms"}`)
 	tracker.BlockedMax = 1
 	equal(t, errors.Is(tracker.Run(testContext(t)), raftsman.ErrTooManyBlockedJobs), true)
-	all := receive(t, reports) + receive(t, reports) + receive(t, reports) + receive(t, reports)
+	// The two results may share a request.
+	var all string
+	for strings.Count(all, `"action"`) < 2 {
+		all += receive(t, reports)
+	}
 	equal(t, strings.Count(all, `"action":"EXECUTE_FAILED","error":"did not stop after its run timeout"`), 2)
 }
 

@@ -125,9 +125,9 @@ func (e *Execution) logFailure(action string, err error) {
 		e.Log("ERROR", err.Error()+"\n"+stack)
 	}
 	if action == ActionLater {
-		e.appLogger.Info("job postponed", attributes...)
+		e.appLogger().Info("job postponed", attributes...)
 	} else {
-		e.appLogger.Error("job failed", attributes...)
+		e.appLogger().Error("job failed", attributes...)
 	}
 }
 

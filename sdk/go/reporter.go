@@ -1,11 +1,12 @@
 // Reports an execution to the cluster: first its log lines and progress, and then its result or its return. Each request is retried
-// until the cluster accepts it or rejects its content, or the session ends. Executions do not share requests, so none blocks another.
-// Log lines that keep failing are dropped, because the result matters more.
+// until the cluster accepts it or rejects its content, or the session ends. Executions share only a first attempt, so none blocks
+// another. Log lines that keep failing are dropped, because the result matters more.
 
 package raftsman
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 )
 
@@ -16,7 +17,20 @@ const (
 	linesWaitMax = 10 * time.Second
 )
 
-func (s *session) report(execution string, log *logBuffer, verdicts <-chan verdict) {
+func (s *session) report(execution string, log *logBuffer, verdicts chan verdict) {
+	// A job that logs nothing needs no goroutine and no timer for its lines.
+	select {
+	case end := <-verdicts:
+		if log.isEmpty() {
+			s.deliver(execution, end)
+			return
+		}
+		verdicts <- end
+	case <-log.changed:
+		log.notify()
+	case <-s.ctx.Done():
+		return
+	}
 	ctx, stopSending := context.WithCancel(s.ctx)
 	defer stopSending()
 	ended, sent := make(chan struct{}), make(chan struct{})
@@ -122,56 +136,94 @@ func (s *session) sendLog(ctx context.Context, execution string, log *logBuffer)
 	return s.sendLines(ctx, execution, log, log.pendingLines(), log.takeProgress())
 }
 
+type linesAck struct {
+	UpTo int `json:"up_to"`
+}
+
 func (s *session) sendLines(ctx context.Context, execution string, log *logBuffer, lines []logLine, progress *Progress) bool {
 	body := object{}
-	if len(lines) > 0 {
-		body["logs"] = []object{{"execution": execution, "lines": lines}}
-	}
 	if progress != nil {
 		body["progress"] = []object{{"execution": execution, "done": progress.Done, "total": progress.Total}}
 	}
-	if len(body) == 0 {
+	if len(lines) == 0 {
+		if progress != nil {
+			_ = s.send(ctx, s.request("report", body, "logs"), &None{}, 0) // Progress is best effort.
+		}
 		return true
 	}
-	var response struct {
-		Logs []struct {
-			UpTo int `json:"up_to"`
-		}
+	last, logs := lines[len(lines)-1].Number, object{"execution": execution, "lines": lines}
+	body["logs"] = []object{logs}
+	alone := func() (linesAck, error) {
+		var response struct{ Logs []linesAck }
+		err := s.send(ctx, s.request("report", body, "logs"), &response, len(lines))
+		// Lines that the response does not mention were rejected, and a retry would be rejected too.
+		return append(response.Logs, linesAck{last})[0], err
 	}
-	err := s.send(ctx, s.request("report", body, "logs"), &response, len(lines))
-	if len(lines) == 0 || err != nil && ctx.Err() != nil {
+	var ack linesAck
+	item, err := json.Marshal(logs)
+	if err == nil && progress == nil {
+		ack, err = s.lines.do(ctx, "", item, alone)
+	} else {
+		ack, err = alone()
+	}
+	if err != nil && ctx.Err() != nil {
 		return true
 	}
 	if half := len(lines) / 2; exceedsProxyLimit(err) {
 		return s.sendLines(ctx, execution, log, lines[:half], progress) && s.sendLines(ctx, execution, log, lines[half:], nil)
 	}
-	// Lines that the response does not mention were rejected, and a retry would be rejected too.
-	last := lines[len(lines)-1].Number
-	upTo := last
-	if len(response.Logs) > 0 {
-		upTo = response.Logs[0].UpTo
-	}
-	log.acknowledge(upTo)
-	return upTo >= last
+	log.acknowledge(ack.UpTo)
+	return ack.UpTo >= last
 }
 
+func (s *session) reportShared(ctx context.Context, logs [][]byte) ([]linesAck, error) {
+	var response struct{ Logs []linesAck }
+	if !s.attemptShared(ctx, "report", "logs", logs, "logs", &response) {
+		return nil, errSendAlone
+	}
+	return response.Logs, nil
+}
+
+type resultAck struct{ Outcome string }
+
 func (s *session) complete(result executionResult) error {
-	var response struct{ Answers []struct{ Outcome string } }
-	send := func() error {
+	alone := func() (resultAck, error) {
+		var response struct{ Answers []resultAck }
 		request := s.request("complete", object{"results": []executionResult{result}}, "answers")
 		request.count = 1
-		return s.send(s.ctx, request, &response, 1)
+		err := s.send(s.ctx, request, &response, 1)
+		return append(response.Answers, resultAck{})[0], err
 	}
-	err := send()
+	item, _ := json.Marshal(result) // It has only strings and bytes.
+	ack, err := s.results.do(s.ctx, "", item, alone)
 	if rejectsContent(err) {
 		result.Action, result.Result, result.RetryAfter = ActionFailed, nil, ""
 		result.Error = truncateMiddle("the cluster rejected the result: "+err.Error(), defaultLimits.ErrorBytes)
-		err = send()
+		ack, err = alone()
 	}
-	if len(response.Answers) > 0 && response.Answers[0].Outcome == "STALE" {
+	if ack.Outcome == "STALE" {
 		s.logger.Warn("the result was ignored because its execution is no longer current", "run_id", result.RunID)
 	}
 	return err
+}
+
+func (s *session) completeShared(ctx context.Context, results [][]byte) ([]resultAck, error) {
+	var response struct{ Answers []resultAck }
+	if !s.attemptShared(ctx, "complete", "results", results, "answers", &response) {
+		return nil, errSendAlone
+	}
+	return response.Answers, nil
+}
+
+// attemptShared sends the list of several executions once, and reports whether the response's field has an entry for each. The cluster
+// deduplicates lines and results, so they can be sent again alone after any failure.
+func (s *session) attemptShared(ctx context.Context, route, list string, items [][]byte, field string, response any) bool {
+	start, _ := json.Marshal(s.request(route, object{}, field).body) // It has only strings and a number.
+	start[len(start)-1] = ','
+	request := post(apiPath(route), withList(start, list, items), field)
+	request.count, request.isSingleAttempt = len(items), true
+	_, err := s.tracker.Client.transport.send(ctx, request, response)
+	return err == nil
 }
 
 func (s *session) request(route string, body object, field string) call {

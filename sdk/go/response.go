@@ -24,7 +24,12 @@ func readResponse(request call, response *http.Response, text []byte, result any
 	status := response.StatusCode
 	excerpt := text
 	if status == http.StatusOK && request.accepts(text) {
-		err := json.Unmarshal(text, result)
+		var err error
+		if poll, ok := result.(*pollResponse); ok {
+			err = poll.decode(text)
+		} else {
+			err = json.Unmarshal(text, result)
+		}
 		if err == nil {
 			return nil
 		}
@@ -47,6 +52,7 @@ func readResponse(request call, response *http.Response, text []byte, result any
 	seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
 	failure.status, failure.retryAfter = status, min(time.Duration(seconds)*time.Second, retryAfterMax)
 	failure.MaybeDone = response.Header.Get("x-raftsman-outcome") != "not-applied"
+	failure.isProxyRejection = failure.isForeign && !failure.Retryable && status >= 300
 	return failure
 }
 

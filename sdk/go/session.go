@@ -26,6 +26,8 @@ type session struct {
 	warnings throttledLog
 	who      Who
 	store    *resultStore
+	results  batcher[resultAck]
+	lines    batcher[linesAck]
 	// ctx outlives the context of Run, because the drain needs the cluster. It is the parent of the jobs' contexts.
 	ctx   context.Context
 	abort context.CancelCauseFunc
@@ -62,32 +64,6 @@ type verdict struct {
 	returnReason string
 }
 
-type pollRequest struct {
-	Who
-	Number   int               `json:"poll_number"`
-	Capacity int               `json:"capacity"`
-	Kinds    []string          `json:"kinds"`
-	Labels   map[string]string `json:"labels,omitempty"`
-	Running  []string          `json:"running"`
-	Owed     []string          `json:"owed"`
-	Draining bool              `json:"draining"`
-	Leave    bool              `json:"leave"`
-}
-
-type pollResponse struct {
-	Lease  duration `json:"stop_working_after"`
-	Limits limits
-	Slots  int
-	Jobs   []*push
-	Stop   []struct{ Execution, Reason string }
-	Drain  struct{ Leave bool }
-}
-
-type push struct {
-	Execution
-	RunTimeout duration `json:"run_timeout"`
-}
-
 func newSession(ctx context.Context, tracker *TaskTracker) *session {
 	s := &session{
 		tracker: tracker, logger: tracker.logger(), limits: defaultLimits,
@@ -95,6 +71,7 @@ func newSession(ctx context.Context, tracker *TaskTracker) *session {
 	}
 	s.ctx, s.abort = context.WithCancelCause(context.WithoutCancel(ctx))
 	s.connecting, s.stopConnecting = context.WithCancel(s.ctx)
+	s.results.send, s.lines.send = s.completeShared, s.reportShared
 	return s
 }
 
@@ -314,7 +291,7 @@ func (s *session) settle(job *runningJob, end verdict) bool {
 	job.log.close()
 	if s.store != nil && end.returnReason == "" && s.ctx.Err() == nil {
 		if err := s.store.save(storedResult{end.result, job.log.pendingLines()}); err != nil {
-			job.appLogger.Error("cannot save the result to disk", "error", err)
+			job.appLogger().Error("cannot save the result to disk", "error", err)
 		}
 	}
 	job.verdict <- end

@@ -5,6 +5,7 @@ package raftsman
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -59,7 +60,7 @@ type SubmitFunc func(ctx context.Context, batch *Batch) ([]SubmitResult, error)
 // them by returning an error.
 type SubmitMiddleware func(next SubmitFunc) SubmitFunc
 
-// SubmitRequest submits one job.
+// SubmitRequest submits one job. Concurrent submits may share a request, but each has its own outcome.
 func (c *Client) SubmitRequest(ctx context.Context, request Request) (*JobHandle, error) {
 	batch := Batch{Requests: []Request{request}, IdempotencyKey: request.IdempotencyKey}
 	if err := c.applyDefaults(&batch); err != nil {
@@ -159,13 +160,50 @@ func (c *Client) sendOne(ctx context.Context, batch *Batch) ([]SubmitResult, err
 	if err != nil {
 		return nil, err
 	}
+	job, err := json.Marshal(jobs[0])
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := c.withTimeout(ctx)
+	defer cancel()
+	alone := func() (result SubmitResult, err error) {
+		request := post(apiPath("jobs"), json.RawMessage(job), "job_id")
+		request.key = batch.IdempotencyKey
+		err = c.request(ctx, request, &result)
+		return result, err
+	}
 	var result SubmitResult
-	request := post(apiPath("jobs"), jobs[0], "job_id")
-	request.key = batch.IdempotencyKey
-	if err := c.request(ctx, request, &result); err != nil {
+	if batch.IdempotencyKey != "" {
+		// The cluster stores one response under a key, so the caller's own key needs its own request.
+		result, err = alone()
+	} else if result, err = c.submits.do(ctx, queueOf(jobs[0]), job, alone); result.Outcome == "REFUSED" {
+		result, err = alone()
+	}
+	if failure, ok := err.(*Error); ok {
+		// Each caller gets an error of its own.
+		return nil, Ptr(*failure)
+	} else if err != nil {
 		return nil, err
 	}
 	return []SubmitResult{result}, nil
+}
+
+// queueOf separates node groups, because the cluster rejects a whole request for a group that is full or forbidden.
+func queueOf(job object) string {
+	group, _ := job["node_group"].(string)
+	feedbackGroup, _ := job["submit_node_group"].(string)
+	return group + " " + feedbackGroup
+}
+
+// sendShared submits the jobs of several callers.
+func (c *Client) sendShared(ctx context.Context, jobs [][]byte) ([]SubmitResult, error) {
+	var response struct{ Results []SubmitResult }
+	request := post(apiPath("jobs", "batch"), withList([]byte("{"), "jobs", jobs), "results")
+	request.count, request.isShared = len(jobs), true
+	if _, err := c.transport.send(ctx, request, &response); err != nil {
+		return nil, err
+	}
+	return response.Results, nil
 }
 
 func (c *Client) sendBatch(ctx context.Context, batch *Batch) ([]SubmitResult, error) {

@@ -57,7 +57,7 @@ func newTransport(access *access, logger *slog.Logger) *transport {
 // call describes one API request.
 type call struct {
 	method, path   string
-	body           any
+	body           any           // A json.RawMessage is sent unchanged.
 	key            string        // The idempotency key. Default: a generated one.
 	attemptTimeout time.Duration // Default: attemptTimeout.
 	// field is in every success of this call. If count is not 0, it is a list of that length.
@@ -65,6 +65,10 @@ type call struct {
 	count int
 	// isFirstPoll makes a web page a final error, because it probably means that the address is wrong.
 	isFirstPoll bool
+	// isShared marks a request with several callers. It is retried only while its outcome is unknown, and no rejection replaces that outcome.
+	isShared bool
+	// isSingleAttempt leaves the retries to the caller.
+	isSingleAttempt bool
 }
 
 func get(path, field string) call { return call{method: http.MethodGet, path: path, field: field} }
@@ -75,8 +79,8 @@ func post(path string, body any, field string) call {
 
 // send retries until a JobTracker responds or ctx ends. It returns the time at which the last attempt was sent.
 func (t *transport) send(ctx context.Context, request call, response any) (time.Time, error) {
-	var body []byte
-	if request.body != nil {
+	body, isEncoded := request.body.(json.RawMessage)
+	if request.body != nil && !isEncoded {
 		var err error
 		if body, err = json.Marshal(request.body); err != nil {
 			return time.Time{}, err
@@ -85,7 +89,7 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 	request.key = firstOf(request.key, orderedID())
 	count := len(t.access.addresses)
 	maybeDone, backoff, setupFailures := false, backoffMin, 0
-	var lastResponse *Error
+	var firstUnknown, lastResponse *Error
 	for attempts := 1; ; attempts++ {
 		attemptCtx, abandon := context.WithCancelCause(ctx)
 		index, end := t.elections.Begin(func() { abandon(errAbandoned) })
@@ -95,6 +99,9 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 		abandon(nil)
 		if failure == nil {
 			return sent, nil
+		}
+		if firstUnknown == nil && failure.MaybeDone && !failure.isProxyRejection {
+			firstUnknown = failure
 		}
 		maybeDone = request.method != http.MethodGet && (maybeDone || failure.MaybeDone)
 		if failure.status != 0 {
@@ -116,7 +123,13 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 		if isOutage(failure) && !errors.Is(ctx.Err(), context.Canceled) {
 			t.current.CompareAndSwap(int32(index), int32((index+1)%count))
 		}
-		if !failure.Retryable || ctx.Err() != nil {
+		if request.isShared && firstUnknown == nil {
+			return sent, errSendAlone
+		}
+		if request.isShared && !failure.Retryable {
+			return sent, firstUnknown
+		}
+		if !failure.Retryable || request.isSingleAttempt || ctx.Err() != nil {
 			return sent, failure
 		}
 		wait := failure.retryAfter
@@ -160,11 +173,15 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 	if request.method != http.MethodGet {
 		message.Header.Set("Idempotency-Key", request.key)
 	}
-	var text []byte
+	if request.isShared {
+		message.Header.Set("X-Raftsman-Shared", "1")
+	}
+	var text bytes.Buffer
 	response, err := t.do(message)
 	if err == nil {
 		defer response.Body.Close()
-		text, err = io.ReadAll(io.LimitReader(response.Body, responseBytesMax))
+		text.Grow(int(min(response.ContentLength, responseBytesMax)) + bytes.MinRead)
+		_, err = text.ReadFrom(io.LimitReader(response.Body, responseBytesMax))
 	}
 	if err != nil {
 		failure := &Error{Reason: "NO_JOBTRACKER", Retryable: true, MaybeDone: connections.Load() > 0, cause: err}
@@ -179,8 +196,10 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 		}
 		return failure
 	}
-	if failure := readResponse(request, response, text, result); failure != nil {
-		failure.MaybeDone = failure.MaybeDone || connections.Load() > 1
+	if failure := readResponse(request, response, text.Bytes(), result); failure != nil {
+		if connections.Load() > 1 {
+			failure.MaybeDone, failure.isProxyRejection = true, false
+		}
 		return failure
 	}
 	// Going to the leader saves the forwarding of later requests.

@@ -61,7 +61,7 @@ func (s *session) stopExpiredJobs(now time.Time) (unstoppable, overdue []*runnin
 
 func (s *session) abandon(job *runningJob, end verdict, message string) {
 	if s.settle(job, end) {
-		job.appLogger.Error(message)
+		job.appLogger().Error(message)
 		s.mutex.Lock()
 		defer s.mutex.Unlock()
 		s.blocked++

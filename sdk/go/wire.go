@@ -3,6 +3,7 @@
 package raftsman
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/url"
@@ -44,6 +45,11 @@ func (o object) withoutNulls() object {
 		}
 	}
 	return o
+}
+
+// withList completes the beginning of a JSON object with a list of encoded items. encoding/json would scan each of them again.
+func withList(start []byte, name string, items [][]byte) json.RawMessage {
+	return bytes.Join([][]byte{start, []byte(`"` + name + `":[`), bytes.Join(items, []byte(",")), []byte("]}")}, nil)
 }
 
 func apiPath(parts ...string) string {

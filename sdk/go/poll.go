@@ -1,0 +1,91 @@
+// The messages of a poll.
+
+package raftsman
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+)
+
+type pollRequest struct {
+	Who
+	Number   int               `json:"poll_number"`
+	Capacity int               `json:"capacity"`
+	Kinds    []string          `json:"kinds"`
+	Labels   map[string]string `json:"labels,omitempty"`
+	Running  []string          `json:"running"`
+	Owed     []string          `json:"owed"`
+	Draining bool              `json:"draining"`
+	Leave    bool              `json:"leave"`
+}
+
+type pollResponse struct {
+	Lease  duration `json:"stop_working_after"`
+	Limits limits
+	Slots  int
+	Jobs   []*push
+	Stop   []struct{ Execution, Reason string }
+	Drain  struct{ Leave bool }
+}
+
+type push struct {
+	Execution
+	RunTimeout duration `json:"run_timeout"`
+}
+
+// decode is like json.Unmarshal, which would scan each JSON payload twice. Until the rest is decoded, a payload's place holds its index.
+func (r *pollResponse) decode(text []byte) error {
+	const name = `"payload":`
+	var rest []byte
+	var payloads []json.RawMessage
+	for at := bytes.Index(text, []byte(name)); at >= 0; at = bytes.Index(text, []byte(name)) {
+		rest, text = append(rest, text[:at+len(name)]...), bytes.TrimSpace(text[at+len(name):])
+		// A string may also be the value of a param.
+		if !bytes.HasPrefix(text, []byte(`"`)) {
+			end := endOfValue(text)
+			rest, payloads = strconv.AppendInt(rest, int64(len(payloads)), 10), append(payloads, bytes.Clone(text[:end]))
+			text = text[end:]
+		}
+	}
+	if err := json.Unmarshal(append(rest, text...), r); err != nil {
+		return err
+	}
+	for _, job := range r.Jobs {
+		if index, err := strconv.Atoi(string(job.Shown)); err == nil && index < len(payloads) {
+			job.Shown = payloads[index]
+		}
+	}
+	return nil
+}
+
+// endOfValue returns the position of the comma or bracket that follows the JSON value at the start of text.
+func endOfValue(text []byte) int {
+	for at, depth := 0, 0; at < len(text); at++ {
+		switch char := text[at]; {
+		case char == '"':
+			at = endOfString(text, at)
+		case char == '{' || char == '[':
+			depth++
+		case depth == 0 && (char == ',' || char == '}' || char == ']'):
+			return at
+		case char == '}' || char == ']':
+			depth--
+		}
+	}
+	return len(text)
+}
+
+// endOfString returns the position of the closing quote.
+func endOfString(text []byte, quote int) int {
+	for {
+		distance := bytes.IndexByte(text[quote+1:], '"')
+		if distance < 0 {
+			return len(text)
+		}
+		quote += 1 + distance
+		if backslashes := quote - len(bytes.TrimRight(text[:quote], `\`)); backslashes%2 == 0 {
+			return quote
+		}
+	}
+}
