@@ -7,6 +7,7 @@ protocol.
 from __future__ import annotations
 
 import base64
+import functools
 import json
 import os
 import queue
@@ -108,16 +109,24 @@ CALLS: dict[str, Callable[[JobClient, dict[str, Any]], dict[str, Any]]] = {
 }
 
 
+@functools.cache
+def shared_client() -> JobClient:
+    """Returns the client whose concurrent submits can share requests."""
+    return JobClient(**client_options)
+
+
 def call(line: dict[str, Any]) -> None:
     """Runs a client command and writes its response."""
     request_timeout = seconds(line.get("timeout") if not line["do"].startswith("result") else None, 30)
-    client = JobClient(request_timeout=request_timeout, **client_options)
+    is_shared = line["do"] == "submit" and "timeout" not in line
+    client = shared_client() if is_shared else JobClient(request_timeout=request_timeout, **client_options)
     try:
         emit(answer=line["call"], **CALLS[line["do"]](client, line))
     except RaftsmanError as failure:
         emit(answer=line["call"], error=error(failure))
     finally:
-        client.close()
+        if not is_shared:
+            client.close()
 
 
 def handle_feedback(feedback: Feedback) -> None:

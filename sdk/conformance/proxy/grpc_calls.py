@@ -64,6 +64,8 @@ class GrpcCall:
     def call(self, call: str, request: Json) -> Json:
         if not self.is_open():
             raise BrokenPipeError
+        if "x-raftsman-shared" in self.stream.headers:
+            request = {**request, "is_shared": True}
         token = self.stream.headers.get("authorization", "").removeprefix("Bearer ")
         return self.injector.forward(self.node, call, {**request, "token": token} if token else request)
 

@@ -20,9 +20,9 @@ class Injection:
     call: str
     # None means until the faults are cleared.
     times: int | None = 1
-    # These restrict the fault to requests whose JSON contains a text, or that have at least this many results.
+    # These restrict the fault to requests whose JSON contains a text, or that have at least this many jobs or results.
     containing: str = ""
-    results_min: int = 0
+    batch_min: int = 0
     # These set the fields of an API error.
     retry_after: int | None = None
     not_applied: bool = True
@@ -30,7 +30,8 @@ class Injection:
     delivered: int = 0
 
     def applies_to(self, call: str, request: Json) -> bool:
-        return (self.call in (call, "all") and self.selected != self.times and len(request.get("results", [])) >= self.results_min
+        batch = request.get("jobs") or request.get("results", [])
+        return (self.call in (call, "all") and self.selected != self.times and len(batch) >= self.batch_min
                 and (not self.containing or self.containing in json.dumps(request)))
 
     def is_proven(self) -> bool:

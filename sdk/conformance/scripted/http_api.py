@@ -49,6 +49,8 @@ def decode(method: str, target: str, headers: Message, body: str) -> tuple[str, 
         request["timeout"] = request.pop("wait", "30s" if url.path.endswith("/result") else "0s")
     if call in ("submit", "cancel", "terminate"):
         request["key"] = headers.get("idempotency-key")
+    if "x-raftsman-shared" in headers:
+        request["is_shared"] = True
     if token := headers.get("authorization"):
         request["token"] = token.removeprefix("Bearer ")
     return call, request

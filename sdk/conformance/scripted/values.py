@@ -15,7 +15,8 @@ EXACT_MAX = 2**53
 BYTES = ("payload", "result")
 UNITS = {"ms": 1, "s": 1000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
 CODE_NAMES = {400: "INVALID_ARGUMENT", 401: "UNAUTHENTICATED", 403: "PERMISSION_DENIED", 404: "NOT_FOUND", 409: "ALREADY_EXISTS",
-              429: "RESOURCE_EXHAUSTED", 500: "INTERNAL", 501: "UNIMPLEMENTED", 503: "UNAVAILABLE", 504: "DEADLINE_EXCEEDED"}
+              413: "OUT_OF_RANGE", 429: "RESOURCE_EXHAUSTED", 500: "INTERNAL", 501: "UNIMPLEMENTED", 503: "UNAVAILABLE",
+              504: "DEADLINE_EXCEEDED"}
 
 _decoder = json.JSONDecoder()
 _whitespace = re.compile(r"[ \t\r\n]*")
@@ -76,6 +77,8 @@ def _object(text: str, at: int) -> tuple[Json, int]:
             # A string stands for its UTF-8 bytes, and any other value for its JSON text. The base64 field takes precedence.
             sent = value if isinstance(value, str) else text[at:end]
             members.setdefault(f"{name}_base64", to_base64(sent.encode()))
+        elif name == "params":
+            members[name], end = _decoder.raw_decode(text, at)
         else:
             members[name], end = _value(text, at)
         at = _comma(text, end)

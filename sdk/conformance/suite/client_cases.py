@@ -37,9 +37,28 @@ def client_cases(sdk: Sdk) -> Iterator[Case]:
     parts = [timed_out("submit", fault.name, {"retryable": True, "maybe_done": True}) for fault in samples]
     parts += [timed_out("result", fault, {"message": "$message"}) for fault in ("stall", "stall in the body")]
     yield Case("client stops retrying at its deadline", parts, connect)
+    yield Case("concurrent submits share requests but not errors", list(shared_requests(sdk)), connect, environment=FIXED_TOKEN)
     for call in ("watch", "open_client"):
         faults = [inject(fault.name, call) for fault in faults_for("client", "retry", call, sdk.speaks)]
         yield Case(f"client meets faults on {call}", [Part("", [*faults, *first.steps, EXPECT_FAULTS, {"expect": first.response}])], only="grpc")
+
+
+def shared_requests(sdk: Sdk) -> Iterator[Part]:
+    yield Part("invalid job", [{"submit_concurrently": {"cron": "never"}, "others": {"cron": "@daily"}, "error": {"reason": "INVALID_ARGUMENT"}}])
+    # A scoped token, an older cluster or a firewall rejects a whole request because of one job.
+    for fault in ("PERMISSION_DENIED", "INVALID_ARGUMENT", "403 page"):
+        error = {"message": "~403"} if fault == "403 page" else {"reason": fault}
+        rejection = inject(fault, "submit", times="always", containing="forbidden")
+        jobs = {"submit_concurrently": {"params": {"text": "forbidden"}}, "others": {"params": {"text": "allowed"}}}
+        yield Part(fault, [rejection, {**jobs, "error": error}])
+    # A quota may have room for some jobs of a batch. The Rust SDK treats BUSY as backpressure, and retries the whole batch.
+    for fault in ("413 page", "REQUEST_TOO_LARGE", *(["BUSY"] if sdk.speaks == "http" else [])):
+        yield Part(f"{fault} for batches", [inject(fault, "submit", times="always", batch_min=2), {"submit_concurrently": {}}])
+    # A job that was sent again under another idempotency key would get EXISTS.
+    for fault in ("lost response", "502 page", "OUTCOME_UNKNOWN"):
+        yield Part(f"{fault} for a batch", [inject(fault, "submit", batch_min=2), {"submit_concurrently": {}}])
+    faults = [inject("lost response", "submit", batch_min=2), inject("PERMISSION_DENIED", "submit", times="always", batch_min=2)]
+    yield Part("denied after a lost response", [*faults, {"submit_concurrently": {}, "alternative": {"error": {"maybe_done": True}}}])
 
 
 def client_call(command: str, task_id: str, timeout: str = LONG_TIMEOUT) -> ClientCall:

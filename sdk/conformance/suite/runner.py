@@ -33,8 +33,9 @@ STEP_TIMEOUT = 30.0
 CASE_TIMEOUT = 600.0
 # A waiting step checks this often whether the case has already failed.
 CHECK_INTERVAL = 0.25
-# The `call` numbers of health commands start above those that stories use.
-FIRST_HEALTH_CALL = 1000
+# The `call` numbers that the runner chooses start above those that stories use.
+FIRST_OWN_CALL = 1000
+BURST_JOBS = 24
 
 T = TypeVar("T")
 
@@ -83,7 +84,7 @@ class Runner:
         self.consumed: set[int] = set()
         # The length of the request log at the start of each step, and at the end of the previous part.
         self.step_starts, self.part_start = [0], 0
-        self.health_calls, self.token_numbers = itertools.count(FIRST_HEALTH_CALL), itertools.count(1)
+        self.own_calls, self.token_numbers = itertools.count(FIRST_OWN_CALL), itertools.count(1)
 
     def run(self) -> None:
         watchdog = threading.Timer(CASE_TIMEOUT, self.kill_drivers)
@@ -172,6 +173,26 @@ class Runner:
         self.consumed.add(found[0])
         return line
 
+    def do_submit_concurrently(self, bad_job: Json, others: Json | None = None, error: Json | None = None,
+                               alternative: Json | None = None) -> None:
+        """Repeats bursts of submits until the one with the fields of `bad_job` has shared a request. Only that one may get the `error`."""
+        deadline = time.monotonic() + self.timeout
+        while time.monotonic() < deadline:
+            calls = [next(self.own_calls) for _ in range(BURST_JOBS)]
+            bad_call, start = calls[BURST_JOBS // 2], len(self.cluster.requests)
+            for call in calls:
+                job = {"task_id": f"t{call}", "node_group": "g", "kind": "k", **(bad_job if call == bad_call else others or {})}
+                self.do_send({"do": "submit", "call": call, "job": job})
+            for call in calls:
+                expected = {"error": error} if error and call == bad_call else {"outcome": "ACCEPTED"}
+                response = self.do_expect({"answer": call, **expected}, alternative=alternative)
+                if response.get("job_id") and self.cluster.jobs.get(response["job_id"]).spec["task_id"] != f"t{call}":
+                    raise Violation(f"call {call} got the id of another job")
+            batches = [[job["task_id"] for job in request["jobs"]] for request in self.cluster.requests[start:] if "is_shared" in request]
+            if any(len(batch) > 1 and f"t{bad_call}" in batch for batch in batches):
+                return
+        raise Violation("concurrent submits never shared a request with the header x-raftsman-shared")
+
     def do_expect_no(self, pattern: Json) -> None:
         if found := matching(pattern, self.driver.output):
             raise Violation(f"the driver wrote {excerpt(found)}")
@@ -180,7 +201,7 @@ class Runner:
         """Readiness may take a while to change, but liveness must never fail in between."""
         deadline = time.monotonic() + self.timeout
         while True:
-            call = next(self.health_calls)
+            call = next(self.own_calls)
             self.do_send({"do": "health", "call": call})
             health = self.do_expect({"answer": call, **({"live": True} if expected["live"] else {})})
             if not health["ready"] and not health.get("reason"):

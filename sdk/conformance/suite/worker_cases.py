@@ -71,7 +71,7 @@ def worker_cases(sdk: Sdk) -> Iterator[Case]:
     yield worker_case("worker reloads a rejected token", rotations, CONNECT, environment=TOKEN_FILE)
     yield startup(sdk)
     yield fixed_token(sdk)
-    yield from undeliverable_results(sdk)
+    yield from undeliverable_results()
 
 
 def worker_case(name: str, parts: list[Part], setup: list[Json] | None = None, **options: Any) -> Case:
@@ -151,18 +151,16 @@ def fixed_token(sdk: Sdk) -> Case:
     return worker_case(name, [Part("", steps)], setup, totals=NEVER_FAILS_A_JOB)
 
 
-def undeliverable_results(sdk: Sdk) -> Iterator[Case]:
+def undeliverable_results() -> Iterator[Case]:
     """A proxy can reject an HTTP request for its size or content. It cannot single out one message of a gRPC session."""
     parts = [Part(fault, [*start_job(f"stuck at {fault}", "$stuck"), inject(fault, "complete", times="always", containing="$stuck"),
                           end_job("$stuck"), EXPECT_FAULTS, *run_job(fault), CLEAR_FAULTS, succeeded("$stuck")])
              for fault in ("413 page", "403 page", "500 page")]
     yield worker_case("stuck result does not block other results", parts, CONNECT, only="http")
-    if sdk.name in RULES["batches"]["never_batches"]:
-        return
     # While one request is delayed, the other results accumulate into a batch.
     executions = [f"$e{number}" for number in range(12)]
     steps = [step for execution in executions for step in start_job(execution[1:], execution)]
     steps += [inject("delay", "complete", times="always"), end_job(executions[0]), EXPECT_FAULTS, *map(end_job, executions[1:])]
     steps += [{"expect": {"event": "returned", "execution": execution}} for execution in executions]
-    steps += [{**CLEAR_FAULTS, "then": inject("413 page", "complete", times="always", results_min=2)}, *map(succeeded, executions)]
+    steps += [{**CLEAR_FAULTS, "then": inject("413 page", "complete", times="always", batch_min=2)}, *map(succeeded, executions)]
     yield worker_case("foreign 413 splits a batch of results", [Part("", steps)], [start_worker(slots=len(executions)), READY], only="http")
