@@ -31,6 +31,8 @@ use tokio::time::{Instant, MissedTickBehavior};
 const PHASES: [&str; 5] = ["unloaded", "peak", "half", "payloads", "unbatched"];
 /// Unmeasured jobs run for this long first, to warm up connections, sessions and allocators.
 const WARM_UP: Duration = Duration::from_millis(1_500);
+/// Each phase has its own node group, which the leader limits until the previous one has been inactive for ten seconds.
+const OTHER_GROUPS_INACTIVE_MS: u64 = 10_500;
 const UNLOADED_WARM_UP_JOBS: u64 = 100;
 const UNLOADED_JOBS: u64 = 1_000;
 const UNLOADED_INTERVAL: Duration = Duration::from_millis(5);
@@ -109,6 +111,7 @@ async fn at_rate(cluster: &BenchCluster, jobs_per_second: f64, time: Duration) -
     println!("a constant load of {jobs_per_second:.0} jobs/s");
     let group = "half";
     let (mut worker, load) = (Worker::start(cluster, group)?, Load::on(&cluster.client, group));
+    pause(OTHER_GROUPS_INACTIVE_MS).await;
     let mut submitted = load.at_rate(jobs_per_second, tokio::time::sleep(WARM_UP)).await?;
     let warm_up_jobs = load.count();
     submitted.extend(load.at_rate(jobs_per_second, tokio::time::sleep(time)).await?);
@@ -170,7 +173,7 @@ impl Peak {
 
         let mut worker = Worker::start(cluster, group)?;
         let load = Load::on(&cluster.client, group).with_payloads_of(payload_bytes);
-        pause(500).await;
+        pause(OTHER_GROUPS_INACTIVE_MS).await;
         let processes = cluster.processes(std::slice::from_ref(&worker));
         let used = || processes.iter().map(|(_, pid)| cpu_us(*pid)).collect::<Result<Vec<_>, _>>();
         let (before, busy_before, writes_before) = (used()?, host_busy_us()?, cluster.writes().await?);

@@ -14,7 +14,7 @@ pub(crate) mod schedule_check;
 pub(crate) mod selection_service;
 pub(crate) mod service;
 pub(crate) mod shared_batch;
-mod trace_context;
+pub(crate) mod trace_context;
 pub(crate) mod update;
 mod update_mask;
 pub(crate) mod views;
