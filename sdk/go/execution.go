@@ -23,7 +23,7 @@ type Execution struct {
 	Kind string
 	// Params are the job's parameters, including the secret ones.
 	Params map[string]string
-	// Attempt starts at 1. Both retries and lost TaskTrackers increase it.
+	// Attempt starts at 1. Retries, lost TaskTrackers and waits increase it.
 	Attempt int
 	// Shown is the payload as the HTTP API displays it. Use [Execution.Payload] instead.
 	Shown json.RawMessage `json:"payload"`
@@ -42,13 +42,14 @@ type Execution struct {
 	// Parent is set for the child of a workflow.
 	Parent *Parent
 
-	ctx        context.Context
-	cancel     context.CancelCauseFunc
-	startTime  time.Time
-	decoding   Decoding
-	baseLogger *slog.Logger
-	log        logBuffer
-	steps      stepChannel
+	ctx         context.Context
+	cancel      context.CancelCauseFunc
+	startTime   time.Time
+	decoding    Decoding
+	baseLogger  *slog.Logger
+	log         logBuffer
+	steps       stepChannel
+	checkpoints checkpointState
 }
 
 type executionKey struct{}

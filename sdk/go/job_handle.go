@@ -96,13 +96,19 @@ type RetryParams struct {
 	Reason     string   // Recorded in the job log.
 	RerunSteps []string // Steps of a workflow that run again although they succeeded.
 	SkipSteps  []string // Failed steps of a workflow that count as successful.
+	FromStart  bool     // Whether the new run discards the checkpoints, signals and finished steps.
 }
 
-// Retry runs the job's last dead run again, and returns ACCEPTED or NOT_DEAD. A workflow resumes at its failed steps.
+// Retry runs the job's last dead run again, and returns ACCEPTED or NOT_DEAD. The new run keeps the checkpoints, and a
+// workflow resumes at its failed steps.
 func (j *JobHandle) Retry(ctx context.Context, params RetryParams) (string, error) {
-	body := object{}.set("rerun_steps", params.RerunSteps).set("skip_steps", params.SkipSteps)
+	body := object{}.set("rerun_steps", params.RerunSteps).set("skip_steps", params.SkipSteps).set("from_start", params.FromStart)
+	needed := workflowsFeature
+	if params.FromStart {
+		needed = checkpointsFeature
+	}
 	if len(body) > 0 {
-		if err := j.client.require(ctx, workflowsFeature); err != nil {
+		if err := j.client.require(ctx, needed); err != nil {
 			return "", err
 		}
 	}
@@ -143,7 +149,7 @@ func (j *JobHandle) triggerBody(ctx context.Context, params TriggerParams) (obje
 type UpdateParams struct {
 	Options          Options  // The fields that are set are changed.
 	Payload          any      // Replaces the payload unless it is nil.
-	Reset            []string // Top-level fields of the HTTP API's Job that return to their defaults, such as "params".
+	Reset            []string // The fields that return to their defaults: top-level ones of the HTTP API's Job, or "repeat.fixed_delay".
 	ExpectedRevision int      // If it is not 0 and the job has another revision, the outcome is REVISION_CONFLICT.
 	Reason           string   // Recorded in the job log.
 }
@@ -159,7 +165,13 @@ func (j *JobHandle) Update(ctx context.Context, params UpdateParams) (string, er
 	}
 	job.set("content_type", params.Options.ContentType)
 	for _, field := range params.Reset {
-		job[field] = nil
+		if field != "repeat.fixed_delay" {
+			job[field] = nil
+		} else if repeat, ok := job["repeat"].(object); ok {
+			repeat["fixed_delay"] = false
+		} else {
+			job["repeat"] = object{"fixed_delay": false}
+		}
 	}
 	if err := j.client.require(ctx, requiredFeature(job)); err != nil {
 		return "", err

@@ -74,6 +74,11 @@ type RunInfo struct {
 	Result      Bytes     // The value that the job returned.
 	Error       string    // The error, if the run did not succeed.
 	Progress    Progress  // The last reported progress.
+
+	Parked         *Parked // Set while the run snoozes or waits for a time or a signal.
+	Parks          int     // How many executions ended with a wait. They count as neither retries nor reclaims.
+	HasCheckpoints bool    `json:"has_checkpoints"` // Whether the run has checkpoints or unread signals.
+	OutcomeUnknown bool    `json:"outcome_unknown"` // Whether the execution of an at-most-once run was lost or interrupted.
 }
 
 // UnmarshalJSON reads a Run of the HTTP API.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 )
 
 type feature struct {
@@ -26,7 +27,8 @@ var (
 	compositionFeature = feature{13, "on-demand jobs, step options and stopping with cleanup", []string{
 		"on_demand", "only_if", "optional", "secrets",
 	}}
-	healthFeature = feature{15, "Approvers and FinishWithin", []string{"approvers"}}
+	healthFeature      = feature{15, "Approvers and FinishWithin", []string{"approvers"}}
+	checkpointsFeature = feature{16, "checkpoints, waits, signals, AtMostOnce and FixedDelay", []string{"at_most_once", "signal"}}
 )
 
 // requiredFeature returns the newest feature that an encoded job or step uses.
@@ -36,7 +38,12 @@ func requiredFeature(job object) feature {
 		newest = gatesFeature
 	}
 	if notify, _ := job["notify"].(object); notify["finish_within"] != nil {
-		return healthFeature
+		newest = healthFeature
+	}
+	if repeat, ok := job["repeat"].(object); ok {
+		if _, isUsed := repeat["fixed_delay"]; isUsed {
+			newest = checkpointsFeature
+		}
 	}
 	steps, _ := job["steps"].([]object)
 	for _, step := range steps {
@@ -44,7 +51,7 @@ func requiredFeature(job object) feature {
 			newest = needed
 		}
 	}
-	for _, candidate := range []feature{healthFeature, compositionFeature, gatesFeature, workflowsFeature} {
+	for _, candidate := range []feature{checkpointsFeature, healthFeature, compositionFeature, gatesFeature, workflowsFeature} {
 		for _, field := range candidate.fields {
 			if _, isUsed := job[field]; isUsed && candidate.level > newest.level {
 				return candidate
@@ -85,4 +92,24 @@ func (f feature) unsupportedAt(level int32) error {
 	return &Error{Reason: "NODE_BEHIND", status: http.StatusConflict, Message: fmt.Sprintf(
 		"the cluster has feature level %d, but level %d is required for %s; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`",
 		level, f.level, f.name)}
+}
+
+// explain replaces the error of a cluster that is too old for the feature's calls.
+func (f feature) explain(err error) error {
+	if !lacksCall(err) {
+		return err
+	}
+	return &Error{Reason: "NODE_BEHIND", status: http.StatusConflict, cause: err, Message: fmt.Sprintf(
+		"feature level %d is required for %s; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`", f.level, f.name)}
+}
+
+// lacksCall reports whether the JobTracker or its leader is too old for a call. An old leader restricts unknown calls to admins.
+func lacksCall(err error) bool {
+	switch failure := failureOf(err); failure.Reason {
+	case "PATH_UNKNOWN", "UNSUPPORTED", "NODE_BEHIND":
+		return true
+	case "PERMISSION_DENIED":
+		return strings.Contains(failure.Message, "requires a token that has the role admin")
+	}
+	return false
 }

@@ -42,7 +42,7 @@ type logBuffer struct {
 	mutex                            sync.Mutex
 	lines, tail                      []logLine
 	count, bytes, tailBytes, dropped int
-	progress                         *Progress
+	progress, latest                 *Progress // Only latest remains after the progress was sent.
 	isClosed                         bool
 }
 
@@ -70,7 +70,7 @@ func (b *logBuffer) add(level, text string) {
 func (b *logBuffer) setProgress(progress Progress) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
-	b.progress = &progress
+	b.progress, b.latest = &progress, &progress
 	b.notify()
 }
 
@@ -106,6 +106,12 @@ func (b *logBuffer) takeProgress() *Progress {
 	progress := b.progress
 	b.progress = nil
 	return progress
+}
+
+func (b *logBuffer) lastProgress() Progress {
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
+	return *firstOf(b.latest, &Progress{})
 }
 
 func (b *logBuffer) acknowledge(upTo int) {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	raftsman "github.com/raftsman/raftsman/sdk/go"
+	"github.com/raftsman/raftsman/sdk/go/raftsmantest"
 )
 
 func serve(t *testing.T, handler http.HandlerFunc) string {
@@ -168,6 +169,15 @@ func TestNewerFieldsWaitForTheFeatureLevel(t *testing.T) {
 			submit(raftsman.Options{Cron: &raftsman.Cron{Expression: "@daily"}, Calendar: "office"}),
 			submit(raftsman.Options{Workflow: &raftsman.Workflow{Steps: []raftsman.Step{{Name: "n", Workflow: nested}}}}),
 		},
+		16: {
+			submit(raftsman.Options{AtMostOnce: true, Notify: &raftsman.Notify{FinishWithin: time.Hour}}),
+			submit(raftsman.Options{Repeat: &raftsman.Repeat{Interval: time.Hour, FixedDelay: true}}),
+			submit(raftsman.Options{Workflow: &raftsman.Workflow{Steps: []raftsman.Step{{Name: "n", Signal: "go"}}}}),
+			func() error {
+				_, err := client.Job("1.0").Retry(ctx, raftsman.RetryParams{FromStart: true})
+				return err
+			},
+		},
 	} {
 		level.Store(int32(required - 1))
 		for _, call := range calls {
@@ -229,6 +239,34 @@ func TestJobThatIgnoresTheShutdownIsReturned(t *testing.T) {
 	stop()
 	equal(t, receive(t, done), nil)
 	contains(t, receive(t, reports), "INTERRUPTED")
+}
+
+// The cluster keeps pushing the execution, although it acknowledges every return.
+func TestInterruptedExecutionIsNotStartedAgain(t *testing.T) {
+	t.Parallel()
+	var starts, returns atomic.Int32
+	tracker := raftsman.NewTaskTracker(raftsman.New(serve(t, func(response http.ResponseWriter, request *http.Request) {
+		if body, _ := io.ReadAll(request.Body); strings.Contains(string(body), "INTERRUPTED") {
+			returns.Add(1)
+		}
+		lease, jobs := "3600s", `{"execution":"1","kind":"echo"}`
+		if returns.Load() >= 3 {
+			jobs = ""
+		}
+		if starts.Load() > returns.Load() {
+			lease = "1ms"
+		}
+		time.Sleep(10 * time.Millisecond)
+		fmt.Fprintf(response, `{"stop_working_after":%q,"jobs":[%s]}`, lease, jobs)
+	})), "g")
+	raftsman.AddWorker(tracker, echo, func(ctx context.Context, _ *raftsman.Execution, _ string) (string, error) {
+		starts.Add(1)
+		<-ctx.Done()
+		return "", ctx.Err()
+	})
+	raftsmantest.Start(t, tracker)
+	eventually(t, "the execution is returned again", func() bool { return returns.Load() >= 3 })
+	equal(t, starts.Load(), 1)
 }
 
 func TestRunEndsWithItsContextDuringAnOutage(t *testing.T) {

@@ -67,6 +67,9 @@ type Options struct {
 	Timeout time.Duration
 	// StartDeadline skips a run that has not started this long after it became due. Default: no limit.
 	StartDeadline time.Duration
+	// AtMostOnce gives each run at most one execution. If that is lost or interrupted, the run becomes DEAD with
+	// [RunInfo.OutcomeUnknown]. The job can neither have retries nor wait. Steps and shards inherit the option.
+	AtMostOnce bool
 
 	// Gate limits the concurrency, rate or order of runs. An empty &Gate{} removes the default gate.
 	Gate *Gate
@@ -137,11 +140,12 @@ const (
 	DSTShiftBoth  DSTRule = "SHIFT_BOTH"  // Shifts past a gap, and runs on both passes of an overlap.
 )
 
-// Repeat is a fixed-rate schedule.
+// Repeat is a schedule with a fixed rate or a fixed delay.
 type Repeat struct {
-	Interval time.Duration // The time between occurrences.
-	Count    int           // The total number of occurrences. Default: no limit.
-	First    time.Time     // The first occurrence. Default: the time of the submit.
+	Interval   time.Duration // The time between occurrences.
+	Count      int           // The total number of occurrences. Default: no limit.
+	First      time.Time     // The first occurrence. Default: the time of the submit.
+	FixedDelay bool          // Whether Interval counts from the end of the previous run.
 }
 
 // Misfire is a policy for missed occurrences: [MisfireRunOnce], [MisfireSkip] or the result of [MisfireCatchUp].
@@ -216,7 +220,8 @@ func (o Options) encode() (object, error) {
 		set("misfire_after", o.MisfireAfter).set("retry", encodeRetry(o.MaxRetries, o.Backoff)).set("run_timeout", o.Timeout).
 		set("start_deadline", o.StartDeadline).set("labels", o.Labels).set("sticky_key", o.StickyKey).set("may_spawn", o.MaySpawn).
 		set("need_feedback", o.FeedbackGroup != "").set("submit_node_group", firstOf(o.FeedbackGroup, o.SubmitterGroup)).
-		set("description", o.Description).set("owner", o.Owner).set("tags", o.Tags).set("on_demand", o.OnDemand)
+		set("description", o.Description).set("owner", o.Owner).set("tags", o.Tags).set("on_demand", o.OnDemand).
+		set("at_most_once", o.AtMostOnce)
 	cron := CronSchedule{DST: o.DST, Calendar: o.Calendar, Shift: o.Shift}
 	if o.Cron != nil {
 		cron.Cron = *o.Cron
@@ -225,7 +230,7 @@ func (o Options) encode() (object, error) {
 		job["cron"] = &cron
 	}
 	if r := o.Repeat; r != nil {
-		job["repeat"] = object{}.set("interval", r.Interval).set("count", r.Count).set("first_time", r.First)
+		job["repeat"] = object{}.set("interval", r.Interval).set("count", r.Count).set("first_time", r.First).set("fixed_delay", r.FixedDelay)
 	}
 	if o.AllowOverlap != nil {
 		job["rely_on_previous_cycle"] = !*o.AllowOverlap

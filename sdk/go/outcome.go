@@ -31,6 +31,7 @@ func (o *Outcome) Error() string { return o.Why }
 func Failed(why string) error { return &Outcome{Action: ActionFailed, Why: why} }
 
 // Later returns an error that uses one of the job's retries after a delay, or after the job's backoff if the delay is 0.
+// [Execution.Snooze] uses no retry.
 func Later(after time.Duration, why string) error {
 	return &Outcome{Action: ActionLater, After: after, Why: why}
 }
@@ -40,15 +41,15 @@ func Permanent(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &permanentError{Outcome{Action: ActionFailed, Why: err.Error()}, err}
+	return &outcomeError{Outcome{Action: ActionFailed, Why: err.Error()}, err}
 }
 
-type permanentError struct {
+type outcomeError struct {
 	Outcome
 	cause error
 }
 
-func (e *permanentError) Unwrap() []error { return []error{&e.Outcome, e.cause} }
+func (e *outcomeError) Unwrap() []error { return []error{&e.Outcome, e.cause} }
 
 // limits are those of the cluster, which every poll response repeats.
 type limits struct {
@@ -90,12 +91,12 @@ func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (e
 	if err == nil && len(data) > limits.ResultBytes {
 		err = Failed(fmt.Sprintf("the result has %d bytes; at most %d are allowed", len(data), limits.ResultBytes))
 	}
-	err = job.steps.finish(job.ctx, err)
+	err = job.steps.finish(job.ctx, job.checkpoints.haltOr(err))
 	if cause := context.Cause(job.ctx); cause != nil && errors.Is(err, job.ctx.Err()) && !errors.Is(err, cause) {
 		err = fmt.Errorf("%w: %w", cause, err)
 	}
 	result := job.result(data, err, limits)
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrParked) {
 		job.logFailure(result.Action, err)
 	}
 	return result, err

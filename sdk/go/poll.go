@@ -31,7 +31,9 @@ type pollResponse struct {
 
 type push struct {
 	Execution
-	RunTimeout duration `json:"run_timeout"`
+	RunTimeout      duration `json:"run_timeout"`
+	HasCheckpoints  bool     `json:"has_checkpoints"`
+	CheckpointScope string   `json:"checkpoint_scope"`
 }
 
 // decode is like json.Unmarshal, which would scan each JSON payload twice. Until the rest is decoded, a payload's place holds its index.

@@ -58,6 +58,22 @@ func (r *RunHandle) Reject(ctx context.Context, step, reason string) error {
 	return r.job().Reject(ctx, step, reason)
 }
 
+// Signal is like [JobHandle.Signal] for this run.
+func (r *RunHandle) Signal(ctx context.Context, name string, params SignalParams) error {
+	_, err := r.job().Signal(ctx, name, params)
+	return err
+}
+
+// Checkpoints is like [JobHandle.Checkpoints] for this run.
+func (r *RunHandle) Checkpoints(ctx context.Context) (CheckpointList, error) {
+	return r.job().Checkpoints(ctx)
+}
+
+// Checkpoint is like [JobHandle.Checkpoint] for this run.
+func (r *RunHandle) Checkpoint(ctx context.Context, name string) (Checkpoint, error) {
+	return r.job().Checkpoint(ctx, name)
+}
+
 // TerminateWithCleanup stops a workflow like [Client.TerminateRun], but its steps with [WhenAlways] or [WhenFailure] still run.
 func (r *RunHandle) TerminateWithCleanup(ctx context.Context, reason string) (string, error) {
 	if err := r.client.require(ctx, compositionFeature); err != nil {

@@ -13,6 +13,12 @@ type Simulation struct {
 	Request Request // The job. Its payload, params, timeout and trace context apply.
 	Attempt int     // Default: 1.
 	Inputs  []Input // The outcomes that [Execution.Inputs] returns.
+
+	// Previous continues the run of an earlier result, with its checkpoints and unread signals. Its wait has reached the deadline, so a
+	// pending [Receive] times out unless Signals has its signal.
+	Previous *SimulationResult
+	// Signals arrive before the execution starts.
+	Signals []SimulatedSignal
 }
 
 // SimulationResult is everything that an execution would have reported to the cluster.
@@ -25,6 +31,13 @@ type SimulationResult struct {
 	Progress     Progress      // The last reported progress.
 	Items        []Item        // The emitted items.
 	Continuation *Workflow     // The argument of [Execution.Continue].
+
+	Checkpoints []Checkpoint   // The checkpoints of the run, oldest first.
+	Signals     []UnreadSignal // The signals that the run has not received.
+	Parked      *Parked        // Set if the execution ended with a wait or a snooze.
+	AtMostOnce  bool           // Whether the run is at most once, by its option or by [Execution.AtMostOnce].
+
+	plannedTime time.Time
 }
 
 // Simulate runs one execution without a cluster, with the same decoding, middleware, limits and error mapping as [TaskTracker.Run]. It
@@ -47,12 +60,19 @@ func (t *TaskTracker) Simulate(ctx context.Context, simulation Simulation) (Simu
 	}
 	maps.Copy(job.Params, request.SecretParams)
 	backend := &localSteps{inputs: simulation.Inputs}
+	if err := backend.prepare(simulation); err != nil {
+		return SimulationResult{}, err
+	}
+	if previous := simulation.Previous; previous != nil {
+		job.PlannedTime, job.checkpoints.needsRead = firstOf(previous.plannedTime, job.PlannedTime), true
+	}
 	job.steps.backend = backend
 	defer job.begin(ctx, t.logger(), request.Timeout, defaultLimits)()
 	result, err := t.execute(job, handler, defaultLimits)
 	job.log.close()
 
-	simulated := SimulationResult{Action: result.Action, Result: result.Result, Err: err}
+	simulated := SimulationResult{Action: result.Action, Result: result.Result, Err: err, plannedTime: job.PlannedTime}
+	backend.reportTo(&simulated)
 	simulated.RetryAfter, _ = time.ParseDuration(result.RetryAfter)
 	if err == nil {
 		simulated.Items, simulated.Continuation = backend.items, job.steps.continuation
@@ -67,6 +87,7 @@ func (t *TaskTracker) Simulate(ctx context.Context, simulation Simulation) (Simu
 }
 
 type localSteps struct {
+	localCheckpoints
 	inputs []Input
 	items  []Item
 }

@@ -51,6 +51,9 @@ func (e *Execution) Emit(ctx context.Context, value any) error { return e.EmitKe
 
 // EmitKeyed is like [Execution.Emit], with a key of at most 256 bytes.
 func (e *Execution) EmitKeyed(ctx context.Context, key string, value any) error {
+	if name := ctx.Value(onceKey{}); name != nil {
+		return e.checkpoints.fail(fmt.Errorf("checkpoint %q: cannot emit inside Once, which a later execution skips; emit after it", name))
+	}
 	s := &e.steps
 	payload, err := encodeResult(value)
 	s.mutex.Lock()
@@ -93,6 +96,8 @@ var errNoBackend = errors.New("the execution does not belong to a TaskTracker; u
 type stepBackend interface {
 	emit(ctx context.Context, fields object) error
 	readInputs(ctx context.Context, step, token string) ([]Input, string, error)
+	readCheckpoints(ctx context.Context) ([]Checkpoint, error)
+	writeCheckpoint(ctx context.Context, write checkpointWrite) (checkpointResponse, error)
 }
 
 type stepChannel struct {
@@ -158,7 +163,7 @@ func (c clusterSteps) emit(ctx context.Context, fields object) error {
 	var response struct {
 		Level int32 `json:"feature_level"`
 	}
-	err := c.send(ctx, "emit", fields, "items", &response)
+	err := c.send(ctx, apiPath("emit"), fields, "items", &response)
 	if items, _ := fields["items"].([]Item); len(items) > 1 && exceedsProxyLimit(err) {
 		first, half := fields["first"].(int), len(items)/2
 		if err := c.emit(ctx, object{"first": first, "items": items[:half]}); err != nil {
@@ -178,15 +183,18 @@ func (c clusterSteps) readInputs(ctx context.Context, step, token string) ([]Inp
 		Inputs []Input
 		Token  string `json:"next_page_token"`
 	}
-	err := c.send(ctx, "inputs", object{"step": step, "page_size": itemsPerRequestMax, "page_token": token}, "inputs", &response)
+	err := c.send(ctx, apiPath("inputs"), object{"step": step, "page_size": itemsPerRequestMax, "page_token": token}, "inputs", &response)
 	return response.Inputs, response.Token, err
 }
 
-func (c clusterSteps) send(ctx context.Context, route string, body object, field string, response any) error {
+func (c clusterSteps) send(ctx context.Context, path string, body object, field string, response any) error {
 	s := c.session
 	body["node_group"], body["identity"], body["execution"] = s.who.NodeGroup, s.who.Identity, c.execution
 	items, _ := body["items"].([]Item)
-	_, err := s.tracker.Client.persist(ctx, post(apiPath(route), body, field), response, func(err error) bool {
+	_, err := s.tracker.Client.persist(ctx, post(path, body, field), response, func(err error) bool {
+		if lacksCall(err) {
+			return false
+		}
 		// The token may be in the middle of a rotation. The job's context ends with the session if the problem persists.
 		isTemporary := isOutage(err) || errors.Is(err, ErrNotAllowed) || errors.As(err, new(setupError))
 		return s.ctx.Err() == nil && s.retryIf(isTemporary && (len(items) <= 1 || !exceedsProxyLimit(err)), err)

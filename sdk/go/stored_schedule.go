@@ -21,7 +21,7 @@ type storedSchedule struct {
 
 // stepWork has the fields of a step that say what runs and that the cluster stores as given. It rewrites others, such as retries and gates.
 type stepWork struct {
-	Name, Kind, When              string
+	Name, Kind, When, Signal      string
 	NodeGroup                     string `json:"node_group"`
 	PayloadFrom                   string `json:"payload_from"`
 	ItemsFrom                     string `json:"items_from"`
@@ -106,15 +106,16 @@ func (s storedSchedule) hasFinished(request Request) bool {
 	var spec struct {
 		EndTime time.Time `json:"end_time"`
 		Repeat  struct {
-			Interval duration
-			Count    int
-			First    time.Time `json:"first_time"`
+			Interval   duration
+			Count      int
+			First      time.Time `json:"first_time"`
+			FixedDelay bool      `json:"fixed_delay"`
 		}
 	}
 	isUnchanged := json.Unmarshal(s.Spec.Raw, &spec) == nil &&
 		s.Spec.Kind == request.Kind && s.hasPayloadOf(request) && maps.Equal(s.Spec.Params, request.Params) && s.hasStepsOf(request) &&
 		formatDuration(time.Duration(spec.Repeat.Interval)) == formatDuration(repeat.Interval) && spec.Repeat.Count == repeat.Count &&
-		(repeat.First.IsZero() || formatTime(spec.Repeat.First) == formatTime(repeat.First))
+		spec.Repeat.FixedDelay == repeat.FixedDelay && (repeat.First.IsZero() || formatTime(spec.Repeat.First) == formatTime(repeat.First))
 	// The job's state does not show whether it was cancelled early, because it is that of the last run.
 	reachedCount := repeat.Count > 0 && s.occurrences() >= repeat.Count
 	reachedEnd := !end.IsZero() && formatTime(spec.EndTime) == formatTime(end) && !s.EndTime.Add(repeat.Interval).Before(end)

@@ -232,8 +232,8 @@ func (c *Client) sendBatch(ctx context.Context, batch *Batch) ([]SubmitResult, e
 }
 
 func (c *Client) encodeBatch(ctx context.Context, batch *Batch) ([]object, error) {
-	if !isPrintable(strings.ReplaceAll(batch.IdempotencyKey, " ", "")) {
-		return nil, invalid("idempotency_key", "the idempotency key %q is invalid; use printable ASCII", batch.IdempotencyKey)
+	if err := checkIdempotencyKey(batch.IdempotencyKey); err != nil {
+		return nil, err
 	}
 	jobs := make([]object, len(batch.Requests))
 	for i, request := range batch.Requests {
@@ -256,6 +256,13 @@ func (c *Client) encodeBatch(ctx context.Context, batch *Batch) ([]object, error
 		}
 	}
 	return jobs, nil
+}
+
+func checkIdempotencyKey(key string) error {
+	if !isPrintable(strings.ReplaceAll(key, " ", "")) {
+		return invalid("idempotency_key", "the idempotency key %q is invalid; use printable ASCII", key)
+	}
+	return nil
 }
 
 // checkParams rejects the text that encoding/json would replace.

@@ -15,7 +15,7 @@ type Workflow struct {
 }
 
 // Step is a template for the child jobs of a workflow. [Definition.Step] fills it from a job's definition. A step with neither Kind nor
-// Workflow only waits for its Delay or its Approval.
+// Workflow only waits for its Delay, its Approval or its Signal.
 type Step struct {
 	Name     string    // The name, which is unique among its siblings. Default: Kind.
 	Kind     string    // The kind of the children.
@@ -30,6 +30,7 @@ type Step struct {
 	Secrets  []string      // The workflow's secret params that the step receives: all if it is nil, and none if it is empty.
 
 	Approvers []string // The only tokens or people who may approve or reject, by name or email address. It implies Approval.
+	Signal    string   // Without Kind: waits for a signal of this name, whose payload becomes the result. Timeout limits the wait.
 
 	Payload     any    // The payload, encoded like that of a job. Default: the workflow's payload.
 	PayloadFrom string // A step with one child, whose result becomes the payload. It implies After.
@@ -43,6 +44,7 @@ type Step struct {
 	Priority      *int              // Default: that of the workflow.
 	MaxRetries    *int              // The retries of each child. Default: 0.
 	Backoff       Backoff           // The delay before each retry.
+	AtMostOnce    bool              // See [Options.AtMostOnce]. Default: that of the workflow.
 	Timeout       time.Duration     // The limit of each execution, or of each nested workflow.
 	StartDeadline time.Duration     // Skips a child that has not started in time, which counts as a failure.
 	Labels        map[string]string // The labels that a TaskTracker must have.
@@ -150,7 +152,8 @@ func (s Step) encode() (object, error) {
 		set("each_item", s.EachItem).set("node_group", s.NodeGroup).set("content_type", firstOf(s.ContentType, contentType)).
 		set("params", s.Params).set("priority", s.Priority).set("retry", encodeRetry(s.MaxRetries, s.Backoff)).
 		set("run_timeout", s.Timeout).set("start_deadline", s.StartDeadline).set("labels", s.Labels).set("sticky", s.Sticky).
-		set("may_spawn", s.MaySpawn).set("need_feedback", s.Feedback).set("only_if", s.OnlyIf.encode()).set("optional", s.Optional)
+		set("may_spawn", s.MaySpawn).set("need_feedback", s.Feedback).set("only_if", s.OnlyIf.encode()).set("optional", s.Optional).
+		set("signal", s.Signal).set("at_most_once", s.AtMostOnce)
 	if s.Secrets != nil {
 		step["secrets"] = object{"names": s.Secrets}
 	}
@@ -176,6 +179,6 @@ func (s Step) withDefaults(kind string, defaults Options) Step {
 	})
 	s.Kind, s.NodeGroup, s.Params, s.Priority, s.MaxRetries, s.Backoff = kind, o.NodeGroup, o.Params, o.Priority, o.MaxRetries, o.Backoff
 	s.Timeout, s.StartDeadline, s.Labels, s.MaySpawn = o.Timeout, o.StartDeadline, o.Labels, slices.Clone(o.MaySpawn)
-	s.Gate, s.GateKey, s.FanOut = o.Gate, o.GateKey, o.FanOut
+	s.Gate, s.GateKey, s.FanOut, s.AtMostOnce = o.Gate, o.GateKey, o.FanOut, s.AtMostOnce || o.AtMostOnce
 	return s
 }

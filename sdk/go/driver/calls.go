@@ -22,16 +22,33 @@ type job struct {
 	RetryDelay    duration            `json:"retry_delay"`
 	FeedbackGroup string              `json:"feedback_group"`
 	OnConflict    raftsman.OnConflict `json:"on_conflict"`
+	AtMostOnce    bool                `json:"at_most_once"`
+	FixedDelay    bool                `json:"fixed_delay"`
+	Every         duration
+	Steps         []struct {
+		Name, Kind, Signal string
+		AtMostOnce         bool `json:"at_most_once"`
+	}
 }
 
 func (j job) request() raftsman.Request {
 	options := raftsman.Options{
 		TaskID: j.TaskID, NodeGroup: j.NodeGroup, Params: j.Params, Priority: j.Priority, Delay: time.Duration(j.Delay),
 		MaxRetries: j.MaxRetries, Backoff: raftsman.Backoff{Fixed: time.Duration(j.RetryDelay)}, FeedbackGroup: j.FeedbackGroup,
-		OnConflict: j.OnConflict, Trace: raftsman.TraceContext{Traceparent: j.Traceparent},
+		OnConflict: j.OnConflict, Trace: raftsman.TraceContext{Traceparent: j.Traceparent}, AtMostOnce: j.AtMostOnce,
 	}
 	if j.Cron != "" {
 		options.Cron = &raftsman.Cron{Expression: j.Cron}
+	}
+	if j.Every != 0 {
+		options.Repeat = &raftsman.Repeat{Interval: time.Duration(j.Every), FixedDelay: j.FixedDelay}
+	}
+	if j.Steps != nil {
+		var workflow raftsman.Workflow
+		for _, step := range j.Steps {
+			workflow.Steps = append(workflow.Steps, raftsman.Step{Name: step.Name, Kind: step.Kind, Signal: step.Signal, AtMostOnce: step.AtMostOnce})
+		}
+		return workflow.Request(j.Payload, options)
 	}
 	return raftsman.Define[[]byte, []byte](j.Kind).Request(j.Payload, options)
 }
@@ -86,6 +103,15 @@ func (d *driver) call(ctx context.Context, line command) (object, error) {
 	case "result_typed":
 		value, err := typedJobs[line.Kind].result(ctx, d.client, line.JobID)
 		return object{"value": value}, err
+	case "signal":
+		return object{}, d.signal(ctx, line)
+	case "checkpoints":
+		return d.listCheckpoints(ctx, line)
+	case "run":
+		return d.describeRun(ctx, line)
+	case "retry":
+		outcome, err := d.client.Job(line.JobID).Retry(ctx, raftsman.RetryParams{FromStart: line.FromStart})
+		return object{"outcome": outcome}, err
 	case "cancel":
 		outcome, err := d.client.Job(line.JobID).Cancel(ctx, line.Reason)
 		return object{"job_id": line.JobID, "outcome": outcome}, err

@@ -31,7 +31,7 @@ func (d *duration) UnmarshalText(text []byte) error {
 
 // command has the fields of all commands.
 type command struct {
-	Do, Level, Text, Action, Error, Identity, Execution, Group, Reason string
+	Do, Level, Text, Action, Error, Identity, Execution, Group, Reason, Name, Type string
 
 	Call, Percent, Slots int
 	Timeout              duration
@@ -39,7 +39,8 @@ type command struct {
 	Kind                 string
 	Value                json.RawMessage
 	Typed                bool
-	Schedules            []schedule
+	Schedules            []extendedSchedule
+	Calls                []scriptCall
 	Job                  job
 	Jobs                 []job
 	JobID                string   `json:"job_id"`
@@ -54,6 +55,8 @@ type command struct {
 	PruneAfter           duration `json:"prune_after"`
 	RetryUndecodable     bool     `json:"retry_undecodable"`
 	RejectMissingFields  bool     `json:"reject_missing_fields"`
+	IdempotencyKey       string   `json:"idempotency_key"`
+	FromStart            bool     `json:"from_start"`
 }
 
 type driver struct {
@@ -86,7 +89,8 @@ func main() {
 func (d *driver) dispatch(line command) {
 	switch line.Do {
 	case "client": // An HTTP client has no identity.
-	case "submit", "submit_many", "submit_examples", "submit_typed", "result", "result_typed", "cancel", "terminate":
+	case "submit", "submit_many", "submit_examples", "submit_typed", "result", "result_typed", "cancel", "terminate",
+		"signal", "checkpoints", "retry", "run":
 		go d.respond(line)
 	case "tasktracker":
 		d.trackers.Add(1)
@@ -198,6 +202,10 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 			case "emit", "inputs":
 				response, err := callStep(ctx, job, line)
 				d.reply(line, response, err)
+			case "script":
+				if err := (script{d, job}).run(ctx, line.Calls); err != nil {
+					return nil, err
+				}
 			case "throw":
 				panic(line.Error)
 			case "end":

@@ -2,6 +2,7 @@ package recipes
 
 import (
 	"context"
+	"errors"
 
 	raftsman "github.com/raftsman/raftsman/sdk/go"
 	"go.opentelemetry.io/otel/codes"
@@ -33,7 +34,7 @@ func TraceJobs(tracer trace.Tracer) raftsman.Middleware {
 			ctx, span := tracer.Start(ctx, job.Kind, trace.WithSpanKind(trace.SpanKindConsumer))
 			defer span.End()
 			result, err := next(ctx, job)
-			if err != nil {
+			if err != nil && !errors.Is(err, raftsman.ErrParked) {
 				span.SetStatus(codes.Error, err.Error())
 			}
 			return result, err

@@ -1,0 +1,66 @@
+// The requests with which an execution reads and writes its checkpoints.
+
+package raftsman
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// checkpointWrite is the API's WriteCheckpointRequest.
+type checkpointWrite struct {
+	operation    string // The name of the request's field, such as "wait".
+	name, signal string
+	value        []byte
+	sequence     uint64
+	delay        time.Duration
+	until        time.Time
+	progress     Progress
+}
+
+type checkpointResponse struct {
+	Checkpoint Checkpoint
+	Park       bool
+}
+
+// subject names the call in errors.
+func (w checkpointWrite) subject() string {
+	if w.name == "" {
+		return w.operation
+	}
+	return fmt.Sprintf("checkpoint %q", w.name)
+}
+
+func (w checkpointWrite) argument() any {
+	switch w.operation {
+	case "result", "cursor":
+		return object{}.set("value_base64", w.value).set("sequence", w.sequence)
+	case "wait", "snooze":
+		return formatDuration(max(w.delay, 0))
+	case "wait_until":
+		return formatTime(time.UnixMilli(max(w.until.UnixMilli(), 0)))
+	case "receive":
+		return object{"signal": w.signal, "timeout": formatDuration(max(w.delay, 0))}
+	}
+	return true
+}
+
+func (c clusterSteps) writeCheckpoint(ctx context.Context, write checkpointWrite) (response checkpointResponse, err error) {
+	body := object{write.operation: write.argument()}.set("name", write.name).
+		set("progress_done", write.progress.Done).set("progress_total", write.progress.Total)
+	err = c.send(ctx, apiPath("checkpoints", "write"), body, "execution", &response)
+	return response, checkpointsFeature.explain(err)
+}
+
+func (c clusterSteps) readCheckpoints(ctx context.Context) ([]Checkpoint, error) {
+	pager := Pager[Checkpoint]{fetch: func(ctx context.Context, token string) ([]Checkpoint, string, error) {
+		var response struct {
+			Checkpoints []Checkpoint
+			Token       string `json:"next_page_token"`
+		}
+		err := c.send(ctx, apiPath("checkpoints", "read"), object{"page_token": token}, "execution", &response)
+		return response.Checkpoints, response.Token, checkpointsFeature.explain(err)
+	}}
+	return pager.All(ctx)
+}

@@ -1,0 +1,243 @@
+// The checkpoints of one execution. Once it has parked or broken a rule, every further call returns the same error, which also becomes
+// the outcome even if the job ignores it.
+
+package raftsman
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+// The cluster's limits.
+const (
+	checkpointNameBytesMax, checkpointBytesMax = 128, 64 << 10
+	waitMax                                    = 366 * 24 * time.Hour
+)
+
+// storeGrace is how long finished work may take to be stored after its context has ended. It is shorter than abandonDelay.
+const storeGrace = time.Second
+
+type checkpointState struct {
+	scope string
+	halt  atomic.Pointer[error]
+
+	// mutex is held while a wait is sent, so that no Once starts whose result the parked run could not store.
+	mutex     sync.Mutex
+	needsRead bool
+	entries   map[string]*checkpointEntry
+	running   []string // The Once calls that have started their function and have not returned.
+}
+
+type checkpointEntry struct {
+	kind     CheckpointKind
+	stored   *Checkpoint
+	isUsed   bool
+	sequence uint64 // The highest one that is stored or was sent.
+}
+
+// onceKey marks the context of a Once function with the checkpoint's name.
+type onceKey struct{}
+
+func (e *Execution) once(ctx context.Context, name string, function func(context.Context) (any, error)) ([]byte, error) {
+	if stored, err := e.beginOnce(ctx, name); err != nil {
+		return nil, err
+	} else if stored != nil {
+		return stored.Value, nil
+	}
+	c, hasSucceeded := &e.checkpoints, false
+	defer func() {
+		c.mutex.Lock()
+		defer c.mutex.Unlock()
+		c.running = slices.DeleteFunc(c.running, func(other string) bool { return other == name })
+		if !hasSucceeded {
+			delete(c.entries, name)
+		}
+	}()
+	value, err := function(context.WithValue(ctx, onceKey{}, name))
+	if err != nil {
+		return nil, err
+	}
+	hasSucceeded = true
+	return e.storeValue(ctx, name, value, 0)
+}
+
+// beginOnce returns nil if the function has to run.
+func (e *Execution) beginOnce(ctx context.Context, name string) (*Checkpoint, error) {
+	c := &e.checkpoints
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	entry, err := e.claim(ctx, name, CheckpointResult)
+	if err != nil {
+		return nil, err
+	}
+	if entry.stored == nil {
+		c.running = append(c.running, name)
+	}
+	return entry.stored, nil
+}
+
+func (e *Execution) readCursor(ctx context.Context, name string) (*Checkpoint, error) {
+	e.checkpoints.mutex.Lock()
+	defer e.checkpoints.mutex.Unlock()
+	entry, err := e.claim(ctx, name, CheckpointCursor)
+	if err != nil {
+		return nil, err
+	}
+	return entry.stored, nil
+}
+
+func (e *Execution) nextSequence(ctx context.Context, name string) (uint64, error) {
+	e.checkpoints.mutex.Lock()
+	defer e.checkpoints.mutex.Unlock()
+	entry, err := e.claim(ctx, name, CheckpointCursor)
+	if err != nil {
+		return 0, err
+	}
+	entry.sequence++
+	return entry.sequence, nil
+}
+
+// storeValue stores a cursor, or a result if sequence is 0. It returns the value that the cluster now has.
+func (e *Execution) storeValue(ctx context.Context, name string, value any, sequence uint64) ([]byte, error) {
+	c := &e.checkpoints
+	data, err := encodeResult(value)
+	if err != nil {
+		return nil, c.fail(fmt.Errorf("checkpoint %q: cannot encode the value: %w", name, err))
+	}
+	if len(data) > checkpointBytesMax {
+		return nil, c.fail(fmt.Errorf("checkpoint %q: the value has %d bytes, but the limit is %d; store a reference to the data instead",
+			name, len(data), checkpointBytesMax))
+	}
+	write := checkpointWrite{name: name, operation: "result", value: data, sequence: sequence}
+	if sequence > 0 {
+		write.operation = "cursor"
+	}
+	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(storeGrace, cancel) })()
+	stored, err := e.write(extended, write)
+	if err != nil {
+		return nil, err
+	}
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	// The responses to concurrent saves can arrive in any order.
+	if entry := c.entries[name]; entry.stored == nil || stored.Sequence > entry.stored.Sequence {
+		entry.stored = &stored
+	}
+	return stored.Value, nil
+}
+
+// await returns a wait that has ended. A snooze has no kind.
+func (e *Execution) await(ctx context.Context, kind CheckpointKind, write checkpointWrite) (Checkpoint, error) {
+	c := &e.checkpoints
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if len(c.running) > 0 {
+		return Checkpoint{}, c.fail(fmt.Errorf("%s: cannot wait while Once is running for %q; wait after it has returned",
+			write.subject(), c.running[len(c.running)-1]))
+	}
+	if kind != "" {
+		entry, err := e.claim(ctx, write.name, kind)
+		if err != nil {
+			return Checkpoint{}, err
+		}
+		if entry.stored != nil && !entry.stored.Pending {
+			return *entry.stored, nil
+		}
+	}
+	return e.write(ctx, write)
+}
+
+// claim checks the use of a name, and records it. It requires the mutex.
+func (e *Execution) claim(ctx context.Context, name string, kind CheckpointKind) (*checkpointEntry, error) {
+	c := &e.checkpoints
+	if err := e.checkActive(); err != nil {
+		return nil, err
+	}
+	if name == "" || len(name) > checkpointNameBytesMax || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		return nil, c.fail(fmt.Errorf("checkpoint %q: the name must be 1 to %d bytes of printable text", name, checkpointNameBytesMax))
+	}
+	if c.entries == nil {
+		c.entries = map[string]*checkpointEntry{}
+	}
+	if c.needsRead {
+		all, err := e.steps.backend.readCheckpoints(ctx)
+		if err != nil {
+			return nil, c.failIfRejected(ctx, fmt.Errorf("checkpoint %q: %w", name, err))
+		}
+		for i, stored := range all {
+			c.entries[stored.Name] = &checkpointEntry{kind: stored.Kind, stored: &all[i], sequence: stored.Sequence}
+		}
+		c.needsRead = false
+	}
+	entry := c.entries[name]
+	switch {
+	case entry == nil:
+		entry = &checkpointEntry{kind: kind}
+		c.entries[name] = entry
+	case entry.kind != kind:
+		return nil, c.fail(fmt.Errorf("checkpoint %q: it has the kind %s, but is used as %s; choose another name", name, entry.kind, kind))
+	case entry.isUsed && kind != CheckpointCursor:
+		return nil, c.fail(fmt.Errorf("checkpoint %q: the name was already used in this execution; in a loop, add a key to it", name))
+	}
+	entry.isUsed = true
+	return entry, nil
+}
+
+func (e *Execution) write(ctx context.Context, write checkpointWrite) (Checkpoint, error) {
+	if err := e.checkActive(); err != nil {
+		return Checkpoint{}, err
+	}
+	write.progress = e.log.lastProgress()
+	response, err := e.steps.backend.writeCheckpoint(ctx, write)
+	if err != nil {
+		return Checkpoint{}, e.checkpoints.failIfRejected(ctx, fmt.Errorf("%s: %w", write.subject(), err))
+	}
+	if response.Park {
+		// This replaces the failure of a concurrent call, because the cluster parks the run whatever its outcome is.
+		var parked error = &outcomeError{Outcome{Action: ActionLater, Why: write.subject() + ": " + ErrParked.Error()}, ErrParked}
+		e.checkpoints.halt.Store(&parked)
+		return Checkpoint{}, parked
+	}
+	return response.Checkpoint, nil
+}
+
+func (e *Execution) checkActive() error {
+	if e.steps.backend == nil {
+		return errNoBackend
+	}
+	return e.checkpoints.haltOr(nil)
+}
+
+func (c *checkpointState) failIfRejected(ctx context.Context, err error) error {
+	if ctx.Err() != nil || errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	return c.fail(err)
+}
+
+// fail makes the run fail without a retry, unless the execution has already halted. It returns the error that applies.
+func (c *checkpointState) fail(err error) error {
+	c.halt.CompareAndSwap(nil, Ptr(Permanent(err)))
+	return *c.halt.Load()
+}
+
+// haltOr returns the error that halted the execution, and otherwise err.
+func (c *checkpointState) haltOr(err error) error {
+	if halt := c.halt.Load(); halt != nil {
+		return *halt
+	}
+	return err
+}
