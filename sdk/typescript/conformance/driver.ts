@@ -15,11 +15,9 @@ import {
   step,
   Worker,
 } from "../src/index.js";
+import { type Command, checkpointCalls, runScript } from "./checkpoints.js";
 import { submitExamples } from "./examples.js";
 import { addSchedule, serveTypedJobs, typedJob } from "./typed.js";
-
-// biome-ignore lint/suspicious/noExplicitAny: The members of a command depend on its name.
-type Command = any;
 
 const client = new JobClient();
 const shutdown = new AbortController();
@@ -47,13 +45,18 @@ function toArguments(job: Command) {
     priority: job.priority,
     delay: job.delay,
     cron: job.cron,
+    every: job.every && { interval: job.every, fixedDelay: job.fixed_delay },
+    atMostOnce: job.at_most_once,
+    steps: job.steps?.map(({ name, kind, signal, at_most_once }: Command) =>
+      step(name, kind ? rawJob(kind) : null, { signal, atMostOnce: at_most_once }),
+    ),
     retries: job.max_retries,
     backoff: job.retry_delay,
     feedbackGroup: job.feedback_group,
     onConflict: job.on_conflict,
     trace: job.traceparent && { traceparent: job.traceparent },
   };
-  return [rawJob(job.kind), Buffer.from(job.payload_base64 ?? "", "base64"), options] as const;
+  return [rawJob(job.kind ?? "workflow"), Buffer.from(job.payload_base64 ?? "", "base64"), options] as const;
 }
 
 function submitted(job: Pick<SubmittedJob, "id" | "outcome"> | Error): object {
@@ -61,6 +64,7 @@ function submitted(job: Pick<SubmittedJob, "id" | "outcome"> | Error): object {
 }
 
 const calls: Record<string, (command: Command) => Promise<object>> = {
+  ...checkpointCalls(client),
   async submit({ job, timeout }) {
     const [definition, payload, options] = toArguments(job);
     return submitted(await client.submit(definition, payload, { ...options, requestTimeout: timeout }));
@@ -121,13 +125,19 @@ function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
   if (job.signal.aborted) reportStop();
   else job.signal.addEventListener("abort", reportStop);
   return new Promise<Uint8Array>((resolve, reject) => {
-    inboxes.set(execution, (command) => {
-      if (command.do === "log") job.log(command.text, command.level);
+    const follow = async (command: Command) => {
+      if (command.do === "script") await runScript(job, command.calls, write);
+      else if (command.do === "log") job.log(command.text, command.level);
       else if (command.do === "progress") job.progress(command.percent);
       else if (command.do === "throw" || command.action === "EXECUTE_EXCEPTION") reject(new Error(command.error));
       else if (command.action === "EXECUTE_FAILED") reject(new Failed(command.error));
       else if (command.action === "EXECUTE_LATER") reject(new Later(command.error, command.retry_after));
       else resolve(Buffer.from(command.result_base64 ?? "", "base64"));
+    };
+    let pending = Promise.resolve();
+    inboxes.set(execution, (command) => {
+      pending = pending.then(() => follow(command));
+      pending.catch(reject);
     });
   }).finally(() => write({ event: "returned", execution }));
 }
@@ -145,7 +155,8 @@ async function runWorker(command: Command): Promise<void> {
   const { schedule_set: scheduleSet, prune_after: pruneAfter, retry_undecodable: retryUndecodable } = command;
   const worker = new Worker({ nodeGroup, identity, concurrency, resultsDir, drainTimeout, scheduleSet, pruneAfter, retryUndecodable });
   latestWorker = worker;
-  for (const schedule of command.schedules ?? []) addSchedule(worker, schedule);
+  for (const schedule of command.schedules ?? [])
+    addSchedule(worker, schedule, { job: { atMostOnce: schedule.at_most_once }, every: { fixedDelay: schedule.fixed_delay } });
   if (command.typed) serveTypedJobs(worker, write);
   else for (const kind of command.kinds) worker.handle(rawJob(kind), work);
   const ready = worker.start().then(() => shutdown.signal.aborted || write({ event: "ready" }));

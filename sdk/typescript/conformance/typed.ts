@@ -12,6 +12,7 @@ type Schema = (value: unknown, path: string[]) => Issue[];
 
 interface TypedJob {
   definition: AnyJobDefinition;
+  validate: StandardSchema<unknown, unknown>;
   /** Converts the suite's notation to a payload. */
   build(notation: unknown): unknown;
   describe(value: unknown): unknown;
@@ -43,7 +44,7 @@ function typed<Notation, Value>(
   const validate: StandardSchema<unknown, unknown> = {
     "~standard": { validate: (value) => (check(value, []).length ? { issues: check(value, []) } : { value }) },
   };
-  return { definition: defineJob(kind, { validate, validateResult: validate }), build, describe };
+  return { definition: defineJob(kind, { validate, validateResult: validate }), validate, build, describe };
 }
 
 function oneField(kind: string, field: string, check: Schema, parse: (text: string) => unknown): TypedJob {
@@ -115,8 +116,13 @@ interface Schedule {
   end_time?: string;
 }
 
-export function addSchedule(worker: Worker, { name, kind, value, cron, every, count, end_time }: Schedule): void {
+/** `newer` has the options that the released API lacks. */
+export function addSchedule(
+  worker: Worker,
+  { name, kind, value, cron, every, count, end_time }: Schedule,
+  newer: { job?: object; every?: object } = {},
+): void {
   const { definition, build } = typedJob(kind);
-  const period = every ? { every: { interval: every, count } } : { cron };
-  worker.schedule(name, definition, build(value), { ...period, endTime: end_time ? new Date(end_time) : undefined });
+  const period = every ? { every: { interval: every, count, ...newer.every } } : { cron };
+  worker.schedule(name, definition, build(value), { ...period, ...newer.job, endTime: end_time ? new Date(end_time) : undefined });
 }

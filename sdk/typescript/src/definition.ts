@@ -1,6 +1,6 @@
 /** Job definitions, which submitters and workers share. */
 
-import { checkCodec, JOB_CHECKS } from "./checks/jobs.js";
+import { checkCodec, checkValidator, JOB_CHECKS } from "./checks/jobs.js";
 import * as is from "./checks/values.js";
 import { type Codec, type StandardSchema, type Validator, ValueType, withRounding } from "./codecs.js";
 import type { JobOptions } from "./options.js";
@@ -53,11 +53,6 @@ export interface DefinitionOptions<Payload, Result, Input = Payload> extends Job
   /** The encoding of the result. Defaults to JSON. */
   resultCodec?: Codec<Result>;
 }
-
-const checkValidator = is.satisfying(
-  "a Standard Schema or a function",
-  (value) => typeof value === "function" || "~standard" in Object(value),
-);
 
 const DEFINITION_CHECKS: is.Checks<DefinitionOptions<unknown, unknown>> = {
   ...JOB_CHECKS,

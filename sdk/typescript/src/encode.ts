@@ -20,7 +20,9 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
   at: (time) => ({ trigger_time: timestamp(time) }),
   delay: (delay) => ({ trigger_delay: duration(delay) }),
   cron: (cron) => ({ cron: typeof cron === "string" ? { expression: cron } : message(cron) }),
-  every: (every) => ({ repeat: message(typeof every === "object" ? every : { interval: every }) }),
+  every: (every) => ({
+    repeat: message(typeof every === "object" ? every && { ...every, fixedDelay: every.fixedDelay || undefined } : { interval: every }),
+  }),
   startTime: (time) => ({ start_time: timestamp(time) }),
   endTime: (time) => ({ end_time: timestamp(time) }),
   spread: (spread) => ({ spread: duration(spread) }),
@@ -32,6 +34,7 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
   backoff: (delay) => ({ retry: delay && typeof delay === "object" ? { exponential: message(delay) } : { fixed: duration(delay) } }),
   timeout: (timeout) => ({ run_timeout: duration(timeout) }),
   startDeadline: (deadline) => ({ start_deadline: duration(deadline) }),
+  atMostOnce: (at_most_once) => (at_most_once ? { at_most_once } : {}),
   gate(gate) {
     // Without the explicit null, an update would declare this gate with the limits of the job's previous gate.
     if (typeof gate === "string") return { gate: { name: gate, limits: null } };
@@ -81,6 +84,15 @@ export function encodeOptions<Extra = object>(options: object, extra?: Encoders<
       fields[field] = fields[field] && typeof value === "object" ? { ...(fields[field] as Fields), ...value } : value;
     }
   }
+  return fields;
+}
+
+/** Encodes an update. Unlike a submit, which an older cluster must understand, it also names the options that it switches off. */
+export function encodeChanges(changes: { [Name in keyof JobOptions]?: JobOptions[Name] | null }): Fields {
+  const fields = encodeOptions(changes);
+  const { fixedDelay } = Object(changes.every);
+  if (changes.atMostOnce !== undefined) fields.at_most_once = Boolean(changes.atMostOnce);
+  if (fixedDelay !== undefined) (fields.repeat as Fields).fixed_delay = Boolean(fixedDelay);
   return fields;
 }
 

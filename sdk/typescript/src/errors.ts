@@ -56,6 +56,12 @@ export class Later extends Error {
   }
 }
 
+/** Thrown by a wait or a snooze to end the execution. Let it pass: the function starts again when the wait has ended. */
+export class Parked extends Error {}
+
+/** Thrown by `JobContext.receive` if no signal arrived in time. Unless the job catches it, the run fails without a retry. */
+export class SignalTimeout extends Failed {}
+
 /** Why a job is asked to stop. `TERMINATED` includes cancellation. */
 export type StopCode = "TERMINATED" | "TIMED_OUT" | "DISCONNECTED" | "DRAINING";
 
@@ -128,7 +134,16 @@ export function redact(text: string): string {
 }
 
 // An application can load both the ESM and the CommonJS build. These brands make `instanceof` work across the two.
-for (const [name, type] of Object.entries({ CallError, JobFailedError, InvalidValueError, Failed, Later, Stopped })) {
+for (const [name, type] of Object.entries({
+  CallError,
+  JobFailedError,
+  InvalidValueError,
+  Failed,
+  Later,
+  Parked,
+  SignalTimeout,
+  Stopped,
+})) {
   Object.defineProperty(type.prototype, "name", { value: name, writable: true, configurable: true });
   const brand = Symbol.for(`raftsman.${name}`);
   Object.defineProperty(type.prototype, brand, { value: true });

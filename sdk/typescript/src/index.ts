@@ -10,6 +10,8 @@ export type { Feedback, FeedbackHandler, Listener, ListenOptions } from "./clien
 export type { GateDetails, GateKeyStatus, GateStatus, Gates, KeyLimits } from "./client/gates.js";
 export type { JobChanges, JobHandle, OperationOptions, RunOption, WaitOptions } from "./client/handle.js";
 export type {
+  Checkpoint,
+  CheckpointList,
   Child,
   Explanation,
   FinalState,
@@ -21,11 +23,12 @@ export type {
   Page,
   RunInfo,
   StepStatus,
+  UnreadSignal,
 } from "./client/records.js";
 export type { PreparedJob } from "./client/submit.js";
 export { bytesCodec, type Codec, jsonCodec, type StandardSchema, textCodec, type Validator } from "./codecs.js";
 export { type AnyJobDefinition, type DefinitionOptions, defineJob, type JobDefinition, type PayloadArguments } from "./definition.js";
-export { CallError, Failed, InvalidValueError, JobFailedError, Later, type StopCode, Stopped } from "./errors.js";
+export { CallError, Failed, InvalidValueError, JobFailedError, Later, Parked, SignalTimeout, type StopCode, Stopped } from "./errors.js";
 export type { ConnectionOptions } from "./http/access.js";
 export { bytes } from "./http/json.js";
 export { Client, type Ended, type Job, sleep } from "./legacy/client.js";
@@ -44,6 +47,7 @@ export {
   step,
 } from "./steps.js";
 export type { Duration } from "./time.js";
+export type { CheckpointOptions, ReceiveOptions } from "./worker/checkpoints.js";
 export { currentJob, type JobContext, type JobHandler, type StepInput } from "./worker/context.js";
 export { type Health, healthHandler } from "./worker/health.js";
 export type { Action } from "./worker/protocol.js";

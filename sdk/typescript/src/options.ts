@@ -51,6 +51,11 @@ export interface JobOptions {
   timeout?: Duration;
   /** A run that has not started this long after its due time is skipped. */
   startDeadline?: Duration;
+  /**
+   * Gives each run at most one execution. If that is lost or interrupted, the run becomes `DEAD` with `outcomeUnknown`. The job can
+   * neither have retries nor wait. Steps and shards inherit the option.
+   */
+  atMostOnce?: boolean;
 
   /** The name of an existing gate, or a name with limits, which declares the gate. */
   gate?: string | (GateLimits & { name: string });
@@ -108,13 +113,15 @@ export interface CronSchedule {
   shift?: number;
 }
 
-/** A fixed-rate schedule. */
+/** A schedule with a fixed rate or a fixed delay. */
 export interface RepeatSchedule {
   interval: Duration;
   /** The total number of runs. By default, the job repeats indefinitely. */
   count?: number;
   /** The time of the first run. Defaults to the submission time. */
   firstTime?: Date;
+  /** Whether the interval counts from the end of the previous run. Defaults to false. */
+  fixedDelay?: boolean;
 }
 
 /** A retry delay that doubles with each retry. */

@@ -29,7 +29,7 @@ export type Condition = ({ param: string } | { resultOf: StepRef; field?: string
 /** The job options that a step has too. It takes their defaults from its job definition. */
 const SHARED_OPTIONS = [
   ...["nodeGroup", "params", "priority", "contentType", "retries", "backoff", "timeout", "startDeadline", "gate", "gateKey"],
-  ...["labels", "steps", "onFailure", "shards", "broadcast", "parallel", "tolerate", "maySpawn"],
+  ...["labels", "steps", "onFailure", "shards", "broadcast", "parallel", "tolerate", "maySpawn", "atMostOnce"],
 ] as const;
 
 /** The settings of a step that a job does not have. */
@@ -56,6 +56,8 @@ export interface StepLinks<Input = unknown> {
   approval?: boolean;
   /** The only tokens or people who may approve or reject the step, by name or email address. It implies `approval`. */
   approvers?: readonly string[];
+  /** Only without a job: the step waits for a signal of this name, whose payload becomes its result. `timeout` limits the wait. */
+  signal?: string;
   /** Whether the key of each item, or otherwise the workflow's `stickyKey`, is the sticky key of the child. */
   sticky?: boolean;
   /** Whether each child sends feedback to the workflow's `feedbackGroup`. */
@@ -84,6 +86,7 @@ const STEP_CHECKS: is.Checks<StepOptions> = {
   delay: is.duration,
   approval: is.boolean,
   approvers: is.listOf(is.string),
+  signal: is.nonEmptyString,
   sticky: is.boolean,
   needFeedback: is.boolean,
   gateKeyFromItem: is.boolean,
@@ -101,6 +104,7 @@ const LINK_ENCODERS: Encoders<StepLinks> = {
   delay: (delay) => ({ delay: encodeOptions({ delay }).trigger_delay }),
   approval: (approval) => ({ approval }),
   approvers: (approvers) => (approvers.length > 0 ? { approval: true, approvers } : {}),
+  signal: (signal) => ({ signal }),
   sticky: (sticky) => ({ sticky }),
   needFeedback: (need_feedback) => ({ need_feedback }),
   gateKeyFromItem: (key_from_item) => (key_from_item ? { gate: { key_from_item } } : {}),
@@ -108,7 +112,7 @@ const LINK_ENCODERS: Encoders<StepLinks> = {
 
 /**
  * Creates a step that runs `job`. If `job` has steps itself, they are nested. If it is `null`, the step only waits for its
- * `delay` or its approval.
+ * `delay`, its approval or its `signal`.
  */
 export function step<Payload, Result, Input>(
   name: string,

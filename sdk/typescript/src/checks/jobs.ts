@@ -9,6 +9,10 @@ const isStep = (value: unknown): boolean => typeof Object(value).name === "strin
 export const checkDefinition = is.satisfying("a job definition", isDefinition, "create one with defineJob(kind)");
 export const checkStepRef = is.satisfying("a step or its name", (value) => typeof value === "string" || isStep(value));
 export const checkCodec = is.satisfying("a codec, such as textCodec", (value) => is.hasMethods(value, "encode", "decode"));
+export const checkValidator = is.satisfying(
+  "a Standard Schema or a function",
+  (value) => typeof value === "function" || "~standard" in Object(value),
+);
 export const checkHandler = is.satisfying("a function", (value) => typeof value === "function", "import the function and pass it");
 
 export const GATE_CHECKS: is.Checks<GateLimits> = {
@@ -40,7 +44,7 @@ export const JOB_CHECKS: is.Checks<JobOptions> = is.allNullable({
     { expression: is.string, timeZone: is.string, dst: is.string, calendar: is.string, shift: is.integer },
     is.string,
   ),
-  every: is.objectOf<RepeatSchedule>({ interval: is.duration, count: is.integer, firstTime: is.date }, is.duration),
+  every: is.objectOf<RepeatSchedule>({ interval: is.duration, count: is.integer, firstTime: is.date, fixedDelay: is.boolean }, is.duration),
   startTime: is.date,
   endTime: is.date,
   spread: is.duration,
@@ -52,6 +56,7 @@ export const JOB_CHECKS: is.Checks<JobOptions> = is.allNullable({
   backoff: is.objectOf<ExponentialBackoff>({ initial: is.duration, max: is.duration, jitterPercent: is.integer }, is.duration),
   timeout: is.duration,
   startDeadline: is.duration,
+  atMostOnce: is.boolean,
   gate: is.objectOf({ name: is.string, ...GATE_CHECKS }, is.string),
   gateKey: is.string,
   debounce: is.objectOf({ delay: is.duration, maxWait: is.duration }, is.duration),

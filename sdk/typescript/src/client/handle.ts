@@ -1,19 +1,32 @@
 /** The operations on one job. */
 
 import { isDeepStrictEqual } from "node:util";
-import { checkStepRef, JOB_CHECKS } from "../checks/jobs.js";
+import { checkCodec, checkStepRef, JOB_CHECKS } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
+import { type Codec, ValueType } from "../codecs.js";
 import type { AnyJobDefinition } from "../definition.js";
-import { encodeOptions } from "../encode.js";
+import { encodeChanges } from "../encode.js";
 import { CallError, JobFailedError } from "../errors.js";
 import { type Fields, path, query, toRecord } from "../http/json.js";
-import { COMPOSITION, type Feature, featureOf, OVERRIDES, WORKFLOWS } from "../http/levels.js";
+import { CHECKPOINTS, COMPOSITION, explainOldCluster, type Feature, featureOf, OVERRIDES, WORKFLOWS } from "../http/levels.js";
 import { ATTEMPT_TIMEOUT_MS } from "../http/transport.js";
 import type { JobOptions } from "../options.js";
 import { type StepRef, stepName } from "../steps.js";
 import { type Duration, milliseconds } from "../time.js";
 import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions, PAGE_CHECKS, type PageOptions } from "./api.js";
-import type { Child, Explanation, FinalState, FinishedJob, JobInfo, LogEntry, LogLevel, RunInfo, StepStatus } from "./records.js";
+import type {
+  Checkpoint,
+  CheckpointList,
+  Child,
+  Explanation,
+  FinalState,
+  FinishedJob,
+  JobInfo,
+  LogEntry,
+  LogLevel,
+  RunInfo,
+  StepStatus,
+} from "./records.js";
 
 /** The options of a call that waits for a job. */
 export interface WaitOptions extends CallOptions {
@@ -175,17 +188,48 @@ export class JobHandle<Input = unknown, Result = unknown> {
     return this.#api.change(target, { overrides: { ...(await this.#encodePayload(payload)), params }, reason }, options, OVERRIDES);
   }
 
+  /** Retries the job's last dead run. With `fromStart`, the new run keeps no checkpoints, signals or finished steps. */
+  retry(options: OperationOptions & { fromStart?: boolean }): Promise<"ACCEPTED" | "NOT_DEAD" | "NOT_FOUND">;
   /**
-   * Retries the job's last dead run. A workflow resumes at its failed steps: those in `rerun` run again although they
-   * succeeded, and those in `skip` count as successful.
+   * Retries the job's last dead run, with its checkpoints. A workflow resumes at its failed steps: those in `rerun` run again although
+   * they succeeded, and those in `skip` count as successful.
    */
+  retry(
+    options?: OperationOptions & { rerun?: readonly StepRef[]; skip?: readonly StepRef[] },
+  ): Promise<"ACCEPTED" | "NOT_DEAD" | "NOT_FOUND">;
   async retry(
-    options: OperationOptions & { rerun?: readonly StepRef[]; skip?: readonly StepRef[] } = {},
+    options: OperationOptions & { rerun?: readonly StepRef[]; skip?: readonly StepRef[]; fromStart?: boolean } = {},
   ): Promise<"ACCEPTED" | "NOT_DEAD" | "NOT_FOUND"> {
-    is.checkOptions(options, { ...OPERATION_CHECKS, rerun: is.listOf(checkStepRef), skip: is.listOf(checkStepRef) });
-    const { rerun, skip } = options;
-    const fields = { rerun_steps: rerun?.map(stepName), skip_steps: skip?.map(stepName) };
-    return this.#perform(path("jobs", this.id, "retry"), options, fields, rerun || skip ? WORKFLOWS : undefined);
+    is.checkOptions(options, { ...OPERATION_CHECKS, rerun: is.listOf(checkStepRef), skip: is.listOf(checkStepRef), fromStart: is.boolean });
+    const { rerun, skip, fromStart } = options;
+    const fields = { rerun_steps: rerun?.map(stepName), skip_steps: skip?.map(stepName), from_start: fromStart || undefined };
+    return this.#perform(path("jobs", this.id, "retry"), options, fields, fromStart ? CHECKPOINTS : rerun || skip ? WORKFLOWS : undefined);
+  }
+
+  /**
+   * Sends a signal to `runId` or to the job's only active run, and returns the id of that run. The run keeps the signal until
+   * `JobContext.receive` or a step takes it. Throws `SIGNAL_REJECTED` if there is no such run or its inbox is full. The payload may
+   * have 64 KiB, and `codec` defaults to JSON.
+   */
+  async signal<Value>(name: string, payload?: Value, options: ChangeOptions & RunOption & { codec?: Codec<Value> } = {}): Promise<string> {
+    is.nonEmptyString(name, "name");
+    is.checkOptions(options, { codec: checkCodec, ...RUN_CHECKS, ...CHANGE_CHECKS });
+    const encoded = new ValueType(`payload of the signal ${name}`, options.codec).encode(payload as Value);
+    const body = { name, payload_base64: encoded.toString("base64") };
+    return (
+      await this.#api.change<{ runId: string }>(this.#runPath(options.runId, "signal"), body, options).catch(explainMissingCheckpoints)
+    ).runId;
+  }
+
+  /** Returns the checkpoints and unread signals of a run, with the first 1 KiB of each value. */
+  async checkpoints(options: CallOptions & RunOption = {}): Promise<CheckpointList> {
+    return this.#readCheckpoints(options);
+  }
+
+  /** Returns one checkpoint of a run, with its whole value. Throws if it does not exist. */
+  async checkpoint(name: string, options: CallOptions & RunOption = {}): Promise<Checkpoint> {
+    is.nonEmptyString(name, "name");
+    return (await this.#readCheckpoints(options, name)).checkpoints[0] as Checkpoint;
   }
 
   /** Changes only the given settings. If the job's revision is not `expectedRevision`, the outcome is `REVISION_CONFLICT`. */
@@ -196,7 +240,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
     is.checkOptions(changes, { payload: is.anything, ...JOB_CHECKS });
     is.checkOptions(options, { ...OPERATION_CHECKS, expectedRevision: is.integer });
     const { payload, ...settings } = changes;
-    const job = { ...(await this.#encodePayload(payload)), ...encodeOptions(settings) };
+    const job = { ...(await this.#encodePayload(payload)), ...encodeChanges(settings) };
     return this.#perform(path("jobs", this.id, "update"), options, { job, expected_revision: options.expectedRevision }, featureOf([job]));
   }
 
@@ -293,6 +337,16 @@ export class JobHandle<Input = unknown, Result = unknown> {
     return undefined;
   }
 
+  async #readCheckpoints(options: CallOptions & RunOption, name?: string): Promise<CheckpointList> {
+    is.checkOptions(options, { ...RUN_CHECKS, ...CALL_CHECKS });
+    const target = this.#runPath(options.runId, "checkpoints") + query({ name });
+    const list = await this.#api.read<CheckpointList>(target, options).catch(explainMissingCheckpoints);
+    // The API omits empty bytes.
+    for (const checkpoint of list.checkpoints) checkpoint.value ??= Buffer.alloc(0);
+    for (const signal of list.signals) signal.payload ??= Buffer.alloc(0);
+    return list;
+  }
+
   #readSteps(options: CallOptions & RunOption): Promise<{ steps?: StepStatus[]; run?: RunInfo }> {
     return this.#api.read(this.#runPath(options.runId, "steps"), options);
   }
@@ -313,4 +367,8 @@ export class JobHandle<Input = unknown, Result = unknown> {
   async #perform<Outcome>(target: string, options: OperationOptions, fields: Fields = {}, feature?: Feature): Promise<Outcome> {
     return (await this.#api.change<{ outcome: Outcome }>(target, { ...fields, reason: options.reason }, options, feature)).outcome;
   }
+}
+
+function explainMissingCheckpoints(error: unknown): never {
+  throw explainOldCluster(CHECKPOINTS, error);
 }

@@ -42,8 +42,57 @@ export interface RunInfo {
   /** The payload and params that a trigger gave to this run. */
   overrides?: Record<string, unknown>;
   progress?: { done: number; total: number };
+  /** Set while the run snoozes or waits. A snooze has no `name`, and only a wait for a signal has `signal`. */
+  parked?: { name?: string; signal?: string; sinceTime: Date; untilTime: Date };
+  /** How many executions ended with a wait. They count as neither retries nor reclaims. */
+  parks?: number;
+  /** Whether the run has checkpoints or unread signals. */
+  hasCheckpoints?: boolean;
+  /** Whether the execution of an at-most-once run was lost or interrupted. Its work may or may not have happened. */
+  outcomeUnknown?: boolean;
   /** `execution` is the attempt's fencing token in decimal. */
   attempts?: { execution: string; tasktracker: string; action?: string; error?: string; startTime?: Date; endTime?: Date }[];
+}
+
+/** A named value that a run keeps for its later executions. */
+export interface Checkpoint {
+  name: string;
+  /** The call that created it: `once`, `save`, a timed wait or `receive`. */
+  kind: "RESULT" | "CURSOR" | "WAIT" | "SIGNAL";
+  /** The encoded result, cursor or signal payload. */
+  value: Buffer;
+  /** The size of the whole value. */
+  valueBytes: number;
+  /** For a cursor: the number of the save. */
+  sequence: number;
+  /** Whether it is a wait that has not ended. */
+  pending: boolean;
+  /** Whether the deadline passed before a signal arrived. */
+  timedOut: boolean;
+  /** The name of the awaited signal. */
+  signal?: string;
+  /** When a wait ends or times out. */
+  deadline?: Date;
+  updateTime: Date;
+}
+
+/** A signal that its run has not received yet. */
+export interface UnreadSignal {
+  name: string;
+  payload: Buffer;
+  /** The size of the whole payload. */
+  payloadBytes: number;
+  sendTime: Date;
+}
+
+/** The checkpoints and unread signals of a run, oldest first. */
+export interface CheckpointList {
+  /** The run, unless the job has none yet. */
+  run?: RunInfo;
+  checkpoints: Checkpoint[];
+  signals: UnreadSignal[];
+  /** The id of the retry that has taken over the checkpoints, if any. */
+  continuedBy?: string;
 }
 
 /** The final state of a job, with the result or error of its last run. */

@@ -43,7 +43,7 @@ interface StepSpec extends Work, Fields {
 
 interface Spec extends TaskKey, Work {
   kind: string;
-  repeat?: { interval: string; count?: number; firstTime?: Date };
+  repeat?: { interval: string; count?: number; firstTime?: Date; fixedDelay?: boolean };
   endTime?: Date;
 }
 
@@ -56,7 +56,18 @@ interface StoredJob {
 }
 
 /** The fields of a step that say what runs and that the cluster stores as given. It rewrites others, such as retries and gates. */
-const STEP_FIELDS = ["kind", "nodeGroup", "payloadFrom", "approval", "optional", "itemsFrom", "shards", "autoShards", "broadcast"];
+const STEP_FIELDS = [
+  "kind",
+  "nodeGroup",
+  "payloadFrom",
+  "approval",
+  "signal",
+  "optional",
+  "itemsFrom",
+  "shards",
+  "autoShards",
+  "broadcast",
+];
 
 class ScheduleFinished extends Error {}
 
@@ -152,8 +163,8 @@ function hasFinished(spec: Spec, stored?: StoredJob): boolean {
   if (!repeat || (stored && !stored.endTime)) return false;
   if (endTime && endTime.getTime() < Date.now()) return true;
   if (!stored?.spec.repeat || !haveSamePayload(stored.spec, spec) || !haveSameSteps(stored.spec, spec)) return false;
-  const essence = ({ kind, params = {}, repeat: { interval, count = 0, firstTime } = repeat }: Spec) => [
-    { kind, params, count },
+  const essence = ({ kind, params = {}, repeat: { interval, count = 0, firstTime, fixedDelay = false } = repeat }: Spec) => [
+    { kind, params, count, fixedDelay },
     milliseconds(interval),
     repeat.firstTime && firstTime,
   ];

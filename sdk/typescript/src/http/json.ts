@@ -3,24 +3,30 @@
 /** The fields of a request. */
 export type Fields = Record<string, unknown>;
 
-/** The name of a payload or result whose value is not a string. */
-const JSON_BYTES = /"(?:payload|result)":(?!\s*")/g;
+/** The names of the fields that hold bytes, and a pattern that finds those whose value is not a string. */
+function byteFields(...names: string[]) {
+  return { names, pattern: new RegExp(String.raw`"(?:${names.join("|")})":(?!\s*")`, "g") };
+}
+
+const JOB_BYTES = byteFields("payload", "result");
+/** In other responses, a field called `value` is a number. */
+export const CHECKPOINT_BYTES = byteFields("payload", "result", "value");
 
 /**
  * Parses a response. Each JSON payload and result becomes a `Buffer` with its exact bytes, because JavaScript would turn
  * `{"b":1,"1":2.0}` into `{"1":2,"b":1}`. Until the rest is parsed, its place holds its index.
  */
-export function parseResponse(text: string, restore = restoreAsBytes): unknown {
+export function parseResponse(text: string, restore = restoreAsBytes, { names, pattern } = JOB_BYTES): unknown {
   const values: Buffer[] = [];
   let [rest, from] = ["", 0];
-  for (JSON_BYTES.lastIndex = 0; JSON_BYTES.test(text); JSON_BYTES.lastIndex = from) {
-    const start = JSON_BYTES.lastIndex;
+  for (pattern.lastIndex = 0; pattern.test(text); pattern.lastIndex = from) {
+    const start = pattern.lastIndex;
     rest += text.slice(from, start) + values.length;
     from = endOfValue(text, start);
     values.push(Buffer.from(text.slice(start, from)));
   }
   const response = JSON.parse(rest + text.slice(from));
-  if (values.length) restoreAll(response, values, restore);
+  if (values.length) restoreAll(response, names, values, restore);
   return response;
 }
 
@@ -45,11 +51,11 @@ function endOfString(text: string, start: number): number {
   return text.length;
 }
 
-function restoreAll(fields: Fields, values: Buffer[], restore: typeof restoreAsBytes): void {
+function restoreAll(fields: Fields, names: string[], values: Buffer[], restore: typeof restoreAsBytes): void {
   for (const name of Object.keys(fields)) {
     const member = fields[name];
-    if (typeof member === "object" && member !== null) restoreAll(member as Fields, values, restore);
-    else if (typeof member === "number" && (name === "payload" || name === "result")) restore(fields, name, values[member] as Buffer);
+    if (typeof member === "object" && member !== null) restoreAll(member as Fields, names, values, restore);
+    else if (typeof member === "number" && names.includes(name)) restore(fields, name, values[member] as Buffer);
   }
 }
 
@@ -76,7 +82,7 @@ export function snakeCase(name: string): string {
 /** Maps whose keys belong to the user. */
 const USER_MAPS = ["params", "labels"];
 
-/** Converts a response to a public record: names in camel case, times as `Date`, and payloads and results as bytes. */
+/** Converts a response to a public record: names in camel case, times as `Date`, and payloads, results and values as bytes. */
 export function toRecord<T>(value: unknown): T {
   if (Array.isArray(value)) return value.map(toRecord) as T;
   if (typeof value !== "object" || value === null) return value as T;
@@ -84,11 +90,11 @@ export function toRecord<T>(value: unknown): T {
   const record: Fields = {};
   for (const [field, member] of Object.entries(fields)) {
     if (member === null) continue;
-    const binary = /^(payload|result)(_base64)?$/.exec(field)?.[1];
+    const binary = /^(payload|result|value)(_base64)?$/.exec(field)?.[1];
     const name = field.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
     if (binary) record[binary] = bytes(fields[binary], fields[`${binary}_base64`] as string | undefined);
     else if (USER_MAPS.includes(field)) record[name] = member;
-    else record[name] = /(^|_)time$/.test(field) && typeof member === "string" ? new Date(member) : toRecord(member);
+    else record[name] = /(^|_)time$|^deadline$/.test(field) && typeof member === "string" ? new Date(member) : toRecord(member);
   }
   return record as T;
 }

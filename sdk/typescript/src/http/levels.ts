@@ -13,16 +13,24 @@ export const WORKFLOWS: Feature = { level: 9, name: "workflows and routing" };
 export const GATES: Feature = { level: 10, name: "gates, debounce, calendars, start and end times, and spread" };
 export const COMPOSITION: Feature = { level: 13, name: "on-demand jobs, step options and stopping with cleanup" };
 export const HEALTH: Feature = { level: 15, name: "approvers and notify.finishWithin" };
+export const CHECKPOINTS: Feature = { level: 16, name: "checkpoints, waits, signals, atMostOnce and fixedDelay" };
 
+const UPGRADE = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
 const WORKFLOW_FIELDS = ["steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn"];
 const GATE_FIELDS = ["gate", "debounce", "start_time", "end_time", "spread"];
 
 /** Returns the newest feature that encoded jobs or steps use. */
 export function featureOf(jobs: readonly Fields[]): Feature | undefined {
+  if (jobs.some(usesCheckpoints)) return CHECKPOINTS;
   if (jobs.some(usesHealth)) return HEALTH;
   if (jobs.some(usesComposition)) return COMPOSITION;
   if (jobs.some(usesGates)) return GATES;
   return jobs.some((job) => WORKFLOW_FIELDS.some((field) => field in job)) ? WORKFLOWS : undefined;
+}
+
+function usesCheckpoints(job: Fields): boolean {
+  const option = job.at_most_once ?? job.signal ?? (job.repeat as Fields | undefined)?.fixed_delay;
+  return option !== undefined || Boolean((job.steps as Fields[] | undefined)?.some(usesCheckpoints));
 }
 
 function usesHealth(job: Fields): boolean {
@@ -70,5 +78,17 @@ export class FeatureLevel {
 export function checkLevel(feature: Feature, level: number): void {
   if (level >= feature.level) return;
   const problem = `${feature.name} need feature level ${feature.level}, but the cluster has ${level}`;
-  throw new CallError("NODE_BEHIND", `${problem}; upgrade all JobTrackers, then run \`raftsman cluster finish-upgrade\``, false, false);
+  throw new CallError("NODE_BEHIND", `${problem}; ${UPGRADE}`, false, false);
+}
+
+/** Replaces the error of a cluster that is too old for the feature's calls. */
+export function explainOldCluster(feature: Feature, error: unknown): unknown {
+  if (!lacksCall(error)) return error;
+  return new CallError("NODE_BEHIND", `${feature.name} need feature level ${feature.level}; ${UPGRADE}`, false, false);
+}
+
+/** Whether the JobTracker or its leader is too old for a call. An old leader restricts unknown calls to admins. */
+export function lacksCall(error: unknown): boolean {
+  if (isDenied(error)) return error.message.includes("requires a token that has the role admin");
+  return error instanceof CallError && ["PATH_UNKNOWN", "UNSUPPORTED", "NODE_BEHIND"].includes(error.reason);
 }

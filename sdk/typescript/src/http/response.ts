@@ -1,7 +1,7 @@
 /** Distinguishes the cluster's responses from foreign ones, such as a proxy's error page, by sdk/conformance/rules/responses.json. */
 import { CallError, redact } from "../errors.js";
 import type { HttpResponse } from "./exchange.js";
-import { type Fields, parseResponse, restoreAsJson } from "./json.js";
+import { CHECKPOINT_BYTES, type Fields, parseResponse, restoreAsJson } from "./json.js";
 
 /** The request that a response belongs to. */
 export interface Call {
@@ -37,6 +37,7 @@ const REQUIRED_FIELDS = Object.entries({
   "POST hear": "feedback",
   "POST emit": "items",
   "POST inputs": "inputs",
+  "POST checkpoints/(read|write)": "execution",
   [`GET ${RUN}/result`]: "done",
   [`GET (${JOB}|groups/[^/]+/tasks/[^/]+)`]: "job",
   [`POST ${RUN}/(cancel|terminate|suspend|resume|retry|trigger|update)`]: "outcome",
@@ -44,6 +45,8 @@ const REQUIRED_FIELDS = Object.entries({
   [`GET ${JOB}/runs`]: "runs",
   [`GET ${RUN}/logs`]: "entries",
   [`GET ${RUN}/explain`]: "causes",
+  [`POST ${RUN}/signal`]: "run_id",
+  [`GET ${RUN}/checkpoints`]: "checkpoints",
   [`GET ${RUN}/steps`]: "steps",
   [`GET ${RUN}/children`]: "children",
   [`GET (jobs|calendars.*|${GATES}.*)`]: "read",
@@ -91,8 +94,9 @@ export function rejectsContent(error: unknown): boolean {
 }
 
 function parseObject(text: string, call: Call): Fields | undefined {
+  const fields = call.path.includes("/checkpoints") ? CHECKPOINT_BYTES : undefined;
   try {
-    return /^\s*\{/.test(text) ? (parseResponse(text, call.isUntyped ? restoreAsJson : undefined) as Fields) : undefined;
+    return /^\s*\{/.test(text) ? (parseResponse(text, call.isUntyped ? restoreAsJson : undefined, fields) as Fields) : undefined;
   } catch {
     return undefined;
   }

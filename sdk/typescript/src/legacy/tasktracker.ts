@@ -5,6 +5,7 @@ import { bytes } from "../http/json.js";
 import { exceedsProxyLimit, isOutage, rejectsContent } from "../http/response.js";
 import { persist } from "../http/retry.js";
 import { Log } from "../logger.js";
+import { Recent } from "../member.js";
 import { milliseconds, pause, TIMER_MS_MAX } from "../time.js";
 import { type Health, healthOf, type WorkerState } from "../worker/health.js";
 import { LINES_WAIT_MS_MAX } from "../worker/job-log.js";
@@ -98,6 +99,8 @@ const WARN_AFTER_MS = 15_000;
 export class TaskTracker {
   /** An execution stays here until its result is acknowledged, because the cluster runs it again if a poll omits it. */
   private readonly running = new Map<string, Execution>();
+  /** Recently started executions, each with whether its result was acknowledged. None of them is started again. */
+  private readonly started = new Recent<boolean>();
   private readonly who: object;
   private readonly log = new Log();
   /** When each unacknowledged result was produced, oldest first. */
@@ -155,7 +158,8 @@ export class TaskTracker {
       if (number === 1) this.options.ready?.();
       cutOff = setTimeout(() => this.cutOff(), left).unref();
       this.draining ||= news.drain?.leave ?? false;
-      for (const told of news.jobs) if (!this.running.has(told.execution)) void this.track(new Execution(told));
+      for (const told of news.jobs)
+        if (!this.running.has(told.execution) && !this.started.get(told.execution)) void this.track(new Execution(told));
       for (const order of news.stop) this.running.get(order.execution)?.stop(order.reason ?? "stopped");
     }
   }
@@ -177,6 +181,8 @@ export class TaskTracker {
 
   private async execute(job: Execution): Promise<void> {
     const { execution, run_id, kind } = job.told;
+    if (this.started.has(execution)) return this.returnInterrupted(execution);
+    this.started.set(execution, false);
     const timeoutMs = milliseconds(job.told.run_timeout || Infinity);
     const timer = timeoutMs <= TIMER_MS_MAX ? setTimeout(() => job.stop("ran longer than its run timeout"), timeoutMs) : undefined;
     const ended = this.outcome(job, this.handlers[kind] as Handler).finally(() => {
@@ -190,14 +196,19 @@ export class TaskTracker {
     );
     const result = { execution, run_id, ...(await ended) };
     if (job.cutOff && result.action === "EXECUTE_EXCEPTION") {
-      await this.ask("return", { executions: [execution], reason: "INTERRUPTED" });
+      await this.returnInterrupted(execution);
     } else {
       await this.ask("complete", { results: [result] }).catch((error) => {
         if (!rejectsContent(error)) throw error;
         // For example, the result may be too large.
         return this.ask("complete", { results: [{ execution, run_id, action: "EXECUTE_FAILED", error: `Error: ${error.message}` }] });
       });
+      this.started.set(execution, true);
     }
+  }
+
+  private async returnInterrupted(execution: string): Promise<void> {
+    await this.ask("return", { executions: [execution], reason: "INTERRUPTED" });
   }
 
   private async keepReporting(job: Execution, ended: Promise<unknown>, signal: AbortSignal): Promise<void> {

@@ -9,6 +9,8 @@ import { InvalidValueError, textOf } from "../errors.js";
 import { toRecord } from "../http/json.js";
 import type { TraceContext } from "../options.js";
 import { type Continuation, type StepRef, stepName } from "../steps.js";
+import type { Duration } from "../time.js";
+import { type CheckpointOptions, Checkpoints, type ReceiveOptions } from "./checkpoints.js";
 import type { JobLog } from "./job-log.js";
 import type { Push } from "./protocol.js";
 import type { StepChannel } from "./step-channel.js";
@@ -60,6 +62,7 @@ export class JobContext<Payload = unknown> {
   readonly #push: Push;
   readonly #log: JobLog;
   readonly #channel: StepChannel;
+  #checkpoints?: Checkpoints;
 
   /** @internal */
   constructor(
@@ -127,6 +130,7 @@ export class JobContext<Payload = unknown> {
     options: { key?: (item: Item) => string; codec?: Codec<Item> } = {},
   ): Promise<void> {
     checkItems(items, "items");
+    this.#checkpoints?.checkEmit();
     is.checkOptions(options, { key: is.callable, codec: checkCodec });
     const type = new ValueType("item", options.codec);
     for await (const item of items) await this.#channel.add(() => type.encode(item), options.key?.(item) ?? "");
@@ -154,6 +158,70 @@ export class JobContext<Payload = unknown> {
       }
       token = page.nextPageToken;
     } while (token);
+  }
+
+  /**
+   * Calls `work` and stores its result, unless an earlier execution of the run has done so. It always returns the decoded stored value.
+   * An exception is not stored. If the worker is lost before the result is stored, `work` runs again; see `checkpointKey`.
+   *
+   * A name may be used once in an execution. Calls with different names may run concurrently. `work` must not wait, snooze or emit.
+   */
+  once<Value>(name: string, work: () => Value | PromiseLike<Value>, options: CheckpointOptions<Value> = {}): Promise<Value> {
+    return this.#openCheckpoints().once(name, work, options);
+  }
+
+  /** Replaces a cursor, and resolves after the commit. After a stop request, it still tries for a second, and then throws in either case. */
+  save<Value>(name: string, value: Value, options: Pick<CheckpointOptions<Value>, "codec"> = {}): Promise<void> {
+    return this.#openCheckpoints().save(name, value, options);
+  }
+
+  /** Returns the last value of `save`, or `undefined` if there is none. */
+  load<Value = unknown>(name: string, options: CheckpointOptions<Value> = {}): Promise<Value | undefined> {
+    return this.#openCheckpoints().load(name, options);
+  }
+
+  /** Throws `Parked` until `duration` has passed since the run's first call with this name. The limit is 366 days. */
+  wait(name: string, duration: Duration): Promise<void> {
+    return this.#openCheckpoints().wait(name, duration);
+  }
+
+  /** Like `wait`, for a time on the cluster's clock. The run's first call with this name sets the time. */
+  waitUntil(name: string, time: Date): Promise<void> {
+    return this.#openCheckpoints().waitUntil(name, time);
+  }
+
+  /**
+   * Returns the payload of the oldest unread signal of this name, which `JobHandle.signal` sends. If there is none, it throws `Parked`,
+   * or `SignalTimeout` after the timeout. Later executions get the same outcome.
+   */
+  receive<Value = unknown>(signal: string, options: ReceiveOptions<Value> = {}): Promise<Value> {
+    return this.#openCheckpoints().receive(signal, options);
+  }
+
+  /** Throws `Parked`, and makes the run start again after `delay`. Unlike `Later`, it uses no retry. */
+  snooze(delay: Duration): Promise<never> {
+    return this.#openCheckpoints().snooze(delay);
+  }
+
+  /** Makes this the last execution of the run, like the option `atMostOnce`. Await it before the protected work begins. */
+  atMostOnce(): Promise<void> {
+    return this.#openCheckpoints().atMostOnce();
+  }
+
+  /** Returns an idempotency key that is the same in every execution of the run, and in a manual retry that keeps the checkpoints. */
+  checkpointKey(name: string): string {
+    is.nonEmptyString(name, "name");
+    return `${this.#push.checkpoint_scope || this.runId}:${Date.parse(this.#push.planned_time ?? "") || 0}:${name}`;
+  }
+
+  /** @internal */
+  get halt(): Error | undefined {
+    return this.#checkpoints?.halt;
+  }
+
+  #openCheckpoints(): Checkpoints {
+    this.#checkpoints ??= new Checkpoints(Boolean(this.#push.has_checkpoints), this.#channel.call, this.#log, this.signal);
+    return this.#checkpoints;
   }
 }
 

@@ -1,7 +1,7 @@
 /** Runs a job's function: decodes the payload, applies middleware, and maps the return value or exception to an outcome. */
 import { bytesCodec } from "../codecs.js";
 import type { AnyJobDefinition } from "../definition.js";
-import { Failed, Later, messageOf } from "../errors.js";
+import { Failed, Later, messageOf, Parked } from "../errors.js";
 import { bytes } from "../http/json.js";
 import type { ExecutionMiddleware } from "../middleware.js";
 import { isContinuation } from "../steps.js";
@@ -37,22 +37,26 @@ export interface Completion {
 export async function execute(runner: Runner, push: Push, environment: Environment): Promise<Completion> {
   const { definition, handler, middleware } = runner;
   const { signal, channel, limits } = environment;
+  let context: JobContext | undefined;
   try {
     const decoding = definition.payloadType.decode(bytes(push.payload, push.payload_base64), push.content_type || bytesCodec.contentType);
     const payload = await ((definition.retryUndecodable ?? runner.retryUndecodable) ? decoding : decoding.catch(failPermanently));
     const job = new JobContext(push, payload, signal, environment);
+    context = job;
     const dispatch = async (depth: number): Promise<unknown> => {
       const wrapper = middleware[depth];
       return wrapper ? wrapper(job, () => dispatch(depth + 1)) : handler(job);
     };
     const value = await jobStorage.run(job, dispatch, 0);
+    if (job.halt) throw job.halt;
     const result = isContinuation(value) ? Buffer.alloc(0) : await definition.resultType.encodeValid(value).catch(failPermanently);
     if (result.length > limits.result_bytes_max) {
       throw new Failed(`the result has ${result.length} bytes; at most ${limits.result_bytes_max} are allowed`);
     }
     await channel.finish(isContinuation(value) ? value.continuationFields : undefined);
     return { outcome: { action: "EXECUTE_SUCCESS", result_base64: result.toString("base64") }, value };
-  } catch (thrown) {
+  } catch (error) {
+    const thrown = context?.halt ?? error;
     const outcome = failure(thrown, signal);
     return { outcome: { ...outcome, error: truncate(outcome.error, limits.error_bytes_max) }, thrown };
   }
@@ -65,6 +69,7 @@ function failPermanently(cause: unknown): never {
 
 function failure(thrown: unknown, signal: AbortSignal): Outcome & { error: string } {
   if (thrown instanceof Failed) return { action: "EXECUTE_FAILED", error: messageOf(thrown) };
+  if (thrown instanceof Parked) return { action: "EXECUTE_LATER", error: thrown.message };
   if (thrown instanceof Later) return { action: "EXECUTE_LATER", error: messageOf(thrown), retry_after: thrown.after };
   // Node's own APIs wrap the signal's reason in an AbortError, whose message hides it.
   const wasStopped = signal.aborted && [thrown, (thrown as Error | undefined)?.cause].includes(signal.reason);

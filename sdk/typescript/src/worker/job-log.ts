@@ -18,6 +18,8 @@ export class JobLog {
   lines: Line[] = [];
   /** The latest progress, until it is acknowledged. */
   progress?: { done: number; total: number };
+  /** The latest progress, which each checkpoint stores. */
+  lastProgress?: { done: number; total: number };
   readonly #tail: Omit<Line, "number">[] = [];
   #number = 0;
   #bytes = 0;
@@ -52,6 +54,7 @@ export class JobLog {
   setProgress(done: number, total: number): void {
     if (this.#isClosed) return;
     this.progress = { done, total };
+    this.lastProgress = this.progress;
     this.onWrite();
   }
 

@@ -23,6 +23,8 @@ export interface Push {
   run_timeout?: string;
   trace?: TraceContext;
   parent?: { step?: string };
+  has_checkpoints?: boolean;
+  checkpoint_scope?: string;
 }
 
 export interface Outcome {

@@ -2,7 +2,7 @@
 import { setMaxListeners } from "node:events";
 import { CallError, Failed, isDenied, messageOf, type StopCode, Stopped } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
-import { COMPOSITION, checkLevel, FeatureLevel, featureOf, GATES } from "../http/levels.js";
+import { COMPOSITION, checkLevel, FeatureLevel, featureOf, GATES, lacksCall } from "../http/levels.js";
 import { exceedsProxyLimit, isOutage } from "../http/response.js";
 import { persist } from "../http/retry.js";
 import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Response, type Transport } from "../http/transport.js";
@@ -177,7 +177,7 @@ export class Session {
   }
 
   #warn(route: string, error: unknown): void {
-    this.settings.log.retrying(`${path(route)} failed: ${messageOf(error)}`);
+    this.settings.log.retrying(`/v1/${route} failed: ${messageOf(error)}`);
   }
 
   /** The entry bypasses the limit on retry warnings, which an earlier and unrelated warning may have used up. */
@@ -220,24 +220,24 @@ export class Session {
     else this.#complete(execution, completion);
   }
 
-  #stepCall(execution: string, signal: AbortSignal): StepCall {
+  #stepCall(execution: string, jobSignal: AbortSignal): StepCall {
     const { node_group, identity } = this.settings.member;
-    const send: StepCall = async (route, fields) => {
-      const feature = featureOf([fields]);
+    const send: StepCall = async (route, fields, signal) => {
+      const feature = route === "emit" ? featureOf([fields]) : undefined;
       if (feature === GATES) await this.#level.require(GATES, { signal });
-      const request = { method: "POST", path: path(route), body: { node_group, identity, execution, ...fields }, signal } as const;
+      const request = { method: "POST", path: `/v1/${route}`, body: { node_group, identity, execution, ...fields }, signal } as const;
       const { value } = await this.settings.transport.call<Fields>({ ...request, isSingleRound: true });
       // An older leader ignores the options of a step. Failing the execution discards the steps.
       if (feature && feature.level >= COMPOSITION.level) checkLevel(feature, Number(value.feature_level ?? 0));
       return value;
     };
-    return (route, fields) => {
+    return (route, fields, signal = jobSignal) => {
       const onError = (error: unknown) => {
         const canSplit = exceedsProxyLimit(error) && Array.isArray(fields.items) && fields.items.length > 1;
-        if (canSplit || !(isOutage(error) || isCredentialError(error))) throw error;
+        if (canSplit || lacksCall(error) || !(isOutage(error) || isCredentialError(error))) throw error;
         this.#warn(route, error);
       };
-      return persist(() => send(route, fields), onError, signal);
+      return persist(() => send(route, fields, signal), onError, signal);
     };
   }
 

@@ -3,8 +3,12 @@ import { CallError, Failed, InvalidValueError, messageOf } from "../errors.js";
 import type { Fields } from "../http/json.js";
 import { exceedsProxyLimit } from "../http/response.js";
 
-/** Sends a request on behalf of an execution, and retries it until the execution is asked to stop. */
-export type StepCall = (route: "emit" | "inputs", fields: Fields) => Promise<Fields>;
+/** Sends a request on behalf of an execution, and retries it until `signal` is aborted, which defaults to that of the job. */
+export type StepCall = (
+  route: "emit" | "inputs" | "checkpoints/read" | "checkpoints/write",
+  fields: Fields,
+  signal?: AbortSignal,
+) => Promise<Fields>;
 
 /** The cluster's limits for one request. The size counts payloads and keys. */
 const BATCH_ITEMS_MAX = 1000;

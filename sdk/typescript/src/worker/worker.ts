@@ -6,7 +6,7 @@ import * as is from "../checks/values.js";
 import { JobClient } from "../client/client.js";
 import type { PreparedJob } from "../client/submit.js";
 import type { JobDefinition } from "../definition.js";
-import { invalidArgument, messageOf } from "../errors.js";
+import { invalidArgument, messageOf, Parked } from "../errors.js";
 import { CONNECTION_CHECKS, type ConnectionOptions } from "../http/access.js";
 import { Transport } from "../http/transport.js";
 import { Log, type Logger } from "../logger.js";
@@ -70,6 +70,8 @@ export interface ExecutionEvent {
 export interface WorkerEvents {
   completed: [execution: ExecutionEvent, result: unknown];
   failed: [execution: ExecutionEvent, error: unknown];
+  /** The execution ended with a wait or a snooze. */
+  parked: [execution: ExecutionEvent];
 }
 
 const WORKER_CHECKS: is.Checks<WorkerOptions> = {
@@ -296,12 +298,13 @@ export class Worker extends EventEmitter<WorkerEvents> {
 
   #announce({ kind, job_id: jobId, run_id: runId, attempt }: Push, { outcome: { action }, value, thrown }: Completion): void {
     const execution = { kind, jobId, runId, attempt, outcome: action };
-    if (action !== "EXECUTE_SUCCESS") {
+    if (action !== "EXECUTE_SUCCESS" && !(thrown instanceof Parked)) {
       const message = `${kind} ${runId} attempt ${attempt} ended as ${action}: ${describe(thrown)}`;
       this.#log.write(action === "EXECUTE_LATER" ? "warn" : "error", message, execution);
     }
     try {
       if (action === "EXECUTE_SUCCESS") this.emit("completed", execution, value);
+      else if (thrown instanceof Parked) this.emit("parked", execution);
       else this.emit("failed", execution, thrown);
     } catch (error) {
       this[EventEmitter.captureRejectionSymbol](error);

@@ -1,5 +1,5 @@
 import { context, propagation, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
-import type { ExecutionMiddleware, SubmitMiddleware, TraceContext } from "raftsman";
+import { type ExecutionMiddleware, Parked, type SubmitMiddleware, type TraceContext } from "raftsman";
 
 /** For the client: sends the active span's context with each job. */
 export const traceSubmits: SubmitMiddleware = (job, next) => {
@@ -16,7 +16,7 @@ export const traceExecutions: ExecutionMiddleware = (job, next) => {
     try {
       return await next();
     } catch (error) {
-      span.setStatus({ code: SpanStatusCode.ERROR, message: String(error) });
+      if (!(error instanceof Parked)) span.setStatus({ code: SpanStatusCode.ERROR, message: String(error) });
       throw error;
     } finally {
       span.end();

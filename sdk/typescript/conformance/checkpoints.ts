@@ -1,0 +1,107 @@
+/** The scripts and client commands of the checkpoint cases. */
+import { existsSync } from "node:fs";
+import { setTimeout } from "node:timers/promises";
+import { type JobClient, type JobContext, SignalTimeout } from "../src/index.js";
+import { typedJob } from "./typed.js";
+
+// biome-ignore lint/suspicious/noExplicitAny: The members of a command depend on its name.
+export type Command = any;
+
+const HOLD_INTERVAL_MS = 10;
+
+function valueType(type = "text") {
+  return type === "unencodable" ? { ...typedJob("text"), build: () => new Map() } : typedJob(type);
+}
+
+/** Only a number can express a negative duration. */
+function toMilliseconds(duration: string): number {
+  return Number.parseInt(duration, 10) * (duration.endsWith("ms") ? 1 : 1000);
+}
+
+export async function runScript(job: JobContext, calls: Command[], write: (event: object) => void): Promise<void> {
+  for (const call of calls) {
+    const event = { execution: String(job.fencingToken), op: call.op, name: call.name };
+    try {
+      write({ event: "called", ...event, value: await perform(job, call, write) });
+    } catch (error) {
+      if (!call.catch) throw error;
+      write({ event: "caught", ...event, timeout: error instanceof SignalTimeout, message: String(error) });
+    }
+  }
+}
+
+async function perform(job: JobContext, call: Command, write: (event: object) => void): Promise<unknown> {
+  const { name } = call;
+  const { build, describe, validate } = valueType(call.type);
+  switch (call.op) {
+    case "once": {
+      const work = async () => {
+        write({ event: "effect", execution: String(job.fencingToken), name });
+        await runScript(job, call.calls ?? [], write);
+        return build(call.value ?? "");
+      };
+      return describe(await job.once(name, work, { validate }));
+    }
+    case "save":
+      return job.save(name, build(call.value ?? ""));
+    case "load": {
+      const cursor = await job.load(name, { validate });
+      return cursor === undefined ? null : describe(cursor);
+    }
+    case "wait":
+      return job.wait(name, toMilliseconds(call.duration));
+    case "wait_until":
+      return job.waitUntil(name, new Date(call.unix_ms));
+    case "receive":
+      return describe(await job.receive(call.signal, { name, validate, timeout: call.timeout && toMilliseconds(call.timeout) }));
+    case "snooze":
+      return job.snooze(toMilliseconds(call.duration));
+    case "at_most_once":
+      return job.atMostOnce();
+    case "key":
+      return job.checkpointKey(name);
+    case "progress":
+      return job.progress(call.percent);
+    case "emit":
+      return job.emit(call.items);
+    case "hold":
+      while (!existsSync(call.file)) await setTimeout(HOLD_INTERVAL_MS);
+      return undefined;
+    case "parallel":
+      for (const branch of await Promise.allSettled(call.branches.map((calls: Command[]) => runScript(job, calls, write))))
+        if (branch.status === "rejected") throw branch.reason;
+      return undefined;
+    default:
+      throw new Error(call.error ?? `unknown operation ${call.op}`);
+  }
+}
+
+export function checkpointCalls(client: JobClient): Record<string, (command: Command) => Promise<object>> {
+  return {
+    async signal({ run_id: runId, job_id: jobId = runId?.split("/")[0], node_group: nodeGroup, task_id: taskId, ...command }) {
+      const job = jobId ? client.job(jobId) : await client.task(taskId, { nodeGroup });
+      const payload = command.value === undefined ? undefined : valueType(command.type).build(command.value);
+      await job.signal(command.name, payload, { runId, requestId: command.idempotency_key, requestTimeout: command.timeout });
+      return {};
+    },
+    async checkpoints({ job_id, run_id }) {
+      const { checkpoints, signals } = await client.job(job_id).checkpoints({ runId: run_id });
+      return {
+        checkpoints: checkpoints.map(({ name, kind, value, pending, timedOut }) => ({
+          name,
+          kind,
+          value_base64: value.toString("base64"),
+          pending,
+          timed_out: timedOut,
+        })),
+        signals: signals.map(({ name, payload }) => ({ name, payload_base64: payload.toString("base64") })),
+      };
+    },
+    retry: async ({ job_id, from_start }) => ({ outcome: await client.job(job_id).retry({ fromStart: from_start }) }),
+    async run({ job_id, run_id }) {
+      const { run } = await client.job(job_id).checkpoints({ runId: run_id });
+      const parked = run?.parked && { name: run.parked.name, signal: run.parked.signal };
+      return { parks: run?.parks, has_checkpoints: run?.hasCheckpoints, outcome_unknown: run?.outcomeUnknown, parked };
+    },
+  };
+}

@@ -1,0 +1,117 @@
+/** The conformance suite checks the common rules of checkpoints. These tests cover `runJob` and the parts that are specific to this SDK. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { setTimeout } from "node:timers/promises";
+import { bytesCodec, Client, defineJob, type JobContext, step, TaskTracker } from "raftsman";
+import { runJob } from "raftsman/testing";
+import { fakeJobTracker, fixture, until, untilAborted } from "./support.js";
+
+const task = defineJob("task");
+
+describe("checkpoints", { concurrency: true }, () => {
+  it("resume a test run after each wait", async () => {
+    const keys = new Set<string>();
+    let effects = 0;
+    const work = async (job: JobContext) => {
+      keys.add(job.checkpointKey("a"));
+      await job.once("a", () => ++effects);
+      await job.save("passes", ((await job.load<number>("passes")) ?? 0) + 1);
+      await job.wait("pause", "1h").catch(() => {});
+      return [await job.receive("go"), await job.load("passes")];
+    };
+    const first = await runJob(task, work, undefined);
+    assert.deepEqual([first.outcome, first.parked?.name], ["EXECUTE_LATER", "pause"]);
+    const previous = await runJob(task, work, undefined, { previous: first });
+    assert.equal(previous.parked?.signal, "go");
+    assert.deepEqual((await runJob(task, work, undefined, { previous, signals: [{ name: "go", payload: 7 }] })).result, [7, 3]);
+    assert.equal((await runJob(task, work, undefined, { previous })).outcome, "EXECUTE_FAILED");
+    assert.deepEqual([effects, keys.size], [1, 1]);
+  });
+
+  it("let an at-most-once test run neither wait nor restart", async () => {
+    const work = (job: JobContext) => job.atMostOnce().then(() => job.snooze(1).catch(() => "caught"));
+    const previous = await runJob(task, work, undefined);
+    assert.deepEqual([previous.outcome, previous.atMostOnce], ["EXECUTE_FAILED", true]);
+    await assert.rejects(runJob(task, work, undefined, { previous }), /no further execution/);
+  });
+
+  it("start no function while a wait is being sent", async () => {
+    let effects = 0;
+    const run = await runJob(task, (job) => Promise.allSettled([job.wait("pause", "1h"), job.once("a", () => ++effects)]), undefined);
+    assert.deepEqual([run.outcome, effects], ["EXECUTE_LATER", 0]);
+  });
+
+  it("store finished work after a stop request, but start no more", async () => {
+    const stop = new AbortController();
+    const work = async (job: JobContext) => {
+      await job.once("a", () => stop.abort());
+      await job.once("b", () => 1).catch(() => job.save("row", 2));
+    };
+    const run = await runJob(task, work, undefined, { signal: stop.signal });
+    assert.deepEqual([run.error, run.checkpoints?.map(({ name }) => name)], ["terminated", ["a", "row"]]);
+  });
+
+  it("keep their exact bytes, and report a wait as parked", async (t) => {
+    const { client, newWorker, logged } = fixture(t);
+    const texts = ["", "null", "\xff", '{"b":1,"1":2}', '{"payload":0,"value":1}', "x".repeat(2000)];
+    const values = texts.map((text) => Buffer.from(text, "latin1"));
+    const events: string[] = [];
+    const worker = newWorker().handle(task, async (job) => {
+      assert.deepEqual(await Promise.all(values.map((value, index) => job.once(`v${index}`, () => value, { codec: bytesCodec }))), values);
+      if (job.attempt === 1) await job.snooze(0);
+    });
+    for (const event of ["parked", "failed", "completed"] as const) worker.on(event, () => events.push(event));
+    await worker.start();
+    const job = await client.submit(task);
+    await job.result();
+    assert.deepEqual([events, logged.filter((line) => line.includes("parked"))], [["parked", "completed"], []]);
+    for (const [index, value] of values.entries()) assert.deepEqual((await job.checkpoint(`v${index}`)).value, value);
+  });
+});
+
+describe("at most once and fixed delay", { concurrency: true }, () => {
+  it("can be switched off by an update", async (t) => {
+    const job = await fixture(t).client.submit(task, undefined, { atMostOnce: true, every: { interval: "1h", fixedDelay: true } });
+    const read = () => job.get().then(({ spec }) => [spec.atMostOnce, Object(spec.repeat).fixedDelay].map(Boolean));
+    assert.deepEqual(await read(), [true, true]);
+    await job.update({ atMostOnce: false, every: { interval: "1h", fixedDelay: false } });
+    assert.deepEqual(await read(), [false, false]);
+  });
+
+  it("are not sent to an older cluster", async (t) => {
+    const addresses = await fakeJobTracker(t, ({ url }) => (url === "/v1/cluster" ? { nodes: [], feature_level: 15 } : "PATH_UNKNOWN"));
+    const { client } = fixture(t, { addresses });
+    const job = client.job("1.0");
+    const options = [{ atMostOnce: true }, { every: { interval: 1, fixedDelay: true } }, { steps: [step("a", null, { signal: "go" })] }];
+    const calls = [
+      ...options.map((each) => client.submit(task, undefined, each)),
+      job.retry({ fromStart: true }),
+      job.signal("go"),
+      job.checkpoints(),
+    ];
+    await Promise.all(calls.map((call) => assert.rejects(call, { reason: "NODE_BEHIND" })));
+  });
+
+  for (const type of ["Worker", "TaskTracker"]) {
+    it(`a ${type} does not start an interrupted execution again`, async (t) => {
+      let [starts, returns] = [0, 0];
+      // The cluster keeps pushing the execution, although it acknowledges every return.
+      const addresses = await fakeJobTracker(t, async (_, { executions }) => {
+        if (executions) returns++;
+        await setTimeout(10);
+        const jobs = returns < 3 ? [{ execution: "1", run_id: "1.0/0", kind: "task" }] : [];
+        return { stop_working_after: starts > returns ? "1ms" : "3600s", jobs, stop: [] };
+      });
+      const work = ({ signal }: { signal: AbortSignal }) => {
+        starts++;
+        return untilAborted(signal);
+      };
+      const tracker = new TaskTracker(new Client(addresses), "g", { task: work });
+      const started = type === "Worker" ? fixture(t).newWorker({ addresses }).handle(task, work).start() : tracker.run();
+      await until(() => returns >= 3);
+      tracker.drain();
+      await started;
+      assert.equal(starts, 1);
+    });
+  }
+});
