@@ -15,6 +15,7 @@ import java.util.Map;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.stream.Collectors;
 
 /**
  * The Java driver of the SDK conformance suite. It executes JSON commands from stdin and writes the SDK's responses and
@@ -105,6 +106,10 @@ final class Driver {
             case "result":
             case "cancel":
             case "terminate":
+            case "signal":
+            case "checkpoints":
+            case "retry":
+            case "run":
                 if (client == null) {
                     client = JobClient.connect();
                 }
@@ -133,6 +138,7 @@ final class Driver {
                 break;
             case "emit":
             case "inputs":
+            case "script":
             case "end":
             case "throw":
                 enqueueCommand(Json.text(line, "execution", ""), line);
@@ -209,6 +215,12 @@ final class Driver {
                         response.put("failure", result.error());
                     }
                     break;
+                case "signal":
+                case "checkpoints":
+                case "retry":
+                case "run":
+                    response.putAll(CheckpointCommands.respond(client, line));
+                    break;
                 case "cancel":
                     response.put(
                             "outcome",
@@ -255,6 +267,9 @@ final class Driver {
     private static <T> void addSchedule(TaskTracker.Builder builder, TypedJobs.Kind<T> kind, Map<String, Object> spec) {
         builder.schedule(Json.text(spec, "name", ""), kind.definition, kind.build.apply(spec.get("value")), job -> {
             Job bounded = spec.containsKey("end_time") ? job.endTime(Json.instant(spec, "end_time")) : job;
+            for (String option : new String[] {"at_most_once", "fixed_delay"}) {
+                bounded = Boolean.TRUE.equals(spec.get(option)) ? with(bounded, spec, option, "true") : bounded;
+            }
             if (spec.containsKey("cron")) {
                 return bounded.cron(Json.text(spec, "cron", ""));
             }
@@ -286,7 +301,7 @@ final class Driver {
     }
 
     private static Job job(Map<String, Object> spec) {
-        Job job = Job.of(Json.text(spec, "kind", ""));
+        Job job = Job.of(Json.text(spec, "kind", spec.containsKey("steps") ? "workflow" : ""));
         for (Map.Entry<String, Object> field : spec.entrySet()) {
             job = with(job, spec, field.getKey(), String.valueOf(field.getValue()));
         }
@@ -311,6 +326,14 @@ final class Driver {
                 return job.triggerDelay(Json.duration(spec, field));
             case "cron":
                 return job.cron(value);
+            case "every":
+                return job.repeat(Json.duration(spec, field));
+            case "fixed_delay":
+                return job.fixedDelay(Boolean.parseBoolean(value));
+            case "at_most_once":
+                return job.atMostOnce(Boolean.parseBoolean(value));
+            case "steps":
+                return job.steps(Json.objects(spec, field).stream().map(Driver::step).collect(Collectors.toList()));
             case "max_retries":
                 return job.retries(Integer.parseInt(value));
             case "retry_delay":
@@ -324,6 +347,14 @@ final class Driver {
             default:
                 throw new IllegalArgumentException("unknown job field: " + field);
         }
+    }
+
+    private static Step step(Map<String, Object> spec) {
+        String name = Json.text(spec, "name", "");
+        Step step = spec.containsKey("signal")
+                ? Step.signal(name, Json.text(spec, "signal", ""))
+                : Step.of(name, Json.text(spec, "kind", ""));
+        return Boolean.TRUE.equals(spec.get("at_most_once")) ? step.atMostOnce() : step;
     }
 
     private void handleFeedback(Feedback feedback) throws Exception {
@@ -404,8 +435,12 @@ final class Driver {
             emit(stopRequested);
         };
         Map<String, Object> command = awaitCommand(execution, onStop);
-        while (command.get("do").equals("emit") || command.get("do").equals("inputs")) {
-            callInJob(job, command);
+        while (!command.get("do").equals("end") && !command.get("do").equals("throw")) {
+            if (command.get("do").equals("script")) {
+                new CheckpointScript(job, this::emit).run(Json.objects(command, "calls"));
+            } else {
+                callInJob(job, command);
+            }
             command = awaitCommand(execution, onStop);
         }
         Map<String, Object> returned = event("returned");

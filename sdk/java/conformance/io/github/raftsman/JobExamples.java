@@ -39,6 +39,7 @@ final class JobExamples {
                         .notifyNoSuccessFor(Duration.ofDays(1))
                         .notifyFinishWithin(Duration.ofHours(4)),
                 JOB.shards(2).parallel(1).tolerate(1),
+                JOB.repeat(HOUR).fixedDelay(true).atMostOnce(true),
                 JOB.onDemand(),
                 JOB.autoShards(),
                 JOB.broadcast(),
@@ -92,6 +93,8 @@ final class JobExamples {
                         Step.of("shards", "k").shards(2).nodeGroup("elsewhere"),
                         Step.of("announce", "k").onlyIf(Condition.param("env", "test").negate()).optional().secrets("key"),
                         Step.of("migrate", "k").onlyIf(Condition.field("first", "changed", "true")),
+                        Step.signal("packed", "packed"),
+                        Step.of("pay", "k").atMostOnce(),
                         Step.of("auto", "k").autoShards(),
                         Step.of("all", "k").broadcast(),
                         Step.nested("nested", Step.of("inner", "k")).onFailure(OnFailure.STOP),

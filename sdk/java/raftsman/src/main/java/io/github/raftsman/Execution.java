@@ -7,6 +7,7 @@ import java.time.Instant;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Optional;
 import java.util.function.Supplier;
 
 /** One execution of a job. Provides the runner's {@link JobContext} and handles cancellation. */
@@ -28,6 +29,9 @@ final class Execution implements JobContext, BizLogger {
     /** The run timeout's deadline on the monotonic clock, or null if the job has no timeout. */
     private final Long timeoutDeadline;
 
+    /** Null until the first checkpoint call. */
+    private volatile CheckpointCalls checkpoints;
+
     private Thread thread;
     private volatile String cancelReason;
     private boolean shouldReturn;
@@ -40,6 +44,8 @@ final class Execution implements JobContext, BizLogger {
     /** The parts of the TaskTracker that an execution depends on. */
     interface Owner {
         LogLevel bizLogLevel();
+
+        Payloads payloads();
 
         /** Returns whether the cluster has been unreachable for so long that it may have reclaimed the executions. */
         boolean isCutOff();
@@ -91,7 +97,8 @@ final class Execution implements JobContext, BizLogger {
         }
         // An interrupt flag that the runner left behind would end the retries of the last items.
         Thread.interrupted();
-        Result reported = channel.finish(result == null ? Result.success() : result);
+        result = withCheckpointOutcome(result);
+        Result reported = result.isParked() ? result : channel.finish(result);
         boolean isReturned;
         synchronized (this) {
             thread = null;
@@ -102,6 +109,33 @@ final class Execution implements JobContext, BizLogger {
         lines.end();
         logFailure(reported, thrown);
         return new Completion(this, reported, isReturned && reported.action() == Action.EXECUTE_EXCEPTION);
+    }
+
+    /** Calls the runner or a middleware, and turns parking into a result for the middleware around it. */
+    Result call(JobRunner inner, JobContext job) throws Exception {
+        try {
+            return withCheckpointOutcome(inner.run(job));
+        } catch (Exception | JobParkedError thrown) {
+            if (!isParked()) {
+                throw thrown;
+            }
+            // A future or a reflective call wraps the error.
+            if (!(thrown instanceof JobParkedError || thrown.getCause() instanceof JobParkedError)) {
+                LOG.warn(
+                        this + " threw an exception after it was parked; the run still waits",
+                        Secrets.redact(printable(thrown)));
+            }
+            return Result.PARKED;
+        }
+    }
+
+    boolean isParked() {
+        return checkpoints != null && checkpoints.isParked();
+    }
+
+    private Result withCheckpointOutcome(Result returned) {
+        Result result = returned == null ? Result.success() : returned;
+        return checkpoints == null ? result : checkpoints.finish(result);
     }
 
     /** An exception whose own methods throw would end the thread, and leave the job executing in its slot forever. */
@@ -123,12 +157,13 @@ final class Execution implements JobContext, BizLogger {
         if (action == Action.EXECUTE_EXCEPTION) {
             return Result.exception(cancelReason != null ? cancelReason + " (" + printable + ")" : describe(printable));
         }
-        Duration retryAfter = action == Action.EXECUTE_LATER ? ((RetryLaterException) failure).retryAfter() : null;
+        Duration retryAfter =
+                failure instanceof RetryLaterException ? ((RetryLaterException) failure).retryAfter() : null;
         return Result.of(action, null, printable.getMessage(), retryAfter);
     }
 
     private void logFailure(Result result, Throwable thrown) {
-        if (result.action() == Action.EXECUTE_SUCCESS) {
+        if (result.action() == Action.EXECUTE_SUCCESS || result.isParked()) {
             return;
         }
         // The logger prints the stack of an exception, so the message omits it.
@@ -356,6 +391,9 @@ final class Execution implements JobContext, BizLogger {
 
     @Override
     public void emit(Iterator<?> items) {
+        if (checkpoints != null) {
+            checkpoints.checkEmit();
+        }
         while (items.hasNext()) {
             channel.add(items.next());
         }
@@ -364,6 +402,71 @@ final class Execution implements JobContext, BizLogger {
     @Override
     public Iterable<Input> inputs(String step) {
         return channel.inputs(step);
+    }
+
+    @Override
+    public <T, E extends Exception> T once(String name, TypeRef<T> type, Work<T, E> work) throws E {
+        return checkpoints().once(name, type, work);
+    }
+
+    @Override
+    public void save(String name, Object value) {
+        checkpoints().save(name, value);
+    }
+
+    @Override
+    public <T> Optional<T> load(String name, TypeRef<T> type) {
+        return Optional.ofNullable(checkpoints().load(name, type));
+    }
+
+    @Override
+    public void waitFor(String name, Duration duration) {
+        checkpoints().waitFor(name, duration);
+    }
+
+    @Override
+    public void waitUntil(String name, Instant time) {
+        checkpoints().waitUntil(name, time);
+    }
+
+    @Override
+    public <T> T receive(String signal, TypeRef<T> type, Duration timeout, String name) {
+        return checkpoints().receive(signal, type, timeout, name);
+    }
+
+    @Override
+    public void snooze(Duration delay) {
+        checkpoints().snooze(delay);
+    }
+
+    @Override
+    public void atMostOnce() {
+        checkpoints().atMostOnce();
+    }
+
+    @Override
+    public String checkpointKey(String name) {
+        return Json.text(push, "checkpoint_scope", runId())
+                + ':'
+                + plannedTime().toEpochMilli()
+                + ':'
+                + name;
+    }
+
+    private synchronized CheckpointCalls checkpoints() {
+        if (checkpoints == null) {
+            checkpoints =
+                    new CheckpointCalls(new CheckpointStore(channel, push, this::progressFields), owner.payloads());
+        }
+        return checkpoints;
+    }
+
+    /** A negative number would make the cluster reject the whole checkpoint. */
+    private synchronized Map<String, Object> progressFields() {
+        Map<String, Object> fields = new LinkedHashMap<>();
+        fields.put("progress_done", Math.max(0, done));
+        fields.put("progress_total", Math.max(0, total));
+        return fields;
     }
 
     @Override

@@ -13,11 +13,23 @@ final class FeatureLevels {
     static final int COMPOSITION = 13;
     /** The feature level that introduced named approvers and {@link Job#notifyFinishWithin}. */
     static final int HEALTH = 15;
+    /** The feature level that introduced checkpoints, signals, at-most-once jobs and fixed delays. */
+    static final int CHECKPOINTS = 16;
 
     private static final List<String> GATE_FIELDS =
             Arrays.asList("gate", "debounce", "start_time", "end_time", "spread");
 
+    private static final List<String> OLD_CLUSTER_REASONS = Arrays.asList("PATH_UNKNOWN", "UNSUPPORTED", "NODE_BEHIND");
+
     private FeatureLevels() {}
+
+    /** Returns whether a job or step, or a step nested in it, requires {@link #CHECKPOINTS}. */
+    static boolean usesCheckpointFields(Map<String, Object> job) {
+        return Boolean.TRUE.equals(job.get("at_most_once"))
+                || Boolean.TRUE.equals(Json.object(job, "repeat").get("fixed_delay"))
+                || job.get("signal") != null
+                || Json.objects(job, "steps").stream().anyMatch(FeatureLevels::usesCheckpointFields);
+    }
 
     /** Returns whether a job or step, or a step nested in it, requires {@link #HEALTH}. */
     static boolean usesHealthFields(Map<String, Object> job) {
@@ -62,6 +74,17 @@ final class FeatureLevels {
             response = request.apply("/v1/clients", "{\"identity\":\"java-sdk\"}");
         }
         return Json.number(Json.read(response), "feature_level", 0);
+    }
+
+    /** Returns an error that asks for an upgrade if the cluster lacks the call, and otherwise the failure itself. */
+    static RaftsmanException explainOldCluster(RaftsmanException failure, String feature) {
+        return OLD_CLUSTER_REASONS.contains(failure.reason()) ? tooLowFor(feature) : failure;
+    }
+
+    /** An older leader with access control reserves every call that it does not know for administrators. */
+    static boolean lacksWorkerCall(RaftsmanException failure) {
+        return OLD_CLUSTER_REASONS.contains(failure.reason())
+                || (failure.status() == 403 && failure.getMessage().contains("a token that has the role admin"));
     }
 
     static ConflictException tooLowFor(String feature) {

@@ -310,7 +310,10 @@ public final class Job {
      * @return a modified copy
      */
     public Job repeat(Duration interval) {
-        return unscheduled().withNested("repeat", "interval", Json.duration(interval));
+        // The fixed delay has its own setter, so the order of the calls must not matter.
+        Map<String, Object> kept = new LinkedHashMap<>(Json.object(spec, "repeat"));
+        kept.keySet().retainAll(Collections.singleton("fixed_delay"));
+        return unscheduled().with("repeat", kept).withNested("repeat", "interval", Json.duration(interval));
     }
 
     /**
@@ -334,6 +337,28 @@ public final class Job {
      */
     public Job repeat(Duration interval, long count, Instant first) {
         return repeat(interval, count).withNested("repeat", "first_time", Json.time(first));
+    }
+
+    /**
+     * Sets whether the interval of a repeat schedule counts from the end of the previous run. Default: false. Requires
+     * feature level 16.
+     *
+     * @param isFixedDelay true for a fixed delay, or false for a fixed rate
+     * @return a modified copy
+     */
+    public Job fixedDelay(boolean isFixedDelay) {
+        return withNested("repeat", "fixed_delay", isFixedDelay);
+    }
+
+    /**
+     * Sets whether each run gets at most one execution. If that is lost or interrupted, the run becomes DEAD with an
+     * unknown outcome. Such a job can neither have retries nor wait. Default: false. Requires feature level 16.
+     *
+     * @param isAtMostOnce true if a run must never start twice; steps and shards inherit this
+     * @return a modified copy
+     */
+    public Job atMostOnce(boolean isAtMostOnce) {
+        return with("at_most_once", isAtMostOnce);
     }
 
     /**
@@ -1016,7 +1041,7 @@ public final class Job {
     }
 
     /**
-     * Returns the bound of the job's fixed delay.
+     * Returns the bound of the job's fixed offset.
      *
      * @return the bound, or null if none was set
      */
@@ -1031,6 +1056,24 @@ public final class Job {
      */
     public boolean isOnDemand() {
         return Boolean.TRUE.equals(spec.get("on_demand"));
+    }
+
+    /**
+     * Returns whether each run gets at most one execution.
+     *
+     * @return true if a run never starts twice
+     */
+    public boolean isAtMostOnce() {
+        return Boolean.TRUE.equals(spec.get("at_most_once"));
+    }
+
+    /**
+     * Returns whether the job repeats with a fixed delay.
+     *
+     * @return true if its interval counts from the end of the previous run
+     */
+    public boolean isFixedDelay() {
+        return Boolean.TRUE.equals(Json.object(spec, "repeat").get("fixed_delay"));
     }
 
     /**

@@ -101,13 +101,17 @@ public final class JobClient implements AutoCloseable {
      * @return a handle whose outcome is ACCEPTED, EXISTS or REPLACED
      */
     public SubmittedJob submit(Job job, String requestId) {
+        return submitOne(job, checkRequestId(requestId));
+    }
+
+    static String checkRequestId(String requestId) {
         if (!REQUEST_ID.matcher(requestId).matches()) {
             throw new InvalidRequestException(
                     "INVALID_ARGUMENT",
                     "invalid request id \"" + requestId + "\"; use 1 to 50 printable ASCII characters without spaces",
                     Collections.singletonMap("request_id", "is invalid"));
         }
-        return submitOne(job, requestId);
+        return requestId;
     }
 
     /**
@@ -436,7 +440,9 @@ public final class JobClient implements AutoCloseable {
     }
 
     void requireSupport(Job job) {
-        if (FeatureLevels.usesHealthFields(job.json())) {
+        if (FeatureLevels.usesCheckpointFields(job.json())) {
+            requireCheckpointSupport("atMostOnce, fixedDelay and signal steps");
+        } else if (FeatureLevels.usesHealthFields(job.json())) {
             requireLevel(FeatureLevels.HEALTH, "approvers and notifyFinishWithin");
         } else if (FeatureLevels.usesCompositionFields(job.json())) {
             requireCompositionSupport();
@@ -465,6 +471,10 @@ public final class JobClient implements AutoCloseable {
         requireLevel(FeatureLevels.COMPOSITION, "on-demand jobs, step options and stopping with cleanup");
     }
 
+    void requireCheckpointSupport(String feature) {
+        requireLevel(FeatureLevels.CHECKPOINTS, feature);
+    }
+
     void requireGateSupport() {
         requireLevel(FeatureLevels.GATES, "gates, debounce, calendars, start and end times, and spread");
     }
@@ -479,6 +489,10 @@ public final class JobClient implements AutoCloseable {
         if (level < required) {
             throw FeatureLevels.tooLowFor(feature);
         }
+    }
+
+    Payloads payloads() {
+        return payloads;
     }
 
     ApiClient api() {

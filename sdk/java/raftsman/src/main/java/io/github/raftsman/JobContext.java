@@ -1,9 +1,11 @@
 package io.github.raftsman;
 
 import java.nio.charset.StandardCharsets;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.Iterator;
 import java.util.Map;
+import java.util.Optional;
 
 /** The job data and execution state that a {@link JobRunner} receives. */
 public interface JobContext {
@@ -267,5 +269,227 @@ public interface JobContext {
      */
     default Iterable<Input> inputs(String step) {
         throw new UnsupportedOperationException(getClass().getName() + " does not implement inputs");
+    }
+
+    /**
+     * Does some work and stores its value as a checkpoint. A later execution of the run gets the stored value and skips
+     * the work. A crash between the work and the commit repeats the work; see {@link #checkpointKey}.
+     *
+     * <p>A value is converted like a result, and has at most 64 KiB. An invalid checkpoint call, such as one that
+     * repeats a name, fails the run permanently even if the runner catches the exception. Requires feature level 16.
+     *
+     * @param <T> the type of the value
+     * @param <E> the exception that the work throws
+     * @param name 1 to 128 bytes of printable text; unique within the run
+     * @param type the type of the value
+     * @param work the work, which must not wait, snooze or emit
+     * @return the decoded stored value, even the first time
+     * @throws E if the work fails; nothing is stored then
+     */
+    default <T, E extends Exception> T once(String name, Class<T> type, Work<T, E> work) throws E {
+        return once(name, TypeRef.of(type), work);
+    }
+
+    /**
+     * Like {@link #once(String, Class, Work)}, for a generic type.
+     *
+     * @param <T> the type of the value
+     * @param <E> the exception that the work throws
+     * @param name the checkpoint's name
+     * @param type the type of the value
+     * @param work the work
+     * @return the decoded stored value
+     * @throws E if the work fails
+     */
+    default <T, E extends Exception> T once(String name, TypeRef<T> type, Work<T, E> work) throws E {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement once");
+    }
+
+    /**
+     * Like {@link #once(String, Class, Work)}, for work without a value.
+     *
+     * @param <E> the exception that the work throws
+     * @param name the checkpoint's name
+     * @param work the work
+     * @throws E if the work fails
+     */
+    default <E extends Exception> void once(String name, VoidWork<E> work) throws E {
+        once(name, Void.class, () -> {
+            work.run();
+            return null;
+        });
+    }
+
+    /**
+     * Replaces a cursor, and returns after the commit.
+     *
+     * @param name the checkpoint's name
+     * @param value the value, which is converted like a result of its class
+     */
+    default void save(String name, Object value) {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement save");
+    }
+
+    /**
+     * Reads the cursor that this or an earlier execution of the run saved.
+     *
+     * @param <T> the type of the value
+     * @param name the checkpoint's name
+     * @param type the type of the value
+     * @return the value, or an empty optional if none was saved
+     */
+    default <T> Optional<T> load(String name, Class<T> type) {
+        return load(name, TypeRef.of(type));
+    }
+
+    /**
+     * Like {@link #load(String, Class)}, for a generic type.
+     *
+     * @param <T> the type of the value
+     * @param name the checkpoint's name
+     * @param type the type of the value
+     * @return the value, or an empty optional if none was saved
+     */
+    default <T> Optional<T> load(String name, TypeRef<T> type) {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement load");
+    }
+
+    /**
+     * Waits without using a slot or a retry. Unless the time has passed, this parks the run by throwing a {@link
+     * JobParkedError}. The runner later starts again from its first line, and the call then returns.
+     *
+     * @param name the checkpoint's name
+     * @param duration at most 366 days, counted from the first call; a negative duration counts as 0
+     */
+    default void waitFor(String name, Duration duration) {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement waitFor");
+    }
+
+    /**
+     * Like {@link #waitFor}, until a time on the cluster's clock.
+     *
+     * @param name the checkpoint's name
+     * @param time the end of the wait; the first call decides
+     */
+    default void waitUntil(String name, Instant time) {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement waitUntil");
+    }
+
+    /**
+     * Receives the oldest unread signal of a name, or waits for one as in {@link #waitFor}. The payload is stored in a
+     * checkpoint that is named after the signal.
+     *
+     * @param <T> the type of the payload
+     * @param signal the signal's name
+     * @param type the type of the payload, which is decoded like a result
+     * @return the signal's payload
+     * @throws SignalTimeoutException if no signal arrived within 366 days
+     */
+    default <T> T receive(String signal, Class<T> type) {
+        return receive(signal, type, null);
+    }
+
+    /**
+     * Like {@link #receive(String, Class)}, with a timeout.
+     *
+     * @param <T> the type of the payload
+     * @param signal the signal's name
+     * @param type the type of the payload, which is decoded like a result
+     * @param timeout the longest wait, counted from the first call, or null for 366 days
+     * @return the signal's payload
+     * @throws SignalTimeoutException if no signal arrived in time
+     */
+    default <T> T receive(String signal, Class<T> type, Duration timeout) {
+        return receive(signal, type, timeout, signal);
+    }
+
+    /**
+     * Receives a signal into a checkpoint with another name, so that a loop can receive several.
+     *
+     * @param <T> the type of the payload
+     * @param signal the signal's name
+     * @param type the type of the payload, which is decoded like a result
+     * @param timeout the longest wait, counted from the first call, or null for 366 days
+     * @param name the checkpoint's name
+     * @return the signal's payload
+     * @throws SignalTimeoutException if no signal arrived in time
+     */
+    default <T> T receive(String signal, Class<T> type, Duration timeout, String name) {
+        return receive(signal, TypeRef.of(type), timeout, name);
+    }
+
+    /**
+     * Like {@link #receive(String, Class, Duration, String)}, for a generic type.
+     *
+     * @param <T> the type of the payload
+     * @param signal the signal's name
+     * @param type the type of the payload, which is decoded like a result
+     * @param timeout the longest wait, counted from the first call, or null for 366 days
+     * @param name the checkpoint's name
+     * @return the signal's payload
+     * @throws SignalTimeoutException if no signal arrived in time
+     */
+    default <T> T receive(String signal, TypeRef<T> type, Duration timeout, String name) {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement receive");
+    }
+
+    /**
+     * Parks the run without a checkpoint and without using a retry. The call always throws a {@link JobParkedError}.
+     *
+     * @param delay the time until the runner starts again; at most 366 days
+     */
+    default void snooze(Duration delay) {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement snooze");
+    }
+
+    /**
+     * Marks the run so that it gets no further execution, and returns after the commit. The run can no longer wait; see
+     * {@link Job#atMostOnce}.
+     */
+    default void atMostOnce() {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement atMostOnce");
+    }
+
+    /**
+     * Returns an idempotency key for one part of the job. Unlike the run id, it stays the same in a manual retry that
+     * keeps the checkpoints.
+     *
+     * @param name the checkpoint's name
+     * @return the key
+     */
+    default String checkpointKey(String name) {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement checkpointKey");
+    }
+
+    /**
+     * A part of a job that has a value.
+     *
+     * @param <T> the type of the value
+     * @param <E> the exception that the work throws
+     */
+    @FunctionalInterface
+    interface Work<T, E extends Exception> {
+        /**
+         * Does the work.
+         *
+         * @return the value to store
+         * @throws E if the work fails
+         */
+        T run() throws E;
+    }
+
+    /**
+     * A part of a job that has no value.
+     *
+     * @param <E> the exception that the work throws
+     */
+    @FunctionalInterface
+    interface VoidWork<E extends Exception> {
+        /**
+         * Does the work.
+         *
+         * @throws E if the work fails
+         */
+        void run() throws E;
     }
 }

@@ -26,7 +26,15 @@ public @interface JobCron {
      *
      * @return an expression with 5, 6 or 7 fields, an interval such as {@code @every 90s}, or {@link #DISABLED}
      */
-    String value();
+    String value() default "";
+
+    /**
+     * Returns the time from the end of one run to the start of the next. Set either this or an expression. The first
+     * run is due when the schedule is first registered.
+     *
+     * @return a duration such as {@code 30s}, or {@link #DISABLED}
+     */
+    String fixedDelay() default "";
 
     /**
      * Returns the time zone of the expression. Unlike in Spring's {@code Scheduled}, the default is not the JVM's zone.

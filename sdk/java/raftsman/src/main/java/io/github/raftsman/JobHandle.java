@@ -229,7 +229,8 @@ public class JobHandle {
     }
 
     /**
-     * Retries the job's most recent dead run as a new run. A workflow resumes at its failed steps.
+     * Retries the job's most recent dead run as a new run, which keeps the checkpoints. A workflow resumes at its
+     * failed steps.
      *
      * @param reason a note for the job log, or null
      * @return ACCEPTED, NOT_DEAD or NOT_FOUND
@@ -253,6 +254,44 @@ public class JobHandle {
         body.put("skip_steps", skip);
         client.requireWorkflowSupport();
         return client.api().operation("POST", path + "/retry", body);
+    }
+
+    /**
+     * Like {@link #retry(String)}, but the new run keeps no checkpoints, signals or finished steps.
+     *
+     * @param reason a note for the job log, or null
+     * @return ACCEPTED, NOT_DEAD or NOT_FOUND
+     * @throws ConflictException if the cluster is below feature level 16
+     */
+    public Outcome retryFromStart(String reason) {
+        Map<String, Object> body = reasonBody(reason);
+        body.put("from_start", true);
+        client.requireCheckpointSupport("retryFromStart");
+        return client.api().operation("POST", path + "/retry", body);
+    }
+
+    /**
+     * Sends a signal to the job's only active run, which keeps it until it is received.
+     *
+     * @param name the signal's name; 1 to 128 bytes of printable text
+     * @param payload at most 64 KiB, converted like a result of its class, or null for none
+     * @return the id of the run that got the signal
+     * @throws ConflictException if the job has no active run or several, or the run has 100 unread signals
+     */
+    public String signal(String name, Object payload) {
+        return latestRun().signal(name, payload);
+    }
+
+    /**
+     * Sends a signal under an idempotency key. For 24 hours, a repetition sends no second signal.
+     *
+     * @param name the signal's name; 1 to 128 bytes of printable text
+     * @param payload at most 64 KiB, converted like a result of its class, or null for none
+     * @param requestId 1 to 50 printable ASCII characters without spaces, unique in the whole cluster
+     * @return the id of the run that got the signal
+     */
+    public String signal(String name, Object payload, String requestId) {
+        return latestRun().signal(name, payload, requestId);
     }
 
     /**

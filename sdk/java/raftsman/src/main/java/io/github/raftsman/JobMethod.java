@@ -107,23 +107,33 @@ public final class JobMethod {
         List<Job> schedules = new ArrayList<>();
         for (JobCron cron : crons) {
             String expression = resolve(cron.value());
-            if (expression.equals(JobCron.DISABLED)) {
+            if (expression.equals(JobCron.DISABLED)
+                    || resolve(cron.fixedDelay()).equals(JobCron.DISABLED)) {
                 continue;
             }
-            rejectNumericWeekday(expression);
             String name = resolve(cron.name());
-            String zone = resolve(cron.zone());
             String payload = resolve(cron.payload());
             if (payload.isEmpty() && Payloads.isJson(RunnerMethods.payloadType(method))) {
                 throw new SettingException(method + " takes a payload, but its @JobCron has none; set payload to JSON");
             }
-            Job job = Job.of(kinds.get(0))
-                    .taskId(name.isEmpty() ? kinds.get(0) : name)
-                    .cron(expression);
-            job = zone.isEmpty() ? job : job.withNested("cron", "time_zone", zone);
+            Job job = withTiming(Job.of(kinds.get(0)).taskId(name.isEmpty() ? kinds.get(0) : name), cron, expression);
             schedules.add(payload.isEmpty() ? job : job.payload(payload));
         }
         return schedules;
+    }
+
+    private Job withTiming(Job job, JobCron cron, String expression) {
+        String zone = resolve(cron.zone());
+        Duration delay = duration("fixedDelay", cron.fixedDelay());
+        if (delay != null && expression.isEmpty() && zone.isEmpty()) {
+            return job.repeat(delay).fixedDelay(true);
+        }
+        if (delay != null || cron.value().isEmpty()) {
+            throw new SettingException(
+                    method + " has an invalid @JobCron; set either fixedDelay, or an expression with an optional zone");
+        }
+        rejectNumericWeekday(expression);
+        return zone.isEmpty() ? job.cron(expression) : job.cron(expression).withNested("cron", "time_zone", zone);
     }
 
     /**
@@ -151,10 +161,14 @@ public final class JobMethod {
         if (backoff == null && backoffMax != null) {
             throw new SettingException(method + " has backoffMax without backoff; set the first delay in backoff");
         }
+        if (item.atMostOnce() && item.retries() > 0) {
+            throw new SettingException(method + " has both atMostOnce and retries; remove one of them");
+        }
         Job changed = item.retries() == -1 ? Job.changes() : Job.changes().retries(item.retries());
         if (backoff != null) {
             changed = backoffMax == null ? changed.retryDelay(backoff) : changed.retryBackoff(backoff, backoffMax);
         }
+        changed = item.atMostOnce() ? changed.atMostOnce(true) : changed;
         changed = timeout == null ? changed : changed.timeout(timeout);
         return nodeGroup.isEmpty() ? changed : changed.nodeGroup(nodeGroup);
     }

@@ -40,7 +40,8 @@ public interface JobMiddleware {
      * Wraps an execution, including the decoding of its payload, on the job's thread.
      *
      * @param job the job's data and execution state
-     * @param next runs the job; it never returns null, and it throws the exceptions that the runner throws
+     * @param next runs the job; it never returns null, and it throws the exceptions that the runner throws. If the
+     *     run waits, it returns a result for which {@link Result#isParked} is true.
      * @return the result to report
      * @throws Exception on an error, which is treated as if the runner had thrown it
      */

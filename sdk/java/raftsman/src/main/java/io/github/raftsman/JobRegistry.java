@@ -101,7 +101,9 @@ final class JobRegistry {
     /** Lets each middleware see the result that would be reported. */
     private static JobRunner normalized(JobRunner runner) {
         return job -> {
-            Result result = runner.run(job);
+            // Middleware can pass on a context of its own.
+            JobContext context = job instanceof Execution ? job : JobContext.current();
+            Result result = context instanceof Execution ? ((Execution) context).call(runner, job) : runner.run(job);
             return result == null ? Result.success() : result.withinLimit();
         };
     }

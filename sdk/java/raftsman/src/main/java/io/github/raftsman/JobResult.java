@@ -13,6 +13,7 @@ public final class JobResult {
     private final String contentType;
     private final byte[] value;
     private final String error;
+    private final boolean isOutcomeUnknown;
 
     /** Parses the response of the result endpoint for a finished job. */
     JobResult(String jobId, Map<String, Object> response) {
@@ -24,6 +25,7 @@ public final class JobResult {
         byte[] result = Json.bytes(run, "result");
         this.value = result == null ? EMPTY : result;
         this.error = Json.text(run, "error", "");
+        this.isOutcomeUnknown = Boolean.TRUE.equals(run.get("outcome_unknown"));
     }
 
     /**
@@ -60,6 +62,15 @@ public final class JobResult {
      */
     public boolean isSuccess() {
         return state == JobState.SUCCEEDED;
+    }
+
+    /**
+     * Returns whether the execution of an at-most-once run was lost or interrupted.
+     *
+     * @return true if its work may or may not have happened
+     */
+    public boolean isOutcomeUnknown() {
+        return isOutcomeUnknown;
     }
 
     /**

@@ -39,6 +39,14 @@ public @interface JobRunnerItem {
     int retries() default -1;
 
     /**
+     * Returns the default of {@link Job#atMostOnce}. Like the other defaults, it does not apply to the submits of a
+     * client that does not know it. To cover those, call {@link JobContext#atMostOnce} in the method.
+     *
+     * @return true if a run must never start twice; this excludes retries
+     */
+    boolean atMostOnce() default false;
+
+    /**
      * Returns the delay before the first retry. It is fixed unless {@link #backoffMax} is set.
      *
      * @return a duration, or an empty string for no default

@@ -12,7 +12,8 @@ import java.util.function.Supplier;
 
 /**
  * Runs jobs on the calling thread, without a cluster, for unit tests. It uses the real payload decoding, execution
- * middleware, error mapping and result limit. It does not retry and does not enforce timeouts.
+ * middleware, error mapping and result limit. It does not enforce timeouts, and it continues a run that waits or has
+ * failed only in {@link TestRun#resume}.
  *
  * <pre>{@code
  * TestRun<Label> run = JobTester.ofMethods(new Shipping()).run(SHIP, new Order(7));
@@ -104,17 +105,7 @@ public final class JobTester {
         if (runner == null) {
             throw new SettingException("kind " + job.kind() + " has no runner; register one before you run the job");
         }
-        Recorder recorder = new Recorder();
-        Execution execution = new Execution(push(registry.defaults.applyTo(job)), runner, LOG_BYTES_MAX, recorder);
-        Map<String, Object> completed = execution.run().json;
-        Result result = Result.of(
-                Action.valueOf(Json.text(completed, "action", "")),
-                Json.bytes(completed, "result"),
-                Json.text(completed, "error", ""),
-                Json.duration(completed, "retry_after"));
-        List<JobLogLine> lines = new ArrayList<>();
-        execution.lines.unacknowledged().forEach(line -> lines.add(new JobLogLine(line)));
-        return new TestRun<>(result, () -> decoder.apply(result), lines, recorder.items);
+        return new Run<>(registry.defaults.applyTo(job), runner, decoder).execute();
     }
 
     private Map<String, Object> push(Job job) {
@@ -126,17 +117,83 @@ public final class JobTester {
         push.put("params", params);
         push.put("job_id", "1.0");
         push.put("run_id", "1.0/1");
-        push.put("execution", attempt);
-        push.put("execution_id", attempt + ".0");
-        push.put("attempt", attempt);
-        push.put("retries", attempt - 1);
         push.put("planned_time", Json.time(Instant.now()));
         return push;
+    }
+
+    /** The state that the executions of one run share. */
+    final class Run<R> {
+        final InMemoryCheckpoints checkpoints;
+        final Function<Result, R> decoder;
+
+        private final Map<String, Object> runFields;
+        private final JobRunner runner;
+        private int nextAttempt = attempt;
+        private int parks;
+        private boolean hasSucceeded;
+
+        Run(Job job, JobRunner runner, Function<Result, R> decoder) {
+            this.checkpoints = new InMemoryCheckpoints(job);
+            this.decoder = decoder;
+            this.runFields = push(job);
+            this.runner = runner;
+        }
+
+        void signal(String name, Object payload) {
+            checkpoints.signal(name, worker.registry.payloads.encodeResult(payload, Payloads.typeOf(payload)));
+        }
+
+        TestRun<R> resume() {
+            if (hasSucceeded || checkpoints.isAtMostOnce()) {
+                throw new IllegalStateException("the run gets no further execution, because it "
+                        + (hasSucceeded ? "has succeeded" : "is at most once"));
+            }
+            return execute();
+        }
+
+        private TestRun<R> execute() {
+            Recorder recorder = new Recorder(checkpoints);
+            Execution execution = new Execution(nextPush(), runner, LOG_BYTES_MAX, recorder);
+            Map<String, Object> completed = execution.run().json;
+            Result result = execution.isParked()
+                    ? Result.PARKED
+                    : Result.of(
+                            Action.valueOf(Json.text(completed, "action", "")),
+                            Json.bytes(completed, "result"),
+                            Json.text(completed, "error", ""),
+                            Json.duration(completed, "retry_after"));
+            parks += result.isParked() ? 1 : 0;
+            hasSucceeded = result.action() == Action.EXECUTE_SUCCESS;
+            List<JobLogLine> lines = new ArrayList<>();
+            execution.lines.unacknowledged().forEach(line -> lines.add(new JobLogLine(line)));
+            return new TestRun<>(result, this, lines, recorder.items);
+        }
+
+        private Map<String, Object> nextPush() {
+            int number = nextAttempt++;
+            Map<String, Object> push = new LinkedHashMap<>(runFields);
+            push.put("execution", number);
+            push.put("execution_id", number + ".0");
+            push.put("attempt", number);
+            push.put("retries", number - 1 - parks);
+            push.put("has_checkpoints", true);
+            return push;
+        }
     }
 
     /** Takes the place of the TaskTracker and the cluster. */
     private final class Recorder implements Execution.Owner {
         final List<byte[]> items = new ArrayList<>();
+        private final InMemoryCheckpoints checkpoints;
+
+        Recorder(InMemoryCheckpoints checkpoints) {
+            this.checkpoints = checkpoints;
+        }
+
+        @Override
+        public Payloads payloads() {
+            return worker.registry.payloads;
+        }
 
         @Override
         public LogLevel bizLogLevel() {
@@ -158,8 +215,14 @@ public final class JobTester {
             return new StepChannel(this::respond, Collections.<String, Object>emptyMap());
         }
 
-        /** Records emitted items. The response is an empty page of inputs from a cluster that has every feature. */
+        /** Records checkpoints and items. Other calls get an empty page from a cluster that has every feature. */
         private String respond(String path, String body) {
+            if (path.equals(CheckpointStore.READ_PATH)) {
+                return Json.write(checkpoints.read());
+            }
+            if (path.equals(CheckpointStore.WRITE_PATH)) {
+                return Json.write(checkpoints.write(Json.read(body)));
+            }
             if (path.equals("/v1/emit")) {
                 Json.objects(Json.read(body), "items").forEach(item -> items.add(Json.bytes(item, "payload")));
             }

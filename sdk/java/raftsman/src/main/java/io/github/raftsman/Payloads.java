@@ -65,6 +65,11 @@ final class Payloads {
         return codec("the JSON conversion of " + type.getTypeName());
     }
 
+    /** Returns the type with which to encode a value that has no declared type. */
+    static Type typeOf(Object value) {
+        return value == null ? Void.class : value.getClass();
+    }
+
     static boolean isVoid(Type type) {
         return type == Void.class || type == void.class;
     }
@@ -129,10 +134,15 @@ final class Payloads {
                     "the result was truncated to " + Result.BYTES_MAX + " bytes; return a reference to large data",
                     null);
         }
+        return (R) decodeWholeResult(bytes, type);
+    }
+
+    /** Decodes the output of {@link #encodeResult}, such as a checkpoint, which is never truncated. */
+    Object decodeWholeResult(byte[] bytes, Type type) {
         if (type == String.class) {
-            return (R) Texts.unquote(Texts.decode(bytes));
+            return Texts.unquote(Texts.decode(bytes));
         }
-        return bytes.length == 0 && isJson(type) ? null : (R) decode(bytes, type);
+        return bytes.length == 0 && isJson(type) ? null : decode(bytes, type);
     }
 
     private static RaftsmanException undecodable(Type type, IOException cause) {

@@ -23,6 +23,8 @@ final class ResponseFields {
         BY_POST_PATH.put("/v1/report", "logs");
         BY_POST_PATH.put("/v1/emit", "items");
         BY_POST_PATH.put("/v1/inputs", "inputs");
+        BY_POST_PATH.put(CheckpointStore.READ_PATH, "execution");
+        BY_POST_PATH.put(CheckpointStore.WRITE_PATH, "execution");
         BY_POST_PATH.put("/v1/hear", "feedback");
         BY_POST_PATH.put("/v1/clients", "client_id");
 
@@ -33,10 +35,12 @@ final class ResponseFields {
         add("GET " + JOB + "/steps", "steps");
         add("GET " + JOB + "/children", "children");
         add("GET " + JOB + "/explain", "causes");
+        add("GET " + JOB + "/checkpoints", "checkpoints");
         add("GET " + JOB, "job");
         add("DELETE " + JOB, "outcome");
         add("POST " + JOB + "/(cancel|terminate|suspend|resume|trigger|retry|update)", "outcome");
         add("POST " + JOB + "/backfill", "planned_times");
+        add("POST " + JOB + "/signal", "run_id");
         add("GET /v1/jobs", "jobs");
         add("GET /v1/nodes", "nodes");
         add("GET /v1/cluster", "feature_level");

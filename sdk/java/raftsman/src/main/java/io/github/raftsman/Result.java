@@ -16,6 +16,8 @@ public final class Result {
 
     private static final byte[] EMPTY = {};
 
+    static final Result PARKED = new Result(Action.EXECUTE_LATER, EMPTY, "", null);
+
     private final Action action;
     private final byte[] value;
     private final String error;
@@ -166,13 +168,15 @@ public final class Result {
      * Returns the action with which an execution ends if its runner throws an exception.
      *
      * @param thrown the exception
-     * @return {@link Action#EXECUTE_EXCEPTION}, except for a {@link PermanentFailureException} or a
-     *     {@link RetryLaterException}
+     * @return {@link Action#EXECUTE_EXCEPTION}, except for a {@link PermanentFailureException}, a
+     *     {@link RetryLaterException} or a {@link JobParkedError}
      */
     public static Action actionOf(Throwable thrown) {
         return thrown instanceof PermanentFailureException
                 ? Action.EXECUTE_FAILED
-                : thrown instanceof RetryLaterException ? Action.EXECUTE_LATER : Action.EXECUTE_EXCEPTION;
+                : thrown instanceof RetryLaterException || thrown instanceof JobParkedError
+                        ? Action.EXECUTE_LATER
+                        : Action.EXECUTE_EXCEPTION;
     }
 
     /**
@@ -208,6 +212,15 @@ public final class Result {
      */
     public Action action() {
         return action;
+    }
+
+    /**
+     * Returns whether the execution ended because its run waits or snoozes. That is not a failure and uses no retry.
+     *
+     * @return true if the run is parked; the action is then {@link Action#EXECUTE_LATER}
+     */
+    public boolean isParked() {
+        return this == PARKED;
     }
 
     /**

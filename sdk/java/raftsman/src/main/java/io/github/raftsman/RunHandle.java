@@ -1,12 +1,14 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.OrderedIds;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** A reference to a run, used to follow and approve its steps and to explain its state. */
+/** A reference to a run, used to inspect and signal it, and to follow and approve its steps. */
 public final class RunHandle {
     private final JobClient client;
     /** The path of the run in the HTTP API, or the path of a job for its newest run. */
@@ -43,6 +45,71 @@ public final class RunHandle {
      */
     public JobResult result(Duration timeout) {
         return JobHandle.awaitResult(client, runId(), timeout);
+    }
+
+    /**
+     * Fetches the run's current status.
+     *
+     * @return a snapshot of the run
+     * @throws NotFoundException if the run does not exist
+     */
+    public RunStatus status() {
+        return new RunStatus(Json.object(client.api().get(JobClient.runPath(runId())), "run"));
+    }
+
+    /**
+     * Sends a signal, which is kept until the run or one of its steps receives it. A handle from {@link
+     * JobHandle#latestRun} requires the job to have exactly one active run.
+     *
+     * @param name the signal's name; 1 to 128 bytes of printable text
+     * @param payload at most 64 KiB, converted like a result of its class, or null for none
+     * @return the id of the run that got the signal
+     * @throws ConflictException if the run has ended or has 100 unread signals
+     */
+    public String signal(String name, Object payload) {
+        return signal(name, payload, OrderedIds.next());
+    }
+
+    /**
+     * Sends a signal under an idempotency key. For 24 hours, a repetition sends no second signal.
+     *
+     * @param name the signal's name; 1 to 128 bytes of printable text
+     * @param payload at most 64 KiB, converted like a result of its class, or null for none
+     * @param requestId 1 to 50 printable ASCII characters without spaces, unique in the whole cluster
+     * @return the id of the run that got the signal
+     */
+    public String signal(String name, Object payload, String requestId) {
+        String key = JobClient.checkRequestId(requestId);
+        Map<String, Object> body = new LinkedHashMap<>();
+        body.put("name", name);
+        body.put("payload_base64", Json.base64(client.payloads().encodeResult(payload, Payloads.typeOf(payload))));
+        try {
+            return Json.text(client.api().post(path + "/signal", body, key), "run_id", "");
+        } catch (RaftsmanException e) {
+            throw FeatureLevels.explainOldCluster(e, "signals");
+        }
+    }
+
+    /**
+     * Fetches the run's checkpoints and unread signals.
+     *
+     * @return both lists, with the first 1 KiB of each value
+     */
+    public RunCheckpoints checkpoints() {
+        return readCheckpoints("");
+    }
+
+    /**
+     * Fetches one checkpoint with its whole value.
+     *
+     * @param name the checkpoint's name
+     * @return the checkpoint
+     * @throws RaftsmanException if the run has no such checkpoint
+     */
+    public Checkpoint checkpoint(String name) {
+        return readCheckpoints("?name=" + Ids.encodePathSegment(name))
+                .checkpoints()
+                .get(0);
     }
 
     /**
@@ -126,6 +193,14 @@ public final class RunHandle {
     public void reject(String step, String reason) {
         for (JobHandle child : awaitingApproval(readSteps(), step)) {
             child.cancel(reason);
+        }
+    }
+
+    private RunCheckpoints readCheckpoints(String query) {
+        try {
+            return new RunCheckpoints(client.api().get(path + "/checkpoints" + query));
+        } catch (RaftsmanException e) {
+            throw FeatureLevels.explainOldCluster(e, "checkpoints");
         }
     }
 

@@ -65,7 +65,7 @@ final class Schedule {
         }
         Map<String, Object> repeat = Json.object(job.json(), "repeat");
         long count = Json.number(repeat, "count", 0);
-        Instant last = Json.instant(Json.object(status, "run"), "planned_time");
+        Instant last = Json.instant(Json.object(status, "run"), job.isFixedDelay() ? "end_time" : "planned_time");
         Instant end = Json.instant(job.json(), "end_time");
         return (count > 0 && occurrences(status) >= count)
                 || (last != null
@@ -88,6 +88,7 @@ final class Schedule {
         Map<String, Object> repeat = Json.object(job.json(), "repeat");
         return Arrays.asList(
                 Json.duration(repeat, "interval"),
+                job.isFixedDelay(),
                 Math.max(0, Json.number(repeat, "count", 0)),
                 Json.instant(repeat, "first_time"),
                 Json.instant(job.json(), "start_time"),
@@ -133,6 +134,7 @@ final class Schedule {
                 when.endsWith("FAILURE"),
                 when.endsWith("ALWAYS"),
                 Json.text(step, "approval", "false"),
+                Json.text(step, "signal", ""),
                 Json.text(step, "optional", "false"),
                 Json.text(step, "items_from", ""),
                 Json.text(step, "each_item", "false"),

@@ -77,6 +77,18 @@ public final class Step {
     }
 
     /**
+     * Creates a step that only waits for a signal, whose payload becomes its result. The step's {@link #timeout} limits
+     * the wait, and defaults to 366 days. Requires feature level 16.
+     *
+     * @param name the step's name
+     * @param signal the signal's name
+     * @return a step that executes nothing
+     */
+    public static Step signal(String name, String signal) {
+        return named(name).with("signal", signal);
+    }
+
+    /**
      * Creates a step whose children are workflows.
      *
      * @param name the step's name
@@ -331,6 +343,15 @@ public final class Step {
      */
     public Step retries(int retries) {
         return new Step(fields.retries(retries));
+    }
+
+    /**
+     * Gives each child at most one execution; see {@link Job#atMostOnce}.
+     *
+     * @return a modified copy
+     */
+    public Step atMostOnce() {
+        return new Step(fields.atMostOnce(true));
     }
 
     /**

@@ -8,7 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
 
-/** The calls of one execution that concern workflows: it sends items and returned steps, and reads inputs. */
+/** The requests of one execution: it sends items and returned steps, reads inputs, and carries checkpoint calls. */
 final class StepChannel {
     private static final ThrottledLog FAILURE_LOG = new ThrottledLog(Log.of(TaskTracker.class));
 
@@ -91,11 +91,18 @@ final class StepChannel {
     }
 
     private Map<String, Object> readInputs(String step, String token) {
-        Map<String, Object> body = new LinkedHashMap<>(executionFields);
+        Map<String, Object> body = new LinkedHashMap<>();
         body.put("step", step);
         body.put("page_size", PAGE_SIZE);
         body.put("page_token", token);
-        return Json.read(transport.send("/v1/inputs", Json.write(body)));
+        return post("/v1/inputs", body);
+    }
+
+    /** Sends the fields together with those that identify the execution. */
+    Map<String, Object> post(String path, Map<String, Object> fields) {
+        Map<String, Object> body = new LinkedHashMap<>(executionFields);
+        body.putAll(fields);
+        return Json.read(transport.send(path, Json.write(body)));
     }
 
     private static Item toItem(Object value) {
@@ -151,6 +158,10 @@ final class StepChannel {
                 && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.HEALTH) {
             throw FeatureLevels.tooLowFor("steps with approvers");
         }
+        if (FeatureLevels.usesCheckpointFields(fields)
+                && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.CHECKPOINTS) {
+            throw FeatureLevels.tooLowFor("steps with signal or atMostOnce");
+        }
     }
 
     private void requireSupport(Map<String, Object> stepFields) {
@@ -201,9 +212,14 @@ final class StepChannel {
                     && Json.objects(Json.read(json), "items").size() > 1;
             return !canSplit;
         }
+        boolean isCheckpointCall = path.startsWith("/v1/checkpoints/");
+        if (isCheckpointCall && FeatureLevels.lacksWorkerCall(failure)) {
+            return false;
+        }
         if (failure.status() == 403) {
             // The cluster also denies steps outside may_spawn, and reading the feature level.
             return path.equals("/v1/inputs")
+                    || isCheckpointCall
                     || (path.equals("/v1/emit") && !Json.read(json).containsKey("steps"));
         }
         return failure.status() == 401 || PollRetries.isOutage(failure);

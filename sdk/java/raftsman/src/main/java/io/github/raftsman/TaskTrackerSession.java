@@ -408,12 +408,15 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         JobRunner runner = runners.getOrDefault(Json.text(push, "kind", ""), fallbackRunner);
         Execution execution = new Execution(push, runner, logBytesMax, this);
 
-        if (isDraining) {
-            // The next poll reports the drain and omits this execution, so the cluster runs it elsewhere.
-            return true;
-        }
-        if (!executions.add(execution)) {
-            return false;
+        // A drain must not begin between the check and the addition. Its poll would omit an execution that then starts.
+        synchronized (this) {
+            if (isDraining) {
+                // The next poll reports the drain and omits this execution, so the cluster runs it elsewhere.
+                return true;
+            }
+            if (!executions.add(execution)) {
+                return false;
+            }
         }
         if (runner == null) {
             executions.complete(Completion.unstarted(execution, "UNKNOWN_KIND"));
@@ -454,6 +457,11 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     @Override
     public LogLevel bizLogLevel() {
         return config.bizLogLevel;
+    }
+
+    @Override
+    public Payloads payloads() {
+        return config.registry.payloads;
     }
 
     @Override

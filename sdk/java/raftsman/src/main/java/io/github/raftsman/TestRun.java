@@ -2,7 +2,6 @@ package io.github.raftsman;
 
 import java.util.Collections;
 import java.util.List;
-import java.util.function.Supplier;
 
 /**
  * The outcome of a job that a {@link JobTester} ran.
@@ -11,13 +10,15 @@ import java.util.function.Supplier;
  */
 public final class TestRun<R> {
     private final Result result;
-    private final Supplier<R> value;
+    private final JobTester.Run<R> run;
+    private final List<Checkpoint> checkpoints;
     private final List<JobLogLine> logs;
     private final List<byte[]> items;
 
-    TestRun(Result result, Supplier<R> value, List<JobLogLine> logs, List<byte[]> items) {
+    TestRun(Result result, JobTester.Run<R> run, List<JobLogLine> logs, List<byte[]> items) {
         this.result = result;
-        this.value = value;
+        this.run = run;
+        this.checkpoints = Collections.unmodifiableList(run.checkpoints.list());
         this.logs = Collections.unmodifiableList(logs);
         this.items = Collections.unmodifiableList(items);
     }
@@ -41,7 +42,7 @@ public final class TestRun<R> {
         if (result.action() != Action.EXECUTE_SUCCESS) {
             throw new AssertionError("the job did not succeed: " + result);
         }
-        return value.get();
+        return run.decoder.apply(result);
     }
 
     /**
@@ -60,6 +61,38 @@ public final class TestRun<R> {
      */
     public List<byte[]> items() {
         return items;
+    }
+
+    /**
+     * Returns the run's checkpoints at the end of this execution.
+     *
+     * @return the checkpoints, oldest first
+     */
+    public List<Checkpoint> checkpoints() {
+        return checkpoints;
+    }
+
+    /**
+     * Sends a signal, which the run can receive after {@link #resume}.
+     *
+     * @param name the signal's name
+     * @param payload the payload, or null for none
+     * @return this object
+     */
+    public TestRun<R> signal(String name, Object payload) {
+        run.signal(name, payload);
+        return this;
+    }
+
+    /**
+     * Executes a parked or failed run again, with its checkpoints. Its wait ends at once, and a wait for a signal times
+     * out unless that signal has been sent.
+     *
+     * @return the outcome of the new execution
+     * @throws IllegalStateException if the run has succeeded or is at most once
+     */
+    public TestRun<R> resume() {
+        return run.resume();
     }
 
     @Override

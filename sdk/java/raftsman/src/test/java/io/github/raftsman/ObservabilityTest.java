@@ -118,6 +118,23 @@ class ObservabilityTest {
     }
 
     @Test
+    void parkingIsNotAnErrorInMetricsOrSpans() {
+        SimpleMeterRegistry registry = new SimpleMeterRegistry();
+        worker.middleware(new JobMetrics(registry)).middleware(new JobTracing(OTEL.getOpenTelemetry()));
+        worker.runner("poll", job -> {
+            job.snooze(Duration.ofHours(1));
+            return null;
+        });
+        JobTester.of(worker).run(Job.of("poll"));
+        assertEquals(
+                1,
+                registry.timer("raftsman.job.executions", "kind", "poll", "outcome", "parked")
+                        .count());
+        assertEquals(StatusCode.UNSET, OTEL.getSpans().get(0).getStatus().getStatusCode());
+        assertEquals(Collections.emptyList(), OTEL.getSpans().get(0).getEvents());
+    }
+
+    @Test
     void executionSpanIsAChildOfTheSubmitSpan() {
         JobTracing tracing = new JobTracing(OTEL.getOpenTelemetry());
         List<Job> sent = new ArrayList<>();

@@ -207,6 +207,30 @@ class TaskTrackerTest {
     }
 
     @Test
+    void interruptedExecutionDoesNotStartAgainWhileOrAfterItsReturnIsLost() throws InterruptedException {
+        AtomicInteger starts = new AtomicInteger();
+        jobTracker.on("POST /v1/return", any -> null);
+        jobTracker.stopWorkingAfter = "0s";
+        jobTracker.push("7", "k", "");
+        run(job -> {
+            if (starts.incrementAndGet() == 1) {
+                new CountDownLatch(1).await();
+            }
+            return null;
+        });
+        jobTracker.await("return");
+        String pushAgain =
+                "{\"session_id\":\"2.0\",\"stop_working_after\":\"1h\",\"jobs\":[{\"execution\":\"7\",\"kind\":\"k\"}]}";
+        jobTracker.on("POST /v1/poll", any -> Response.ok(pushAgain));
+        jobTracker.requests.clear();
+        assertTrue(jobTracker.await(PollOrder.after(jobTracker.await("poll"))).lists("running", "7"));
+        jobTracker.on("POST /v1/return", any -> Response.ok("{}"));
+        jobTracker.await(PollOrder.after(jobTracker.await(poll -> isPoll(poll) && !poll.lists("running", "7"))));
+        tracker.close();
+        assertEquals(1, starts.get());
+    }
+
+    @Test
     void logLinesAreNumberedAndResentUntilAcknowledgedBeforeTheResult() throws InterruptedException {
         AtomicInteger failures = new AtomicInteger(2);
         jobTracker.on("POST /v1/report", any -> failures.getAndDecrement() > 0 ? null : Response.ok("{\"logs\":[]}"));

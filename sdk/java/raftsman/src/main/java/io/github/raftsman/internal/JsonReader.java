@@ -7,8 +7,9 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Parses JSON. Non-string values of {@code payload} and {@code result} fields are preserved verbatim, because they are
- * user data whose bytes must not change. Shared by Raftsman's modules; not an API for applications.
+ * Parses JSON. Non-string values of {@code payload} and {@code result} fields and of checkpoints are preserved
+ * verbatim, because they are user data whose bytes must not change. Shared by Raftsman's modules; not an API for
+ * applications.
  */
 public final class JsonReader {
     /** Deeper than any response from a JobTracker. */
@@ -18,6 +19,7 @@ public final class JsonReader {
     private final Scalars scalars;
     private int position;
     private int depth;
+    private boolean isInCheckpoint;
 
     /** A JSON value that is preserved as source text. */
     public static final class Verbatim {
@@ -152,9 +154,12 @@ public final class JsonReader {
                 }
                 String name = text();
                 expect(':');
+                if (depth == 1) {
+                    isInCheckpoint = name.equals("checkpoint") || name.equals("checkpoints");
+                }
                 boolean isBytes =
-                        scalars != Scalars.EXACT && (name.equals("payload") || name.equals("result")) && peek() != '"';
-                object.put(name, isBytes ? verbatim() : value());
+                        name.equals("payload") || name.equals("result") || (isInCheckpoint && name.equals("value"));
+                object.put(name, isBytes && scalars != Scalars.EXACT && peek() != '"' ? verbatim() : value());
             } while (skip(','));
             expect('}');
         }

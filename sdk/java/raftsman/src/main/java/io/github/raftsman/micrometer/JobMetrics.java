@@ -87,15 +87,18 @@ public final class JobMetrics implements JobMiddleware {
     public Result execute(JobContext job, JobRunner next) throws Exception {
         Timer.Sample sample = Timer.start(registry);
         Action action = Action.EXECUTE_EXCEPTION;
+        boolean isParked = false;
         try {
             Result result = next.run(job);
             action = result.action();
+            isParked = result.isParked();
             return result;
         } catch (Exception e) {
             action = Result.actionOf(e);
             throw e;
         } finally {
-            String outcome = action.name().replace("EXECUTE_", "").toLowerCase(Locale.ROOT);
+            String outcome =
+                    isParked ? "parked" : action.name().replace("EXECUTE_", "").toLowerCase(Locale.ROOT);
             sample.stop(registry.timer("raftsman.job.executions", "kind", kindTag(job.kind()), "outcome", outcome));
         }
     }

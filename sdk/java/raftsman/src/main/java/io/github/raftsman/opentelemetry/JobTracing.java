@@ -91,7 +91,9 @@ public final class JobTracing implements JobMiddleware {
         Scope scope = span.makeCurrent();
         try {
             Result result = next.run(job);
-            if (result.action() != Action.EXECUTE_SUCCESS) {
+            if (result.isParked()) {
+                span.setAttribute("raftsman.parked", true);
+            } else if (result.action() != Action.EXECUTE_SUCCESS) {
                 span.setStatus(StatusCode.ERROR, result.action().name());
             }
             return result;

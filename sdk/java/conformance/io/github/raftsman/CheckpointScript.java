@@ -1,0 +1,139 @@
+package io.github.raftsman;
+
+import java.nio.file.Files;
+import java.nio.file.Paths;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
+
+/** Makes the context calls of a {@code script} command. */
+final class CheckpointScript {
+    private static final TypedJobs.Kind<String> UNENCODABLE =
+            new TypedJobs.Kind<>("unencodable", String.class, any -> "\ud800", text -> text);
+
+    private final JobContext job;
+    private final Consumer<Map<String, Object>> events;
+
+    CheckpointScript(JobContext job, Consumer<Map<String, Object>> events) {
+        this.job = job;
+        this.events = events;
+    }
+
+    static TypedJobs.Kind<?> kind(Map<String, Object> call) {
+        String type = Json.text(call, "type", "text");
+        return type.equals("unencodable") ? UNENCODABLE : TypedJobs.KINDS.get(type);
+    }
+
+    void run(List<Map<String, Object>> calls) {
+        for (Map<String, Object> call : calls) {
+            Map<String, Object> event = event("called", call);
+            event.put("op", call.get("op"));
+            try {
+                event.put("value", call(call, kind(call)));
+            } catch (RuntimeException | Error thrown) {
+                if (!Boolean.TRUE.equals(call.get("catch"))) {
+                    throw thrown;
+                }
+                event.put("event", "caught");
+                event.put("timeout", thrown instanceof SignalTimeoutException);
+                event.put("message", thrown.getMessage());
+            }
+            events.accept(event);
+        }
+    }
+
+    @SuppressWarnings("unchecked") // Every kind is defined with its class.
+    private <T> Object call(Map<String, Object> call, TypedJobs.Kind<T> kind) {
+        Class<T> type = (Class<T>) kind.definition.resultType();
+        String name = Json.text(call, "name", null);
+        switch (Json.text(call, "op", "")) {
+            case "once":
+                return kind.describe.apply(job.once(name, type, () -> {
+                    events.accept(event("effect", call));
+                    run(Json.objects(call, "calls"));
+                    return kind.build.apply(call.get("value"));
+                }));
+            case "save":
+                job.save(name, kind.build.apply(call.get("value")));
+                return null;
+            case "load":
+                return job.load(name, type).map(kind.describe).orElse(null);
+            case "wait":
+                job.waitFor(name, duration(call, "duration"));
+                return null;
+            case "wait_until":
+                job.waitUntil(name, Instant.ofEpochMilli(Json.number(call, "unix_ms", 0)));
+                return null;
+            case "receive":
+                String signal = Json.text(call, "signal", "");
+                Duration timeout = duration(call, "timeout");
+                return kind.describe.apply(
+                        name == null ? job.receive(signal, type, timeout) : job.receive(signal, type, timeout, name));
+            case "snooze":
+                job.snooze(duration(call, "duration"));
+                return null;
+            case "at_most_once":
+                job.atMostOnce();
+                return null;
+            case "key":
+                return job.checkpointKey(name);
+            case "progress":
+                job.progress(Json.number(call, "percent", 0), 100);
+                return null;
+            case "emit":
+                job.emit(Json.strings(call, "items"));
+                return null;
+            case "throw":
+                throw new IllegalStateException(Json.text(call, "error", ""));
+            case "hold":
+                while (!Files.exists(Paths.get(Json.text(call, "file", "")))) {
+                    Thread.interrupted();
+                    LockSupport.parkNanos(Duration.ofMillis(10).toNanos());
+                }
+                return null;
+            case "parallel":
+                runInParallel((List<List<Map<String, Object>>>) call.get("branches"));
+                return null;
+            default:
+                throw new IllegalArgumentException("unknown call: " + call);
+        }
+    }
+
+    private void runInParallel(List<List<Map<String, Object>>> branches) {
+        List<CompletableFuture<Void>> started = new ArrayList<>();
+        for (List<Map<String, Object>> calls : branches) {
+            started.add(CompletableFuture.runAsync(() -> run(calls), task -> new Thread(task).start()));
+        }
+        started.forEach(branch -> branch.exceptionally(thrown -> null).join());
+        try {
+            started.forEach(CompletableFuture::join);
+        } catch (CompletionException e) {
+            if (e.getCause() instanceof Error) {
+                throw (Error) e.getCause();
+            }
+            throw (RuntimeException) e.getCause();
+        }
+    }
+
+    private static Duration duration(Map<String, Object> call, String field) {
+        String text = Json.text(call, field, "");
+        return text.startsWith("-") ? Json.parseDuration(text.substring(1)).negated() : Json.duration(call, field);
+    }
+
+    private Map<String, Object> event(String name, Map<String, Object> call) {
+        Map<String, Object> event = new LinkedHashMap<>();
+        event.put("event", name);
+        event.put("execution", Long.toUnsignedString(job.fencingToken()));
+        if (call.containsKey("name")) {
+            event.put("name", call.get("name"));
+        }
+        return event;
+    }
+}

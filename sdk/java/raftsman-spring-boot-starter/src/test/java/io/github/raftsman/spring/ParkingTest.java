@@ -1,0 +1,127 @@
+package io.github.raftsman.spring;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.github.raftsman.Job;
+import io.github.raftsman.JobContext;
+import io.github.raftsman.JobRunnerItem;
+import io.github.raftsman.JobTester;
+import io.github.raftsman.TaskTracker;
+import io.github.raftsman.TestRun;
+import io.micrometer.observation.Observation;
+import io.micrometer.observation.ObservationRegistry;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.aop.framework.ProxyFactory;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Scope;
+import org.springframework.context.annotation.ScopedProxyMode;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.annotation.EnableTransactionManagement;
+import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.AbstractPlatformTransactionManager;
+import org.springframework.transaction.support.DefaultTransactionStatus;
+
+/** Tests that the advice around a runner method does not take parking for an error. */
+class ParkingTest {
+    private final List<String> events = new ArrayList<>();
+
+    interface Runner {
+        int run(JobContext job);
+    }
+
+    static class Waiter implements Runner {
+        @Override
+        @Transactional
+        @JobRunnerItem("wait")
+        public int run(JobContext job) {
+            job.waitFor("cool-off", Duration.ofHours(1));
+            throw new IllegalStateException("broken");
+        }
+    }
+
+    @EnableTransactionManagement
+    static class InterfaceProxy {
+        @Bean
+        Waiter waiter() {
+            return new Waiter();
+        }
+    }
+
+    @EnableTransactionManagement(proxyTargetClass = true)
+    static class ScopedClassProxy {
+        @Bean
+        @Scope(value = "prototype", proxyMode = ScopedProxyMode.TARGET_CLASS)
+        Waiter waiter() {
+            return new Waiter();
+        }
+    }
+
+    class Transactions extends AbstractPlatformTransactionManager {
+        @Override
+        protected Object doGetTransaction() {
+            return new Object();
+        }
+
+        @Override
+        protected void doBegin(Object transaction, TransactionDefinition definition) {}
+
+        @Override
+        protected void doCommit(DefaultTransactionStatus status) {
+            events.add("commit");
+        }
+
+        @Override
+        protected void doRollback(DefaultTransactionStatus status) {
+            events.add("rollback");
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(classes = {InterfaceProxy.class, ScopedClassProxy.class})
+    void parkingCommitsTheTransactionAndAFailureRollsItBack(Class<?> configuration) {
+        UnreachableCluster.application()
+                .withUserConfiguration(configuration)
+                .withBean(Transactions.class, Transactions::new)
+                .run(context -> {
+                    TestRun<String> run =
+                            JobTester.of(context.getBean(TaskTracker.class)).run(Job.of("wait"));
+                    assertThat(run.result().isParked()).isTrue();
+                    assertThat(run.resume().result().error()).contains("broken");
+                });
+        assertThat(events).containsExactly("commit", "rollback");
+    }
+
+    private static Waiter observedWaiter(Observation observation) {
+        ProxyFactory factory = new ProxyFactory(new Waiter());
+        factory.setProxyTargetClass(true);
+        factory.addAdvice((MethodInterceptor) call -> observation.observeChecked(() -> call.proceed()));
+        return (Waiter) new ParkingPostProcessor().postProcessAfterInitialization(factory.getProxy(), "waiter");
+    }
+
+    @Test
+    void observationRecordsNoError() {
+        ObservationRegistry registry = ObservationRegistry.create();
+        registry.observationConfig().observationHandler(context -> true);
+        Observation observation = Observation.createNotStarted("job", registry);
+        JobTester tester = JobTester.ofMethods(observedWaiter(observation));
+        assertThat(tester.run(Job.of("wait")).result().isParked()).isTrue();
+        assertThat(observation.getContext().getError()).isNull();
+    }
+
+    @Test
+    void jobThatCallsAnotherRunnerMethodStopsAtTheWait() {
+        Waiter waiter = observedWaiter(Observation.NOOP);
+        JobTester tester = JobTester.of(TaskTracker.builder("g").runner("caller", job -> {
+            events.add("continued with " + waiter.run(job));
+            return null;
+        }));
+        assertThat(tester.run(Job.of("caller")).result().isParked()).isTrue();
+        assertThat(events).isEmpty();
+    }
+}

@@ -1,0 +1,240 @@
+package io.github.raftsman;
+
+import java.lang.reflect.Type;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.function.Supplier;
+
+/**
+ * Implements the checkpoint calls of one execution. Once a call has parked the run or failed, every further call throws
+ * again, and the runner cannot change the result by catching that.
+ *
+ * <p>A wait holds this object's lock during its request, so that no work starts in a run that is being parked.
+ */
+final class CheckpointCalls {
+    /** The cluster's limits. A name is checked here so that no work is done whose value cannot be stored. */
+    private static final int NAME_BYTES_MAX = 128;
+
+    private static final int VALUE_BYTES_MAX = 64 << 10;
+
+    private final CheckpointStore store;
+    private final Payloads payloads;
+    private final Map<String, CheckpointKind> usedNames = new HashMap<>();
+    /** The thread of each {@code once} that is running, by name. */
+    private final Map<String, Thread> running = new LinkedHashMap<>();
+
+    private volatile boolean isParked;
+    private volatile RuntimeException failure;
+
+    CheckpointCalls(CheckpointStore store, Payloads payloads) {
+        this.store = store;
+        this.payloads = payloads;
+    }
+
+    <T, E extends Exception> T once(String name, TypeRef<T> type, JobContext.Work<T, E> work) throws E {
+        payloads.requireSupport(type.type());
+        Checkpoint stored;
+        synchronized (this) {
+            stored = claim(name, CheckpointKind.RESULT);
+            if (stored != null) {
+                return decode(stored, type);
+            }
+            running.put(name, Thread.currentThread());
+        }
+        try {
+            T value = work.run();
+            stored = write(name, "result", valueFields(name, value, type.type()));
+        } finally {
+            synchronized (this) {
+                running.remove(name);
+                if (stored == null) {
+                    usedNames.remove(name);
+                }
+            }
+        }
+        return decode(stored, type);
+    }
+
+    void save(String name, Object value) {
+        claim(name, CheckpointKind.CURSOR);
+        Map<String, Object> cursor = valueFields(name, value, Payloads.typeOf(value));
+        cursor.put("sequence", store.nextSequence(name));
+        write(name, "cursor", cursor);
+    }
+
+    <T> T load(String name, TypeRef<T> type) {
+        Checkpoint stored = claim(name, CheckpointKind.CURSOR);
+        return stored == null ? null : decode(stored, type);
+    }
+
+    void waitFor(String name, Duration duration) {
+        await(name, CheckpointKind.WAIT, "wait", nonNegative(duration));
+    }
+
+    void waitUntil(String name, Instant time) {
+        await(name, CheckpointKind.WAIT, "wait_until", Json.time(time.isBefore(Instant.EPOCH) ? Instant.EPOCH : time));
+    }
+
+    <T> T receive(String signal, TypeRef<T> type, Duration timeout, String name) {
+        Map<String, Object> fields = new LinkedHashMap<>();
+        fields.put("signal", signal);
+        if (timeout != null) {
+            fields.put("timeout", nonNegative(timeout));
+        }
+        Checkpoint stored = await(name, CheckpointKind.SIGNAL, "receive", fields);
+        if (stored.isTimedOut()) {
+            throw new SignalTimeoutException(subject(name) + ": timed out waiting for the signal \"" + signal + '"');
+        }
+        return decode(stored, type);
+    }
+
+    synchronized void snooze(Duration delay) {
+        requireNoRunningWork("snooze");
+        write("", "snooze", nonNegative(delay));
+    }
+
+    void atMostOnce() {
+        write("", "at_most_once", true);
+    }
+
+    /** Items do not survive an execution, so a later one that skips the work would lose them. */
+    synchronized void checkEmit() {
+        requireActive();
+        running.forEach((name, thread) -> {
+            if (thread.equals(Thread.currentThread())) {
+                throw reject(subject(name), "cannot emit inside once; return the items and emit them afterwards");
+            }
+        });
+    }
+
+    boolean isParked() {
+        return isParked;
+    }
+
+    /** Returns the result to report in place of the runner's. */
+    Result finish(Result result) {
+        if (isParked) {
+            return Result.PARKED;
+        }
+        if (failure instanceof PermanentFailureException) {
+            return Result.failed(failure.getMessage());
+        }
+        return failure != null && result.action() == Action.EXECUTE_SUCCESS
+                ? Result.exception("a checkpoint call failed: " + failure.getMessage())
+                : result;
+    }
+
+    private synchronized Checkpoint await(String name, CheckpointKind kind, String operation, Object argument) {
+        requireNoRunningWork(subject(name));
+        Checkpoint stored = claim(name, kind);
+        return stored == null || stored.isPending() ? write(name, operation, argument) : stored;
+    }
+
+    private void requireNoRunningWork(String subject) {
+        if (!running.isEmpty()) {
+            throw reject(
+                    subject,
+                    "cannot wait while once is running for "
+                            + subject(running.keySet().iterator().next()) + "; wait after it has returned");
+        }
+    }
+
+    /** Reserves a name for one call, or for all uses of a cursor. Returns its checkpoint, or null if there is none. */
+    private synchronized Checkpoint claim(String name, CheckpointKind kind) {
+        requireActive();
+        int bytes = name.getBytes(StandardCharsets.UTF_8).length;
+        if (bytes == 0 || bytes > NAME_BYTES_MAX || name.chars().anyMatch(Character::isISOControl)) {
+            throw reject(subject(name), "the name is invalid; use 1 to " + NAME_BYTES_MAX + " bytes of printable text");
+        }
+        CheckpointKind earlier = usedNames.put(name, kind);
+        if (earlier != null && (earlier != kind || kind != CheckpointKind.CURSOR)) {
+            throw reject(subject(name), "the name is used twice in one execution; give each call its own name");
+        }
+        Checkpoint stored = guarded(subject(name), () -> store.get(name));
+        if (stored != null && stored.kind() != kind) {
+            throw reject(
+                    subject(name),
+                    "it is stored as a " + stored.kind() + " but used as a " + kind
+                            + "; use another name, or retry from the start");
+        }
+        return stored;
+    }
+
+    private Checkpoint write(String name, String operation, Object argument) {
+        requireActive();
+        Checkpoint stored =
+                guarded(name.isEmpty() ? operation : subject(name), () -> store.write(name, operation, argument));
+        if (stored == null) {
+            isParked = true;
+            throw new JobParkedError();
+        }
+        return stored;
+    }
+
+    private Map<String, Object> valueFields(String name, Object value, Type type) {
+        byte[] bytes = guarded(subject(name), () -> payloads.encodeResult(value, type));
+        if (bytes.length > VALUE_BYTES_MAX) {
+            throw reject(
+                    subject(name),
+                    "the value has " + bytes.length + " bytes; at most " + VALUE_BYTES_MAX
+                            + " are allowed, so store a reference to large data");
+        }
+        return new LinkedHashMap<>(Collections.singletonMap("value_base64", Json.base64(bytes)));
+    }
+
+    @SuppressWarnings("unchecked") // The reference ties the type to T.
+    private <T> T decode(Checkpoint stored, TypeRef<T> type) {
+        return (T) guarded(subject(stored.name()), () -> payloads.decodeWholeResult(stored.bytes(), type.type()));
+    }
+
+    /** Makes a rejection or a conversion error permanent. Other errors mean that the execution was stopped. */
+    private <T> T guarded(String subject, Supplier<T> call) {
+        try {
+            return call.get();
+        } catch (RaftsmanException e) {
+            if (FeatureLevels.lacksWorkerCall(e)) {
+                throw reject(subject, FeatureLevels.tooLowFor("checkpoints").getMessage());
+            }
+            if (e.isForeign()
+                    || PollRetries.isOutage(e)
+                    || e instanceof AccessException
+                    || e.reason().equals("EXECUTION_UNKNOWN")) {
+                throw fail(e);
+            }
+            throw fail(new PermanentFailureException(subject + ": " + e.getMessage(), e));
+        }
+    }
+
+    private RuntimeException reject(String subject, String problem) {
+        return fail(new PermanentFailureException(subject + ": " + problem));
+    }
+
+    /** Records the first failure. A save that raced with a wait is rejected only because the run is parked. */
+    private synchronized RuntimeException fail(RuntimeException cause) {
+        requireActive();
+        failure = cause;
+        return cause;
+    }
+
+    private void requireActive() {
+        if (isParked) {
+            throw new JobParkedError();
+        }
+        if (failure != null) {
+            throw failure;
+        }
+    }
+
+    private static String subject(String name) {
+        return "checkpoint \"" + name + '"';
+    }
+
+    private static String nonNegative(Duration duration) {
+        return Json.duration(duration.isNegative() ? Duration.ZERO : duration);
+    }
+}

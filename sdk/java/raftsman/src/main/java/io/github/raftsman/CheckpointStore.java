@@ -1,0 +1,59 @@
+package io.github.raftsman;
+
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Supplier;
+
+/** Reads and writes the checkpoints of one execution's run, and caches them. Writes can be concurrent. */
+final class CheckpointStore {
+    static final String READ_PATH = "/v1/checkpoints/read";
+    static final String WRITE_PATH = "/v1/checkpoints/write";
+
+    private final StepChannel channel;
+    private final Supplier<Map<String, Object>> progressFields;
+    private final Map<String, Checkpoint> cache = new ConcurrentHashMap<>();
+    private final Map<String, Long> lastSequences = new HashMap<>();
+    private boolean needsRead;
+
+    CheckpointStore(StepChannel channel, Map<String, Object> push, Supplier<Map<String, Object>> progressFields) {
+        this.channel = channel;
+        this.progressFields = progressFields;
+        this.needsRead = Boolean.TRUE.equals(push.get("has_checkpoints"));
+    }
+
+    /** Returns null if the run has no such checkpoint. The first call reads those of earlier executions. */
+    synchronized Checkpoint get(String name) {
+        if (needsRead) {
+            new Pages<>(this::readPage, "checkpoints", Checkpoint::new).forEach(read -> cache.put(read.name(), read));
+            needsRead = false;
+        }
+        return cache.get(name);
+    }
+
+    private Map<String, Object> readPage(String token) {
+        return channel.post(READ_PATH, Collections.singletonMap("page_token", token));
+    }
+
+    synchronized long nextSequence(String name) {
+        Checkpoint stored = get(name);
+        return lastSequences.merge(name, stored == null ? 1 : stored.sequence() + 1, (last, first) -> last + 1);
+    }
+
+    /** Returns the checkpoint as it is now stored, or null if the run must park. */
+    Checkpoint write(String name, String operation, Object argument) {
+        Map<String, Object> fields = new LinkedHashMap<>(progressFields.get());
+        fields.put("name", name);
+        fields.put(operation, argument);
+        Map<String, Object> response = channel.post(WRITE_PATH, fields);
+        if (Boolean.TRUE.equals(response.get("park"))) {
+            return null;
+        }
+        Checkpoint stored = new Checkpoint(Json.object(response, "checkpoint"));
+        // The responses to concurrent saves can arrive in any order.
+        return cache.merge(
+                name, stored, (cached, written) -> cached.sequence() > written.sequence() ? cached : written);
+    }
+}

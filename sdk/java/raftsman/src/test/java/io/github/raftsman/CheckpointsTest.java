@@ -1,0 +1,185 @@
+package io.github.raftsman;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.github.raftsman.FakeJobTracker.Response;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.function.Executable;
+
+/** Covers the tester, the annotations and Java's exceptions. The conformance suite covers the calls on a cluster. */
+@Timeout(60)
+class CheckpointsTest {
+    private static final Duration HOUR = Duration.ofHours(1);
+
+    private final List<String> effects = new ArrayList<>();
+
+    private static TestRun<String> run(JobRunner runner) {
+        return JobTester.of(TaskTracker.builder("g").runner(runner)).run(Job.of("k"));
+    }
+
+    private Result fulfil(JobContext job) {
+        List<Long> charges = job.once("charge", new TypeRef<List<Long>>() {}, () -> {
+            effects.add("charge");
+            return Arrays.asList(7L);
+        });
+        job.waitFor("cool-off", HOUR);
+        return Result.success(charges.get(0) + job.receive("packed", String.class, HOUR) + job.retries());
+    }
+
+    @Test
+    void resumedRunSkipsFinishedWorkAndReceivesItsSignal() {
+        TestRun<String> first = run(this::fulfil);
+        assertTrue(first.result().isParked());
+        assertTrue(first.checkpoints().get(1).isPending());
+        assertEquals("7box0", first.resume().signal("packed", "box").resume().value());
+        assertEquals(Arrays.asList("charge"), effects);
+    }
+
+    @Test
+    void resumingWithoutTheSignalTimesOut() {
+        assertFailed("timed out", run(this::fulfil).resume().resume());
+    }
+
+    @Test
+    void cursorAndKeySurviveAFailure() {
+        TestRun<String> first = run(job -> {
+            effects.add(job.checkpointKey("row"));
+            job.save("row", job.load("row", Long.class).orElse(0L) + 1);
+            throw new IllegalStateException("broken");
+        });
+        assertEquals("2", first.resume().checkpoints().get(0).text());
+        assertEquals(effects.get(0), effects.get(1));
+    }
+
+    @Test
+    void parkingPassesCatchBlocksAndFutures() {
+        TestRun<String> caught = run(job -> {
+            try {
+                job.snooze(HOUR);
+            } catch (RuntimeException e) {
+                effects.add("handler");
+            }
+            return null;
+        });
+        assertTrue(caught.result().isParked());
+        assertEquals(Collections.emptyList(), effects);
+        TestRun<String> wrapped =
+                run(job -> CompletableFuture.supplyAsync(() -> fulfil(job)).get());
+        assertTrue(wrapped.result().isParked());
+    }
+
+    @Test
+    void invalidCallFailsTheRunEvenIfItIsCaught() {
+        assertInvalid("65537 bytes", job -> job.save("a", new byte[65_537]));
+        assertInvalid("name is invalid", job -> job.once("", () -> effects.add("work")));
+        assertInvalid("cannot emit", job -> job.once("a", () -> job.emit(Arrays.asList("item"))));
+        assertInvalid("366 days", job -> job.waitFor("a", Duration.ofDays(367)));
+        assertEquals(Collections.emptyList(), effects);
+    }
+
+    private static void assertInvalid(String problem, Consumer<JobContext> call) {
+        assertFailed(problem, run(job -> {
+            assertThrows(PermanentFailureException.class, () -> call.accept(job));
+            return Result.success();
+        }));
+    }
+
+    private static void assertFailed(String problem, TestRun<String> run) {
+        assertEquals(Action.EXECUTE_FAILED, run.result().action());
+        assertTrue(run.result().error().contains(problem), run.toString());
+    }
+
+    @Test
+    void markedRunNeitherWaitsNorResumes() {
+        TestRun<String> marked = run(job -> {
+            job.atMostOnce();
+            return fulfil(job);
+        });
+        assertFailed("cannot wait", marked);
+        assertThrows(IllegalStateException.class, marked::resume);
+    }
+
+    static class Sweeper {
+        @JobRunnerItem(value = "sweep", atMostOnce = true)
+        @JobCron(fixedDelay = "30s")
+        @JobCron(fixedDelay = "-", name = "disabled")
+        void sweep() {}
+    }
+
+    static class TwoTimings {
+        @JobRunnerItem("k")
+        @JobCron(value = "@daily", fixedDelay = "30s")
+        void run() {}
+    }
+
+    static class RetriedAtMostOnce {
+        @JobRunnerItem(value = "k", atMostOnce = true, retries = 1)
+        void run() {}
+    }
+
+    @Test
+    void annotationsDeclareBothOptionsAndRejectContradictions() {
+        List<Schedule> schedules =
+                TaskTracker.builder("g").runners(new Sweeper()).registry.schedules("g");
+        Job expected = Job.of("sweep").taskId("sweep").nodeGroup("g").onConflict(OnConflict.REPLACE);
+        assertEquals(1, schedules.size());
+        assertEquals(expected.fixedDelay(true).repeat(Duration.ofSeconds(30)).atMostOnce(true), schedules.get(0).job);
+        assertThrows(SettingException.class, () -> JobTester.ofMethods(new TwoTimings()));
+        assertThrows(SettingException.class, () -> JobTester.ofMethods(new RetriedAtMostOnce()));
+    }
+
+    @Test
+    void newFieldsAreNotSentToAClusterThatCouldIgnoreThem() throws Exception {
+        try (FakeJobTracker cluster = new FakeJobTracker();
+                JobClient client = JobClient.connect(cluster.address())) {
+            cluster.on("GET /v1/cluster", any -> Response.ok("{\"feature_level\":15}"));
+            List<Executable> calls = Arrays.asList(
+                    () -> client.submit(Job.of("k").atMostOnce(true)),
+                    () -> client.submit(Job.workflow(Step.nested("a", Step.signal("b", "go")))),
+                    () -> client.job("1.0").update(Job.changes().fixedDelay(true), null),
+                    () -> client.job("1.0").retryFromStart(null),
+                    () -> client.run("1.0/0").checkpoints());
+            calls.forEach(call -> assertEquals(
+                    "NODE_BEHIND", assertThrows(ConflictException.class, call).reason()));
+            assertFalse(cluster.requests.stream().anyMatch(request -> request.route.startsWith("POST")));
+        }
+    }
+
+    @Test
+    void returnedStepsFailIfTheLeaderCouldIgnoreTheirFields() {
+        StepChannel channel = new StepChannel((path, body) -> "{\"feature_level\":15}", Collections.emptyMap());
+        assertEquals(
+                Action.EXECUTE_FAILED,
+                channel.finish(Result.steps(Step.of("k").atMostOnce())).action());
+    }
+
+    @Test
+    void callThatAnOlderLeaderDoesNotKnowAsksForAnUpgrade() throws Exception {
+        String denial = Response.error(403, "PERMISSION_DENIED", false)
+                .body
+                .replace("scripted error", "this call requires a token that has the role admin");
+        TaskTracker.Builder worker =
+                TaskTracker.builder("g").stopsWithProcess(false).runner(this::fulfil);
+        try (FakeJobTracker cluster = new FakeJobTracker();
+                TaskTracker tracker = worker.addresses(cluster.address()).build()) {
+            tracker.start();
+            for (Response response :
+                    Arrays.asList(Response.error(501, "UNSUPPORTED", false), new Response(403, denial))) {
+                cluster.on("POST /v1/checkpoints/write", any -> response);
+                cluster.push(String.valueOf(response.status), "k", "");
+                assertTrue(Json.text(cluster.awaitResult(), "error", "").contains("upgrade"));
+            }
+        }
+    }
+}
