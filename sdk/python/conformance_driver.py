@@ -21,10 +21,11 @@ from typing import Any, Callable
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).parent / "src"))
 
+import conformance_checkpoints  # noqa: E402
 import conformance_values  # noqa: E402
 from conformance_examples import submit_examples  # noqa: E402
 
-from raftsman import Failed, Feedback, Job, JobClient, JobContext, JobHandle, Later, RaftsmanError, TaskTracker  # noqa: E402
+from raftsman import Failed, Feedback, Job, JobClient, JobContext, JobHandle, Later, RaftsmanError, Step, Steps, TaskTracker  # noqa: E402
 
 stdout_lock = threading.Lock()
 has_drained = threading.Event()
@@ -59,6 +60,8 @@ def job(line: dict[str, Any]) -> Job:
     options = {name: value for name, value in line.items() if name not in ("kind", "payload_base64", "feedback_group")}
     if "feedback_group" in line:
         options["feedback"] = line["feedback_group"]
+    if "steps" in options:
+        return Job(Steps(*(Step(step.pop("kind", None), **step) for step in options.pop("steps"))), **options)
     return Job(line.get("kind", ""), base64.b64decode(line.get("payload_base64", "")), **options)
 
 
@@ -106,6 +109,10 @@ CALLS: dict[str, Callable[[JobClient, dict[str, Any]], dict[str, Any]]] = {
     "result_typed": conformance_values.result_typed,
     "cancel": cancel,
     "terminate": terminate,
+    "signal": conformance_checkpoints.signal,
+    "checkpoints": conformance_checkpoints.checkpoints,
+    "retry": conformance_checkpoints.retry,
+    "run": conformance_checkpoints.run,
 }
 
 
@@ -162,6 +169,8 @@ def work(ctx: JobContext) -> bytes | None:
             ctx.log(command.get("level", "INFO"), command["text"])
         elif command["do"] == "progress":
             ctx.progress(command["percent"] / 100)
+        elif command["do"] == "script":
+            conformance_checkpoints.Script(ctx, emit).run(command["calls"])
         elif command["do"] in ("emit", "inputs"):
             emit(answer=command["call"], **call_in_job(ctx, command))
         else:
@@ -210,7 +219,7 @@ def create_tracker(line: dict[str, Any]) -> TaskTracker:
             tracker.job(kind, interrupt=False)(work)
     for schedule in line.get("schedules", []):
         payload = conformance_values.build(schedule["kind"], schedule["value"]) if "value" in schedule else None
-        options = {name: schedule[name] for name in ("name", "count") if name in schedule}
+        options = {name: schedule[name] for name in ("name", "count", "at_most_once", "fixed_delay") if name in schedule}
         if "end_time" in schedule:
             options["end_time"] = datetime.fromisoformat(schedule["end_time"].replace("Z", "+00:00"))
         if "cron" in schedule:

@@ -45,6 +45,7 @@ def _plain_jobs() -> list[Job]:
             gate_key="acme",
         ),
         Job("backoff", max_retries=2, retry_delay=2, retry_delay_max=90, retry_jitter_percent=35),
+        Job("risky", at_most_once=True),
         Job("ordered", gate=Gate("ledger", ordered=True, halt_on_failure=True), gate_key="acme"),
         Job("debounced", task_id="debounced", debounce=600, debounce_max_wait=900),
     ]
@@ -57,6 +58,7 @@ def _scheduled_jobs() -> list[Job]:
         Job("at", at=tomorrow),
         Job("delay", task_id="delay", delay="1h"),
         Job("every", every="1h", count=5, first_time=tomorrow, misfire="SKIP"),
+        Job("poll", every="1h", fixed_delay=True, first_time=tomorrow),
         Job(
             "cron",
             cron="0 0 9 25 * ?",
@@ -100,6 +102,8 @@ def _workflows(node_group: str) -> list[Job]:
         .each("count", parallel=4, tolerate=1, sticky=True, gate=Gate("hosts", concurrency=2), gate_key_from_item=True)
         .add("publish", payload_from=split)
         .add(None, name="review", approvers=["ann"], after=split)
+        .add(None, signal="packed")
+        .add("pay", at_most_once=True)
         .add("page", when="FAILURE", after=split)
         .add("announce", only_if=Condition(param="env", not_equals="test"), optional=True, secrets=["key"])
         .add("migrate", only_if=Condition(result_of=split, field="changed", equals="true"))

@@ -81,6 +81,12 @@ def test_job_options_retry_and_the_context_counts_attempts():
     assert [error.exception_class for error in result.errors] == [tasks.OutOfStock]
 
 
+def test_parking_is_not_an_error():
+    result = finished(tasks.snooze_at_first_attempt.enqueue())
+    assert (result.status, result.errors, result.attempts) == ("SUCCESSFUL", [], 2)
+    assert not [line for line in job_of(result).logs() if "FAILED" in line.text]
+
+
 def test_running_status(tmp_path):
     result = wait_for_status(tasks.wait_for_file.enqueue(str(tmp_path / "go")), "RUNNING")
     (tmp_path / "go").touch()

@@ -143,3 +143,9 @@ def plan(ctx: JobContext, count: int) -> Steps:
 def progress(ctx: JobContext) -> None:
     ctx.progress(2, 5)
     logging.getLogger("shop").info("two of %s", "five")
+
+
+@tracker.job("resume")
+async def resume(ctx: JobContext) -> None:
+    ctx.progress(await ctx.once_async("stored", lambda: 0), 9)
+    await ctx.wait_async("rest", 60)

@@ -52,6 +52,17 @@ def test_middleware_guide(raftsman_cluster: DevCluster) -> None:
         assert guide["client"].submit(whose).result(TIMEOUT) == "acme"
 
 
+def test_checkpoints_guide(raftsman_cluster: DevCluster) -> None:
+    tracker, client = TaskTracker("checkpoints-guide"), JobClient(node_group="checkpoints-guide")
+    imports = "from dataclasses import dataclass; from raftsman.testing import run_job"
+    services = {"pay": lambda order_id, key: f"charge {order_id}", "ship": "{} for {}".format}
+    guide = execute([imports, *blocks("checkpoints.md")], tracker=tracker, client=client, **services)
+    guide["test_fulfil"]()
+    with tracker:
+        assert guide["job"].result(TIMEOUT) == "charge 7 for A1"
+    assert guide["job"].info().run.has_checkpoints
+
+
 def test_gates_guide(raftsman_cluster: DevCluster) -> None:
     client = JobClient(node_group="gates-guide")
     imports = "from datetime import date, datetime"

@@ -10,8 +10,9 @@ from ._runtime._worker import Worker
 from .aio import AsyncJobClient, AsyncJobHandle
 from .arguments import BoundJob, bind
 from .calendars import AsyncCalendars, Calendar, Calendars
+from .checkpoints import Checkpoint, ParkedWait, RunCheckpoints, RunInfo, UnreadSignal
 from .client import JobClient, JobHandle, JobInfo, JobResult, LogLine
-from .context import Failed, JobContext, Killed, Later, Stopped, current_job
+from .context import Failed, JobContext, Killed, Later, Parked, SignalTimeout, Stopped, current_job
 from .errors import (
     Conflict,
     JobFailed,
@@ -54,6 +55,7 @@ __all__ = [
     "Calendar",
     "Calendars",
     "Cause",
+    "Checkpoint",
     "Child",
     "Condition",
     "Conflict",
@@ -89,9 +91,14 @@ __all__ = [
     "NotFinished",
     "NotFound",
     "OutcomeUnknown",
+    "Parked",
+    "ParkedWait",
     "RaftsmanError",
     "Refused",
     "Rejected",
+    "RunCheckpoints",
+    "RunInfo",
+    "SignalTimeout",
     "Step",
     "StepOptions",
     "StepStatus",
@@ -100,6 +107,7 @@ __all__ = [
     "SubmitOptions",
     "TaskTracker",
     "TooManyBlockedJobs",
+    "UnreadSignal",
     "UnreadableValue",
     "Worker",
     "WorkerSetupError",

@@ -15,6 +15,7 @@ from ._api._operation import Operation, Pages, perform_async
 from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .arguments import rebind
 from .calendars import AsyncCalendars
+from .checkpoints import RunCheckpoints
 from .client import JobClient, JobHandle, _Settings
 from .context import JobContext
 from .errors import Rejected
@@ -132,6 +133,13 @@ class AsyncJobClient(Generic[Typed]):
         """See `JobClient.task`."""
         return self.job(await self._perform(_job_operations.find_task(node_group or self.client.node_group, task_id)))
 
+    async def signal_task(
+        self, task_id: str, name: str, payload: Any = None, *, node_group: str | None = None, request_id: str | None = None
+    ) -> str:
+        """See `JobClient.signal_task`."""
+        group = node_group or self.client.node_group
+        return await self._perform(_job_operations.signal_task(task_id, name, payload, node_group=group, request_id=request_id))
+
     def jobs(self, **filters: Any) -> AsyncIterator[JobInfo]:
         """See `JobClient.jobs`. Use it with `async for`."""
         return self._iterate(_job_operations.jobs(filters))
@@ -229,6 +237,14 @@ class AsyncJobHandle(Generic[Result, Typed]):
         """See `JobHandle.explain`."""
         return await self._client._perform(_job_operations.explain(self.id, step, run_id))
 
+    async def checkpoints(self, name: str | None = None, *, run_id: str | None = None) -> RunCheckpoints:
+        """See `JobHandle.checkpoints`."""
+        return await self._client._perform(_job_operations.checkpoints(self.id, name, run_id))
+
+    async def signal(self, name: str, payload: Any = None, *, run_id: str | None = None, request_id: str | None = None) -> str:
+        """See `JobHandle.signal`."""
+        return await self._client._perform(_job_operations.signal(self.id, name, payload, run_id=run_id, request_id=request_id))
+
     async def approve(self, step: StepRef, reason: str = "", *, run_id: str | None = None) -> None:
         """See `JobHandle.approve`."""
         await self._client._perform(_job_operations.decide_approval(self.id, step, run_id, "resume", reason))
@@ -309,9 +325,13 @@ class AsyncJobHandle(Generic[Result, Typed]):
             _job_operations.start_run(self.job.client._level, self.id, reason, request_id=request_id, **overrides)
         )
 
-    async def retry(self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = ()) -> str:
+    async def retry(
+        self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = (), from_start: bool = False
+    ) -> str:
         """See `JobHandle.retry`."""
-        return await self._client._perform(_job_operations.retry(self.job.client._level, self.id, reason, rerun, skip))
+        return await self._client._perform(
+            _job_operations.retry(self.job.client._level, self.id, reason, rerun, skip, from_start=from_start)
+        )
 
     async def update(
         self, *, payload: Any = NOT_GIVEN, expected_revision: int = 0, reason: str = "", **options: Unpack[JobOptions]

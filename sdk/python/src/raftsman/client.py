@@ -18,6 +18,7 @@ from ._support import _aliases
 from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .arguments import BoundJob, rebind
 from .calendars import Calendars
+from .checkpoints import RunCheckpoints
 from .context import JobContext
 from .errors import Rejected
 from .feedback import Feedback, Listener
@@ -181,6 +182,13 @@ class JobClient(Generic[Typed]):
         """Returns the active job with this task id or, if there is none, the most recent job that had it."""
         return self.job(self._perform(_job_operations.find_task(node_group or self.node_group, task_id)))
 
+    def signal_task(
+        self, task_id: str, name: str, payload: Any = None, *, node_group: str | None = None, request_id: str | None = None
+    ) -> str:
+        """Like `JobHandle.signal`, for the active job with this task id."""
+        group = node_group or self.node_group
+        return self._perform(_job_operations.signal_task(task_id, name, payload, node_group=group, request_id=request_id))
+
     def jobs(self, **filters: Any) -> Iterator[JobInfo]:
         """Iterates over jobs, fetching pages as needed: `client.jobs(node_group="trade", states=["READY", "DEAD"])`.
 
@@ -309,6 +317,18 @@ class JobHandle(Generic[Result, Typed]):
         """Explains why the newest run, or one of its steps, is waiting, was skipped, started late or failed."""
         return self.client._perform(_job_operations.explain(self.id, step, run_id))
 
+    def checkpoints(self, name: str | None = None, *, run_id: str | None = None) -> RunCheckpoints:
+        """Returns the checkpoints and unread signals of the newest run. `name` selects one checkpoint, with its whole value."""
+        return self.client._perform(_job_operations.checkpoints(self.id, name, run_id))
+
+    def signal(self, name: str, payload: Any = None, *, run_id: str | None = None, request_id: str | None = None) -> str:
+        """Sends a signal to the job's only active run, or to the run `run_id`, and returns the run's id.
+
+        The run keeps the signal until `JobContext.receive` or a step takes it. The payload is encoded like a result. Calls with
+        the same `request_id` send one signal. Raises `Conflict` if there is no such active run, or if its inbox is full.
+        """
+        return self.client._perform(_job_operations.signal(self.id, name, payload, run_id=run_id, request_id=request_id))
+
     def approve(self, step: StepRef, reason: str = "", *, run_id: str | None = None) -> None:
         """Approves the waiting children of a step. Raises `Conflict` if the step is not waiting for an approval.
 
@@ -405,12 +425,17 @@ class JobHandle(Generic[Result, Typed]):
             _job_operations.start_run(self.client._level, self.id, reason, request_id=request_id, **overrides)
         )
 
-    def retry(self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = ()) -> str:
+    def retry(
+        self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = (), from_start: bool = False
+    ) -> str:
         """Retries the job's last dead run. A workflow resumes at its failed steps.
 
         The steps in `rerun` run again although they succeeded, and the failed steps in `skip` count as successful.
+        The new run keeps the checkpoints. With `from_start`, it keeps no checkpoints, signals or finished steps.
         """
-        return self.client._perform(_job_operations.retry(self.client._level, self.id, reason, rerun, skip))
+        return self.client._perform(
+            _job_operations.retry(self.client._level, self.id, reason, rerun, skip, from_start=from_start)
+        )
 
     @overload
     def update(

@@ -8,15 +8,20 @@ import logging
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator, Mapping
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any, Callable, NoReturn, TypeVar, overload
 
 from ._api._transport import RequestAborted
 from ._encoding import _serialization
 from ._encoding._time_format import Duration, parse_timestamp
 from ._runtime._job_log import JobLogBuffer, current
-from ._runtime._step_channel import StepChannel
 from .items import Input
 from .steps import StepRef, step_name
+
+if TYPE_CHECKING:
+    from ._runtime._checkpoints import Checkpoints
+    from ._runtime._step_channel import StepChannel
+
+T = TypeVar("T")
 
 
 class Failed(Exception):
@@ -42,6 +47,14 @@ class Killed(BaseException):
     """Raised in a job that is still running one grace period after `Stopped`. `except Exception` does not catch it."""
 
 
+class Parked(BaseException):
+    """Ends the execution of a job that must wait. It is not a failure, and `except Exception` does not catch it."""
+
+
+class SignalTimeout(Failed):
+    """Raised by `JobContext.receive` if no signal arrived in time. Unless the job catches it, the run fails permanently."""
+
+
 class _Logger(logging.LoggerAdapter):  # type: ignore[type-arg]  # LoggerAdapter is not generic before Python 3.11.
     """Tags each record with its job, so that threads that the job starts can also write to the job log."""
 
@@ -52,6 +65,8 @@ class _Logger(logging.LoggerAdapter):  # type: ignore[type-arg]  # LoggerAdapter
 
 class JobContext:
     """The context of one execution, which is passed to the job's function."""
+
+    _progress: tuple[int, int] | None = None
 
     def __init__(self, push: dict[str, Any], log_buffer: JobLogBuffer) -> None:
         self._push, self._job_log = push, log_buffer
@@ -147,6 +162,7 @@ class JobContext:
         """
         _check_items(items)
         with self._open_channel() as channel:
+            channel.check_can_emit()
             for item in items:
                 if channel.add(item):
                     channel.send()
@@ -155,6 +171,7 @@ class JobContext:
         """Like `emit`, but it does not block the event loop, and it also accepts an async iterator."""
         _check_items(items)
         with self._open_channel() as channel:
+            channel.check_can_emit()
             async for item in items if isinstance(items, AsyncIterable) else _as_async(items):
                 if channel.add(item):
                     await asyncio.to_thread(channel.send)
@@ -174,6 +191,140 @@ class JobContext:
             for item in page:
                 yield item
 
+    @overload
+    def once(self, name: str, function: Callable[[], object], returns: type[T]) -> T: ...
+    @overload
+    def once(self, name: str, function: Callable[[], object], returns: Any = None) -> Any: ...
+    def once(self, name: str, function: Callable[[], object], returns: Any = None) -> Any:
+        """Calls `function` and stores its result under `name`, unless an earlier execution of the run has stored one.
+
+        It always returns the stored value, decoded as `returns`. That defaults to the function's declared return type, and
+        for a lambda to parsed JSON. An exception stores nothing. A crash before the commit repeats the function, so pass
+        `checkpoint_key(name)` to the system that it changes. The function must not wait, snooze or emit.
+        """
+        return self._checkpoints().once(name, function, returns)
+
+    @overload
+    async def once_async(self, name: str, function: Callable[[], object], returns: type[T]) -> T: ...
+    @overload
+    async def once_async(self, name: str, function: Callable[[], object], returns: Any = None) -> Any: ...
+    async def once_async(self, name: str, function: Callable[[], object], returns: Any = None) -> Any:
+        """Like `once`, for async jobs. It awaits the function's result if that is awaitable."""
+        return await self._checkpoints().once_async(name, function, returns)
+
+    def save(self, name: str, value: Any) -> None:
+        """Replaces the cursor `name`, and returns after the commit. The value is encoded like a result."""
+        checkpoints = self._checkpoints()
+        checkpoints.save(name, checkpoints.encode(name, value))
+
+    async def save_async(self, name: str, value: Any) -> None:
+        """Like `save`, for async jobs."""
+        checkpoints = self._checkpoints()
+        await asyncio.to_thread(checkpoints.save, name, checkpoints.encode(name, value))
+
+    @overload
+    def load(self, name: str, returns: type[T]) -> T | None: ...
+    @overload
+    def load(self, name: str, returns: Any = Any) -> Any: ...
+    def load(self, name: str, returns: Any = Any) -> Any:
+        """Returns the cursor `name`, decoded as `returns`, or `None` if the run has not saved it."""
+        return self._checkpoints().load(name, returns)
+
+    @overload
+    async def load_async(self, name: str, returns: type[T]) -> T | None: ...
+    @overload
+    async def load_async(self, name: str, returns: Any = Any) -> Any: ...
+    async def load_async(self, name: str, returns: Any = Any) -> Any:
+        """Like `load`, for async jobs."""
+        return await asyncio.to_thread(self._checkpoints().load, name, returns)
+
+    def wait(self, name: str, duration: Duration) -> None:
+        """Returns once `duration` has passed since the run first made this call. The limit is 366 days.
+
+        Until then it raises `Parked`: the run waits without a slot or a retry, and the function later restarts from the top.
+        """
+        self._checkpoints().wait(name, duration)
+
+    async def wait_async(self, name: str, duration: Duration) -> None:
+        """Like `wait`, for async jobs."""
+        await asyncio.to_thread(self.wait, name, duration)
+
+    def wait_until(self, name: str, time: datetime) -> None:
+        """Like `wait`, for a point in time. The run keeps the time of its first call. A naive `datetime` is local time."""
+        self._checkpoints().wait_until(name, time)
+
+    async def wait_until_async(self, name: str, time: datetime) -> None:
+        """Like `wait_until`, for async jobs."""
+        await asyncio.to_thread(self.wait_until, name, time)
+
+    @overload
+    def receive(self, signal: str, returns: type[T], *, timeout: Duration | None = None, name: str | None = None) -> T: ...
+    @overload
+    def receive(self, signal: str, returns: Any = Any, *, timeout: Duration | None = None, name: str | None = None) -> Any: ...
+    def receive(self, signal: str, returns: Any = Any, *, timeout: Duration | None = None, name: str | None = None) -> Any:
+        """Returns the payload of the oldest unread signal of this name, decoded as `returns`. Without one, it waits like `wait`.
+
+        After `timeout` (default: 366 days), it raises `SignalTimeout`. Either outcome is stored as the checkpoint `name`, which
+        defaults to `signal`. A loop must pass a new name each time.
+        """
+        return self._checkpoints().receive(signal, returns, timeout, name)
+
+    @overload
+    async def receive_async(
+        self, signal: str, returns: type[T], *, timeout: Duration | None = None, name: str | None = None
+    ) -> T: ...
+    @overload
+    async def receive_async(
+        self, signal: str, returns: Any = Any, *, timeout: Duration | None = None, name: str | None = None
+    ) -> Any: ...
+    async def receive_async(
+        self, signal: str, returns: Any = Any, *, timeout: Duration | None = None, name: str | None = None
+    ) -> Any:
+        """Like `receive`, for async jobs."""
+        return await asyncio.to_thread(self._checkpoints().receive, signal, returns, timeout, name)
+
+    def snooze(self, delay: Duration) -> NoReturn:
+        """Raises `Parked`, and the function restarts after `delay`. Unlike `Later`, this uses no retry."""
+        self._checkpoints().snooze(delay)
+
+    async def snooze_async(self, delay: Duration) -> NoReturn:
+        """Like `snooze`, for async jobs."""
+        await asyncio.to_thread(self.snooze, delay)
+
+    def at_most_once(self) -> None:
+        """Makes this the run's last execution, and returns after the commit. Call it before work that must never be repeated.
+
+        The run can then neither wait nor be retried automatically. If the execution is lost or interrupted, the run becomes
+        DEAD with an unknown outcome.
+        """
+        self._checkpoints().at_most_once()
+
+    async def at_most_once_async(self) -> None:
+        """Like `at_most_once`, for async jobs."""
+        await asyncio.to_thread(self.at_most_once)
+
+    def checkpoint_key(self, name: str) -> str:
+        """Returns an idempotency key for `name`. It is the same in every execution that shares the run's checkpoints."""
+        planned_time = self.planned_time
+        planned_ms = round(planned_time.timestamp() * 1000) if planned_time else 0
+        return f"{self._push.get('checkpoint_scope') or self.run_id}:{planned_ms}:{name}"
+
+    def _checkpoints(self) -> Checkpoints:
+        return self._require_channel().open_checkpoints(self)
+
+    def _ending(self) -> BaseException | None:
+        """Returns the exception of a checkpoint call that decides the outcome, whether or not the job has caught it."""
+        return self._channel.checkpoints.ending if self._channel and self._channel.checkpoints else None
+
+    def _raise_if_ended(self) -> None:
+        if self._channel and self._channel.checkpoints:
+            self._channel.checkpoints.raise_if_ended()
+
+    def _require_channel(self) -> StepChannel:
+        if self._channel is None:
+            raise TypeError("this JobContext does not belong to a TaskTracker, so it has no items, inputs or checkpoints")
+        return self._channel
+
     def _read_inputs(self, step: StepRef, token: str | None) -> tuple[list[Input], str]:
         with self._open_channel() as channel:
             return channel.read_inputs(step_name(step), token or "")
@@ -181,10 +332,8 @@ class JobContext:
     @contextlib.contextmanager
     def _open_channel(self) -> Iterator[StepChannel]:
         """Turns a call that a stop request has aborted into `Stopped`."""
-        if self._channel is None:
-            raise TypeError("this JobContext does not belong to a TaskTracker, so it has no items or inputs")
         try:
-            yield self._channel
+            yield self._require_channel()
         except RequestAborted:
             self._stop_observed = True
             raise Stopped(self._reason) from None
@@ -205,7 +354,8 @@ class JobContext:
         """Reports progress, either as a fraction such as 0.4 or as `done` out of `total` units."""
         if total is None:
             done, total = round(min(max(done, 0), 1) * 100), 100
-        self._job_log.progress(int(done), int(total))
+        self._progress = (int(done), int(total))
+        self._job_log.progress(*self._progress)
 
     @property
     def cancelled(self) -> bool:

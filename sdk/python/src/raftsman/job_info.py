@@ -9,6 +9,7 @@ from typing import Any
 from ._encoding import _serialization
 from ._encoding._time_format import parse_duration, parse_timestamp
 from ._support import _aliases
+from .checkpoints import RunInfo
 from .gates import Gate, GateWait
 
 
@@ -35,6 +36,11 @@ class JobInfo:
             data["job_id"], job["task_id"], job["node_group"], job["kind"], data["state"], data["revision"],
             parse_timestamp(data.get("next_time")), run.get("error", ""), data,
         )  # fmt: skip
+
+    @property
+    def run(self) -> RunInfo | None:
+        """The job's current or last run, or `None` if it has none."""
+        return RunInfo.of(self.all["run"]) if self.all.get("run") else None
 
     @property
     def gate(self) -> Gate | str | None:
@@ -88,7 +94,7 @@ class JobInfo:
 
     @property
     def spread(self) -> float | None:
-        """The bound of the job's fixed delay, in seconds."""
+        """The bound of the job's fixed offset, in seconds."""
         return _seconds(self.all["spec"].get("spread"))
 
 

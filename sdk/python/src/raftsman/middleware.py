@@ -36,7 +36,7 @@ class Middleware:
         """Wraps one execution, in the thread, task or process of the job: decoding, the function, and encoding its result.
 
         The job's exception is raised at the `yield`. Raise another, such as `Failed`, to change the outcome. If the exception
-        is suppressed, the job succeeds without a result.
+        is suppressed, the job succeeds without a result. `Parked` is not a failure, and the run waits in any case.
         """
         return contextlib.nullcontext()
 

@@ -65,6 +65,8 @@ class JobOptions(TypedDict, total=False):
     """The time of the first run for `every`. Defaults to the time of the submit."""
     count: int
     """The total number of runs for `every`. By default, the job repeats indefinitely."""
+    fixed_delay: bool
+    """Whether the interval of `every` is counted from the end of the previous run. Defaults to false: a fixed rate."""
     on_demand: bool
     """Stores the job without a schedule. Each `JobHandle.start_run` starts a run, and runs may overlap."""
 
@@ -76,6 +78,8 @@ class JobOptions(TypedDict, total=False):
     """Enables exponential backoff: the delay doubles with each retry, up to this maximum."""
     retry_jitter_percent: int
     """With `retry_delay_max`: the maximum random reduction of each delay, from 0 to 100. Defaults to 20."""
+    at_most_once: bool
+    """Whether a run whose execution is lost or interrupted becomes DEAD instead of restarting. It excludes retries and waits."""
     run_timeout: Duration
     """The time after which an attempt is asked to stop. By default, there is no limit."""
     start_deadline: Duration
@@ -190,6 +194,8 @@ def merge_options(defaults: JobOptions, options: Mapping[str, Any]) -> JobOption
                     merged.pop(dependent, None)
     if options.get("gate", "") is None:
         merged.pop("gate_key", None)
+    if options.get("at_most_once"):
+        merged.pop("max_retries", None)
     if "traceparent" in options:
         merged.pop("tracestate", None)
     merged.update(options)
@@ -201,7 +207,13 @@ def merge_options(defaults: JobOptions, options: Mapping[str, Any]) -> JobOption
 
 #: Groups of options that exclude each other, each with the options that depend on it.
 _ALTERNATIVES: tuple[dict[str, tuple[str, ...]], ...] = (
-    {"at": (), "delay": (), "cron": ("time_zone", "dst", "calendar", "shift"), "every": ("count", "first_time"), "on_demand": ()},
+    {
+        "at": (),
+        "delay": (),
+        "cron": ("time_zone", "dst", "calendar", "shift"),
+        "every": ("count", "first_time", "fixed_delay"),
+        "on_demand": (),
+    },
     {"shards": (), "broadcast": ()},
 )
 
@@ -228,8 +240,11 @@ def encode_options(options: JobOptions) -> dict[str, Any]:
     if isinstance(job.get("tags"), Iterable) and not isinstance(job["tags"], (str, list, tuple, dict)):
         job["tags"] = sorted(job["tags"])  # A set has no order, and a resubmitted job must be identical in every process.
     job.update(_schedule(values))
-    if values.get("on_demand"):
-        job["on_demand"] = True
+    job.update({name: True for name in ("on_demand", "at_most_once") if values.get(name)})
+    if values.get("fixed_delay"):
+        if "every" not in values or values["fixed_delay"] is not True:
+            raise Rejected("fixed_delay is a flag of every; pass every=DELAY and fixed_delay=True", reason="INVALID_ARGUMENT")
+        job["repeat"]["fixed_delay"] = True
     job.update(_workflow(values))
     job.update(_gate(values))
     job.update(_timing(values))
@@ -246,6 +261,16 @@ def encode_options(options: JobOptions) -> dict[str, Any]:
         job["misfire"] = {"catch_up": rule} if isinstance(rule, int) else {rule.lower(): {}}
     if "feedback" in values:
         job.update(submit_node_group=values["feedback"], need_feedback=bool(values["feedback"]))
+    return job
+
+
+def encode_update(options: JobOptions) -> dict[str, Any]:
+    """@private Like `encode_options`, but it also encodes flags that are turned off, and `fixed_delay` without `every`."""
+    job = encode_options({**options, "fixed_delay": False})
+    if "at_most_once" in options:
+        job["at_most_once"] = options["at_most_once"]
+    if "fixed_delay" in options:
+        job.setdefault("repeat", {})["fixed_delay"] = options["fixed_delay"]
     return job
 
 

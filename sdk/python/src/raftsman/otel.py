@@ -9,7 +9,7 @@ from opentelemetry import trace
 from opentelemetry.context import Context
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-from .context import JobContext, Later
+from .context import JobContext, Later, Parked
 from .middleware import Middleware
 from .options import Job
 
@@ -43,7 +43,7 @@ class OpenTelemetryMiddleware(Middleware):
 
     @contextlib.contextmanager
     def around_execute(self, ctx: JobContext) -> Iterator[None]:
-        """The span is current while the job runs. Raising `Later` does not mark it as failed."""
+        """The span is current while the job runs. Neither `Later` nor parking marks it as failed."""
         attributes = {
             **_attributes(ctx.node_group, "process"),
             "messaging.message.id": ctx.run_id,
@@ -53,7 +53,10 @@ class OpenTelemetryMiddleware(Middleware):
         with self._tracer.start_as_current_span(f"process {ctx.kind}", parent, trace.SpanKind.CONSUMER, attributes):
             try:
                 yield
-            except Later as error:
+            except BaseException as error:
+                # A task group wraps `Parked` in an exception group.
+                if not isinstance(error, Later) and not isinstance(ctx._ending(), Parked):
+                    raise
                 postponed = error
         if postponed:
             raise postponed

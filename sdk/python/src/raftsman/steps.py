@@ -46,7 +46,7 @@ class StepOptions(TypedDict, total=False):
     """The settings of a step, other than its kind and payload. Those without a comment are described in `JobOptions`."""
 
     name: str
-    """The name, which is unique among the steps. Defaults to the name of the function, or to the kind."""
+    """The name, which is unique among the steps. Defaults to the name of the function, or to the kind or the signal."""
     after: StepRef | Sequence[StepRef]
     """The steps that must have ended first. Their results are in `JobContext.inputs`."""
     when: Literal["SUCCESS", "FAILURE", "ALWAYS"]
@@ -69,6 +69,8 @@ class StepOptions(TypedDict, total=False):
     """Whether the step waits for `JobHandle.approve`."""
     approvers: Sequence[str]
     """The only tokens or people who may approve or reject the step, by name or email address. It implies `approval`."""
+    signal: str
+    """Without a kind: the step waits for this signal, whose payload becomes its result. `run_timeout` limits the wait."""
     sticky: bool
     """Whether the key of each item, or otherwise the workflow's `sticky_key`, is the sticky key of the child."""
     need_feedback: bool
@@ -88,6 +90,7 @@ class StepOptions(TypedDict, total=False):
     retry_delay: Duration
     retry_delay_max: Duration
     retry_jitter_percent: int
+    at_most_once: bool
     run_timeout: Duration
     start_deadline: Duration
     shards: int | Literal["auto"]
@@ -103,7 +106,7 @@ class Step:
     """A template for the child jobs of a workflow. `StepOptions` describes the options.
 
     `kind` is a kind, a registered function, the result of `bind`, nested `Steps`, or `None` for a step that only waits for its
-    `delay` or its approval. Without a `payload`, the step gets the payload of the workflow.
+    `delay`, its approval or its `signal`. Without a `payload`, the step gets the payload of the workflow.
     """
 
     def __init__(self, kind: Kind | Steps | None, payload: Any = _INHERITED, **options: Unpack[StepOptions]) -> None:
@@ -116,7 +119,7 @@ class Step:
         self._payload, self._nested = None if payload is _INHERITED else payload, kind if isinstance(kind, Steps) else None
         values: dict[str, Any] = dict(options)
         #: The step's name.
-        self.name: str = values.pop("name", None) or _default_name(kind)
+        self.name: str = values.pop("name", None) or values.get("signal") or _default_name(kind)
         key_from_item = values.pop("gate_key_from_item", False)
         self._fields = {"name": self.name, **_encode_links(values), **_encode_work(kind, values)}
         gate = self._fields.pop("gate", None) or {}
@@ -173,7 +176,7 @@ class Steps:
     def each(self, kind: Kind | Steps, **options: Unpack[StepOptions]) -> Steps:
         """Adds a step with one child for each item of the previous step or, if it is the first, of the job that returns it.
 
-        Delays and approvals emit nothing, so the step waits for them and takes the items of the step before them.
+        Delays, approvals and signals emit nothing, so the step waits for them and takes the items of the step before them.
         """
         if "items_from" in options or "each_item" in options:
             return self.add(kind, **options)
@@ -223,7 +226,7 @@ def _default_name(kind: Kind | Steps | None) -> str:
 
 def _encode_links(values: dict[str, Any]) -> dict[str, Any]:
     """Removes the options that a job does not have from `values`, and returns their fields."""
-    unchanged = ("when", "approval", "sticky", "need_feedback")
+    unchanged = ("when", "approval", "signal", "sticky", "need_feedback")
     fields: dict[str, Any] = {name: values.pop(name) for name in unchanged if name in values}
     fields.update({name: step_name(values.pop(name)) for name in ("payload_from", "items_from") if name in values})
     if after := step_names(values.pop("after", [])):

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
 from ._api import _submit
-from ._api._levels import HEALTH_LEVEL
+from ._api._levels import CHECKPOINTS_LEVEL
 from ._api._request import Request
 from ._api._transport import Transport
 from ._encoding import _serialization
@@ -20,6 +20,8 @@ from ._runtime._execution import Execution, StopCause
 from ._runtime._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, result_type
 from ._runtime._job_log import JobLogBuffer, capture_job_logs
 from ._runtime._step_channel import StepChannel
+from ._support._memory_checkpoints import MemoryCheckpoints
+from .checkpoints import Checkpoint, ParkedWait
 from .errors import JobFailed
 from .items import Input, Item
 from .job_info import LogLine
@@ -54,6 +56,22 @@ class JobRun:
     result_bytes: bytes = field(repr=False)
     _function: Any = field(repr=False)
     _attempt: int = field(repr=False)
+    _memory: MemoryCheckpoints | None = field(default=None, repr=False, compare=False)
+
+    @property
+    def checkpoints(self) -> dict[str, Checkpoint]:
+        """The run's checkpoints by name, including those of the executions that it resumed."""
+        return {name: Checkpoint.of(data) for name, data in self._memory.stored.items()} if self._memory else {}
+
+    @property
+    def parked(self) -> ParkedWait | None:
+        """What the run waits for, if the execution parked it. The outcome is then EXECUTE_LATER."""
+        return self._memory.parked if self._memory else None
+
+    @property
+    def at_most_once(self) -> bool:
+        """Whether the option or `ctx.at_most_once` has made this the run's last execution."""
+        return self._memory is not None and self._memory.is_at_most_once
 
     @overload
     def result(self) -> Any: ...
@@ -62,7 +80,12 @@ class JobRun:
     def result(self, returns: Any = None) -> Any:
         """Decodes the result as `returns`, or as the function's return type. Raises `JobFailed` unless the job succeeded."""
         if self.outcome != "EXECUTE_SUCCESS":
-            raise JobFailed(_JOB_ID, self.outcome, self.error, self._attempt)
+            raise JobFailed(
+                _JOB_ID,
+                self.outcome,
+                "the run is parked; continue it with resume=..." if self.parked else self.error,
+                self._attempt,
+            )
         return _serialization.read(self.result_bytes, returns or result_type(self._function))
 
 
@@ -70,6 +93,8 @@ class _RunOptions(JobOptions, total=False):
     attempt: int
     inputs: Sequence[Input]
     cancelled: bool
+    resume: JobRun
+    signals: Sequence[tuple[str, Any]]
 
 
 def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unpack[_RunOptions]) -> JobRun:
@@ -77,9 +102,12 @@ def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unp
 
         assert run_job(tracker, ship, Order(7), params={"dock": "3"}).result() == "label 7"
 
-    It takes the `JobOptions` and three more. `attempt` is the attempt's number (default: 1). `inputs` is what `ctx.inputs`
+    It takes the `JobOptions` and five more. `attempt` is the attempt's number (default: 1). `inputs` is what `ctx.inputs`
     returns. With `cancelled=True`, the job has been asked to stop from the start. Options that only the cluster acts on, such
     as retries, timeouts and gates, have no effect.
+
+    `signals` are pairs of a name and a payload. `resume` continues an earlier `JobRun` with its checkpoints, as if its wait had
+    passed: a pending `receive` gets one of the signals, or otherwise times out.
     """
     harness = _Harness(tracker, job, payload, **options)
     with capture_job_logs(), _django.keep_connections():
@@ -110,7 +138,9 @@ class _Harness:
         job: Kind,
         payload: Any,
         *,
-        attempt: int = 1,
+        attempt: int | None = None,
+        resume: JobRun | None = None,
+        signals: Sequence[tuple[str, Any]] = (),
         inputs: Sequence[Input] = (),
         cancelled: bool = False,
         **options: Unpack[JobOptions],
@@ -122,10 +152,14 @@ class _Harness:
             raise LookupError(f"the TaskTracker has no job of kind {spec['kind']!r}; its kinds are: {kinds}")
         function.resolve()
         push = {**spec, "params": {**spec.get("params", {}), **spec.get("secret_params", {})}}
+        if attempt is None:
+            attempt = resume._attempt + 1 if resume else 1
         push.update(execution="1", job_id=_JOB_ID, run_id=_RUN_ID, attempt=attempt, planned_time=spec.get("trigger_time", now()))
+        self._memory = MemoryCheckpoints(resume._memory if resume else None, signals, push)
+        push.update(has_checkpoints=bool(self._memory.stored), planned_time=self._memory.planned_time)
         self.function, self._message = function, dict[str, Any]()
         self._emitted: list[dict[str, Any]] = []
-        open_channel = functools.partial(_MemoryChannel, inputs, self._emitted)
+        open_channel = functools.partial(_MemoryChannel, inputs, self._emitted, self._memory)
         self.execution = Execution(push, function, JobLogBuffer(lambda: None), (RESULT_BYTES_MAX, ERROR_BYTES_MAX), open_channel)
         if cancelled:
             self.execution.request_stop(StopCause.TERMINATED, StopCause.TERMINATED.value)
@@ -148,13 +182,16 @@ class _Harness:
             result_bytes=_serialization.decode_field(self._message, "result"),
             _function=self.function.call,
             _attempt=self.execution.job.attempt,
+            _memory=self._memory,
         )
 
 
 class _MemoryChannel(StepChannel):
-    def __init__(self, inputs: Sequence[Input], emitted: list[dict[str, Any]], stop: threading.Event) -> None:
+    def __init__(
+        self, inputs: Sequence[Input], emitted: list[dict[str, Any]], memory: MemoryCheckpoints, stop: threading.Event
+    ) -> None:
         super().__init__(cast("Transport", None), {}, stop)
-        self._inputs, self._emitted = inputs, emitted
+        self._inputs, self._emitted, self._memory = inputs, emitted, memory
 
     def read_inputs(self, step: str, page_token: str) -> tuple[list[Input], str]:  # noqa: ARG002
         return [item for item in self._inputs if step in ("", item.step)], ""
@@ -163,5 +200,9 @@ class _MemoryChannel(StepChannel):
         """There is no cluster that could be too old."""
 
     def _request(self, request: Request) -> Any:
+        if request.target == "/v1/checkpoints/read":
+            return {"checkpoints": list(self._memory.stored.values())}
+        if request.target == "/v1/checkpoints/write":
+            return self._memory.write(request.body or {})
         self._emitted.append(request.body or {})
-        return {"feature_level": HEALTH_LEVEL}
+        return {"feature_level": CHECKPOINTS_LEVEL}

@@ -11,6 +11,7 @@ import pytest
 from jobtracker import TIMEOUT, Leader, Responder, jobtracker
 from python_kit import wait_until
 from raftsman import Access, JobContext, TaskTracker
+from raftsman._runtime._execution import StopCause
 
 
 @contextlib.contextmanager
@@ -62,3 +63,25 @@ def test_a_dead_thread_fails_liveness(monkeypatch: pytest.MonkeyPatch, method: s
         leader.push(1, payload=[])
         wait_until(lambda: not tracker.health.live)
         assert (tracker.health.ready, tracker.health.reason) == (False, "stopped with an error: out of memory")
+
+
+def test_an_interrupted_execution_whose_return_is_lost_never_starts_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftsman._runtime._session._ENDED_MAX", 1)
+    starts = []
+    with behind(lambda _: None) as (leader, tracker):
+
+        @tracker.job("risky")
+        def risky(ctx: JobContext) -> None:
+            starts.append(ctx.fencing_token)
+            tracker._sessions[0]._running["1"].stop(StopCause.CUT_OFF, "", TIMEOUT)
+            ctx.sleep(TIMEOUT)
+
+        leader.push(1, "risky")
+        leader.wait(lambda: leader.returned)
+        # Other jobs end before the cluster delivers the execution again.
+        leader.push(2, payload=[])
+        leader.wait(lambda: leader.results and not leader.polls[-1]["running"])
+        leader.returned.clear()
+        leader.push(1, "risky")
+        assert leader.wait(lambda: leader.returned)[0] == ("1", "INTERRUPTED")
+    assert starts == [1]

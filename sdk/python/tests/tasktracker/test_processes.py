@@ -187,7 +187,7 @@ def test_a_child_that_cannot_load_returns_its_job_and_ends_the_worker(tmp_path: 
         worker.run("parent")
         execution = worker.push("parent")
         assert worker.process.wait(TIMEOUT) == 1
-        assert worker.leader.returned == [(str(execution), "INTERRUPTED")]
+        assert worker.leader.returned == [(str(execution), "DRAINING")]
         assert "a child process cannot load app:tracker" in worker.output() and "half deployed" in worker.output()
 
 
@@ -259,3 +259,14 @@ def test_a_tracker_that_cannot_be_imported_is_an_error() -> None:
 def test_invalid_settings_are_rejected(settings: dict[str, Any]) -> None:
     with pytest.raises(ValueError, match=f"invalid {next(iter(settings))}"):
         TaskTracker(**settings)
+
+
+def test_a_child_reads_checkpoints_and_survives_parking(worker: Worker) -> None:
+    with worker.leader.changed:
+        execution = worker.push("resume", has_checkpoints=True)
+        stored = [{"name": "stored", "kind": "RESULT", "value": 4}]
+        worker.leader.scripted["read"] = [{"execution": str(execution), "checkpoints": stored}]
+        worker.leader.scripted["write"] = [{"execution": str(execution), "park": True}]
+    assert worker.result(execution)["action"] == "EXECUTE_LATER"
+    assert {"execution": str(execution), "done": 4, "total": 9} in worker.leader.progress
+    assert is_running(int(worker.lines(execution)[0]))

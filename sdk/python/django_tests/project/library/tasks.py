@@ -69,6 +69,12 @@ def succeed_at_second_attempt(context):
 
 
 @task
+def snooze_at_first_attempt():
+    if current_job().attempt == 1:
+        current_job().snooze(0)
+
+
+@task
 def wait_for_file(path):
     while not Path(path).exists():
         current_job().sleep(0.02)

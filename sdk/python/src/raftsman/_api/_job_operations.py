@@ -12,14 +12,15 @@ from .._encoding import _serialization
 from .._encoding._time_format import format_timestamp
 from .._runtime._job_function import result_type
 from ..arguments import BoundJob, prepare_payload
+from ..checkpoints import RunCheckpoints
 from ..errors import Conflict, JobFailed, NotApplied, NotFinished, NotFound, Rejected, UnreadableValue
 from ..job_info import JobInfo, JobResult, LogLine
-from ..options import JobOptions, encode_options, resolve_kind, write_payload
+from ..options import JobOptions, encode_update, resolve_kind, write_payload
 from ..progress import Backfill, Child, Explanation, StepStatus
 from ..steps import StepRef, step_name, step_names
-from ._levels import FeatureLevel
+from ._levels import UNSUPPORTED_REASONS, FeatureLevel, level_error
 from ._operation import Operation, Pages, get, post
-from ._request import ATTEMPT_TIMEOUT
+from ._request import ATTEMPT_TIMEOUT, Request
 
 T = TypeVar("T")
 
@@ -97,6 +98,32 @@ def children(job_id: str, step: StepRef, only: str | None, run_id: str | None) -
 
 def explain(job_id: str, step: StepRef | None, run_id: str | None) -> Operation[Explanation]:
     return Explanation.of((yield get(*_run_path(job_id, run_id), "explain", step=None if step is None else step_name(step))))
+
+
+def checkpoints(job_id: str, name: str | None, run_id: str | None) -> Operation[RunCheckpoints]:
+    return RunCheckpoints.of((yield from _checkpoint_call(get(*_run_path(job_id, run_id), "checkpoints", name=name))))
+
+
+def signal(job_id: str, name: str, payload: Any, *, run_id: str | None, request_id: str | None) -> Operation[str]:
+    return _signal(_run_path(job_id, run_id), name, payload, request_id)
+
+
+def signal_task(task_id: str, name: str, payload: Any, *, node_group: str, request_id: str | None) -> Operation[str]:
+    return _signal(["groups", node_group, "tasks", task_id], name, payload, request_id)
+
+
+def _signal(target: list[str], name: str, payload: Any, request_id: str | None) -> Operation[str]:
+    body = {"name": name, **_serialization.encode_field("payload", _serialization.write_result(payload))}
+    return str((yield from _checkpoint_call(post(*target, "signal", body=body, request_id=request_id)))["run_id"])
+
+
+def _checkpoint_call(request: Request) -> Operation[dict[str, Any]]:
+    try:
+        return (yield request)
+    except Rejected as error:
+        if error.reason in UNSUPPORTED_REASONS:
+            raise level_error("checkpoints and signals") from None
+        raise
 
 
 def decide_approval(job_id: str, step: StepRef, run_id: str | None, action: str, reason: str) -> Operation[None]:
@@ -217,17 +244,23 @@ def _stored_spec(job_id: str) -> Operation[dict[str, Any]]:
     return {}
 
 
-def retry(level: FeatureLevel, job_id: str, reason: str, rerun: Sequence[StepRef], skip: Sequence[StepRef]) -> Operation[str]:
-    if not rerun and not skip:
-        return (yield from change(job_id, "retry", reason))
-    yield from level.require_workflows()
-    return (yield from change(job_id, "retry", reason, rerun_steps=step_names(rerun), skip_steps=step_names(skip)))
+def retry(
+    level: FeatureLevel, job_id: str, reason: str, rerun: Sequence[StepRef], skip: Sequence[StepRef], *, from_start: bool
+) -> Operation[str]:
+    fields: dict[str, Any] = {}
+    if from_start:
+        yield from level.require_checkpoints()
+        fields["from_start"] = True
+    if rerun or skip:
+        yield from level.require_workflows()
+        fields.update(rerun_steps=step_names(rerun), skip_steps=step_names(skip))
+    return (yield from change(job_id, "retry", reason, **fields))
 
 
 def update(
     level: FeatureLevel, job_id: str, reason: str, *, payload: Any, expected_revision: int, options: JobOptions
 ) -> Operation[str]:
-    fields = encode_options(options)
+    fields = encode_update(options)
     payload_fields = {} if payload is NOT_GIVEN else (yield from _new_payload(job_id, payload, options.get("content_type")))
     yield from level.require_for(fields)
     return (yield from change(job_id, "update", reason, job={**fields, **payload_fields}, expected_revision=expected_revision))

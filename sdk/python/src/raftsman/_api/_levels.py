@@ -23,6 +23,10 @@ COMPOSITION_LEVEL = 13
 _COMPOSITION_FIELDS = ("on_demand", "only_if", "optional", "secrets")
 #: The feature level that introduced named approvers and `notify_finish_within`.
 HEALTH_LEVEL = 15
+#: The feature level that introduced checkpoints, signals, at most once and fixed delays.
+CHECKPOINTS_LEVEL = 16
+#: The reasons with which a JobTracker rejects a call that it, or its cluster, is too old for.
+UNSUPPORTED_REASONS = ("PATH_UNKNOWN", "NODE_BEHIND")
 
 
 class FeatureLevel:
@@ -33,7 +37,9 @@ class FeatureLevel:
 
     def require_for(self, job: dict[str, Any]) -> Operation[None]:
         """Requires the level for the fields of an encoded job."""
-        if uses_health_fields(job):
+        if uses_checkpoint_fields(job):
+            yield from self.require_checkpoints()
+        elif uses_health_fields(job):
             yield from self._require(HEALTH_LEVEL, "approvers and notify_finish_within")
         elif uses_composition_fields(job):
             yield from self.require_composition()
@@ -41,6 +47,10 @@ class FeatureLevel:
             yield from self.require_gates()
         elif any(name in job for name in _WORKFLOW_FIELDS):
             yield from self.require_workflows()
+
+    def require_checkpoints(self) -> Operation[None]:
+        """An older leader would start an at-most-once job twice, and would not wait for a signal."""
+        return self._require(CHECKPOINTS_LEVEL, "at_most_once, fixed_delay, signal steps and from_start")
 
     def require_composition(self) -> Operation[None]:
         """An older leader would run an on-demand job at once, and a step regardless of its condition."""
@@ -71,6 +81,12 @@ class FeatureLevel:
             self._known = max(self._known, current)
         if self._known < level:
             raise level_error(feature)
+
+
+def uses_checkpoint_fields(job: dict[str, Any]) -> bool:
+    """Returns whether an encoded job or step, or a step nested in it, requires `CHECKPOINTS_LEVEL`."""
+    is_used = "at_most_once" in job or "signal" in job or "fixed_delay" in job.get("repeat", ())
+    return is_used or ("steps" in job and any(map(uses_checkpoint_fields, job["steps"])))
 
 
 def uses_health_fields(job: dict[str, Any]) -> bool:

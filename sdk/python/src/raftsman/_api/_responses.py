@@ -24,6 +24,8 @@ _REQUIRED_FIELDS = {
     "POST jobs": "outcome",
     "POST jobs/*": "results",
     "POST jobs/*/backfill": "exists",
+    "POST jobs/*/signal": "run_id",
+    "POST groups/*/tasks/*/signal": "run_id",
     "POST clients": "client_id",
     "POST calendars/*": "changed",
     "POST groups/*/gates/*": "changed",
@@ -36,6 +38,7 @@ _REQUIRED_FIELDS = {
     "GET jobs/*/steps": "steps",
     "GET jobs/*/children": "children",
     "GET jobs/*/explain": "causes",
+    "GET jobs/*/checkpoints": "checkpoints",
     "GET calendars": "calendars",
     "GET calendars/*": "calendar",
     "GET groups/*/tasks/*": "job",
@@ -59,6 +62,9 @@ def is_complete(request: Request, value: dict[str, Any]) -> bool:
         return _has_one_outcome_each(value.get("answers"), (request.body or {})["results"])
     if route == "jobs/batch" and request.body:
         return _has_one_outcome_each(value.get("results"), request.body["jobs"])
+    if route.startswith("checkpoints/") and request.body:
+        has_outcome = not request.body.get("name") or bool(value.get("checkpoint") or value.get("park"))
+        return has_outcome and str(value.get("execution")) == str(request.body["execution"])
     if route == "return":  # Its response has no fields. The cluster delivers an execution again if its return was lost.
         return "error" not in value
     return value.get(_REQUIRED_FIELDS.get(f"{request.method} {route}") or _required_field(request.method, route)) is not None

@@ -2,7 +2,7 @@
 
 The parent sends a `ChildSetup`, and then `run` and `stop` messages; it closes the connection to end the child. The child
 sends `step` before each start hook, `ready` or `failed` once, `line` and `progress` for the job log, `record` for the
-application's log, and `done`. Items, returned steps and inputs go directly to the cluster.
+application's log, and `done`. Items, returned steps, inputs and checkpoints go directly to the cluster.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from typing import Any, Callable
 
 from .._api._transport import RequestAborted
 from .._encoding._time_format import now
-from ..context import Failed, JobContext, Killed, Stopped
+from ..context import Failed, JobContext, Killed, Parked, Stopped
 from ..errors import Rejected, UnreadableValue
 from ..steps import Steps
 from . import _django, _job_function
@@ -194,6 +194,11 @@ class Execution:
         """
         return self.cause in (StopCause.CUT_OFF, StopCause.DRAINING, StopCause.NO_CHILD) and self.job._stop_observed
 
+    @property
+    def return_reason(self) -> str:
+        """The reason with which an interrupted execution goes back to the cluster."""
+        return "INTERRUPTED"
+
     def _call(self) -> dict[str, Any] | BaseException:
         try:
             _django.close_stale_connections()
@@ -222,14 +227,21 @@ class Execution:
 
     def _close_channel(self, value: Any) -> bool:
         """Returns whether items or returned steps are left to send."""
+        self.job._raise_if_ended()
         return self._channel.close(value._encode() if isinstance(value, Steps) and len(value) else None)
 
     def _success_outcome(self, value: Any) -> dict[str, Any]:
+        self.job._raise_if_ended()
         if self._channel.failure:
             raise self._channel.failure
         return _job_function.success_outcome(None if isinstance(value, Steps) else value, self._limits[0])
 
     def _failure_outcome(self, error: BaseException) -> dict[str, Any]:
+        ending = self.job._ending()
+        if isinstance(ending, Parked):
+            return {"action": "EXECUTE_LATER"}
+        if ending and (type(error), error.args) != (type(ending), ending.args):  # Otherwise the log keeps the traceback.
+            error = ending
         if isinstance(self._channel.failure, (Rejected, UnreadableValue)):
             error = Failed(f"cannot emit items or steps: {self._channel.failure}")
         elif isinstance(error, RequestAborted):

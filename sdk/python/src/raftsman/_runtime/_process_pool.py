@@ -256,6 +256,14 @@ class ProcessExecution(Execution):
         self._pool, self._on_broken_pool = pool, on_broken_pool
         #: The child, only while it belongs to this execution, so that a late `kill` cannot hit another job.
         self._child: _Child | None = None
+        self._has_started = False
+
+    @property
+    def return_reason(self) -> str:
+        """A job that never reached a child is returned as not started, so that even an at-most-once run is requeued."""
+        if self._has_started:
+            return super().return_reason
+        return "DRAINING" if self.cause is StopCause.DRAINING else "NO_SLOT"
 
     def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         """Runs the job in a child, and blocks until it has ended."""
@@ -307,7 +315,7 @@ class ProcessExecution(Execution):
         with self._lock:
             if self.cause is not None:
                 return None
-            self._child, self._start_time = child, now()
+            self._child, self._start_time, self._has_started = child, now(), True
         try:
             child.send(("run", self.job._push, self._limits, self._channel.execution_fields))
             return self._relay(child)

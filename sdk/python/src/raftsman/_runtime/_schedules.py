@@ -40,7 +40,7 @@ _ENDED_TEXTS = {"end_time": "leaves no occurrence", "start_time": "leaves no occ
 _FINISHED = "its job has finished"
 #: The fields of a step that say what runs and that the cluster stores as given. It rewrites others, such as retries and gates.
 _STEP_FIELDS = (
-    *("kind", "node_group", "params", "payload_from", "approval", "optional"),
+    *("kind", "node_group", "params", "payload_from", "approval", "optional", "signal"),
     *("items_from", "each_item", "shards", "auto_shards", "broadcast"),
 )
 #: The API's units of time, with their lengths in milliseconds.
@@ -208,7 +208,7 @@ def check_pruning(schedule_set: str | None, prune_after: Duration | None) -> Non
         raise ValueError(f"invalid schedule_set {schedule_set!r}; use the name of the application")
     if prune_after is not None and not schedule_set:
         raise ValueError("prune_after has no effect without schedule_set; set that to the name of the application")
-    if prune_after is not None and not 1000 <= _milliseconds(format_duration(prune_after)) <= 30 * 86_400_000:
+    if prune_after is not None and not 1000 <= milliseconds(format_duration(prune_after)) <= 30 * 86_400_000:
         raise ValueError(f"invalid prune_after {prune_after!r}; use a duration from 1 second to 30 days, such as '10 min'")
 
 
@@ -224,7 +224,7 @@ def _has_finished(job: dict[str, Any], stored: dict[str, Any]) -> bool:
     ended_at, end_time = parse_timestamp(stored.get("end_time")), parse_timestamp(job.get("end_time"))
     if not ended_at or not repeat or not stored_repeat:
         return False
-    count, interval_ms = int(repeat.get("count") or 0), _milliseconds(repeat["interval"])
+    count, interval_ms = int(repeat.get("count") or 0), milliseconds(repeat["interval"])
     # The counts cover only the retained runs, so the number of the last run is considered too.
     counts = {state: int(number) for state, number in stored.get("counts", {}).items()}
     runs = int(stored["run"]["run_id"].partition("/")[2]) + 1 if "run" in stored else 0
@@ -237,7 +237,7 @@ def _has_finished(job: dict[str, Any], stored: dict[str, Any]) -> bool:
     )
     return (
         (has_reached_count or has_reached_end)
-        and interval_ms == _milliseconds(stored_repeat["interval"])
+        and interval_ms == milliseconds(stored_repeat["interval"])
         and parse_timestamp(repeat.get("first_time")) in (None, parse_timestamp(stored_repeat.get("first_time")))
         and (job["kind"], decode_field(job, "payload")) == (spec["kind"], decode_field(spec, "payload"))
         and _work_of_steps(job) == _work_of_steps(spec)
@@ -259,7 +259,7 @@ def _work_of_steps(parent: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _milliseconds(duration: str) -> int:
+def milliseconds(duration: str) -> int:
     """Converts a duration such as `1h 30 min`. Text that is not a duration counts as 0."""
     parts = re.findall(r"(-?\d+(?:\.\d+)?) *([A-Za-z]+)", duration)
     return round(

@@ -104,6 +104,8 @@ class Session:
         self._abandoned: list[Execution] = []
         #: Recently ended executions, each with its return reason, or `None` if it was not returned.
         self._ended: collections.OrderedDict[str, str | None] = collections.OrderedDict()
+        #: The same for interrupted ones. Other jobs must not displace these, because a return can be lost after a long delay.
+        self._interrupted: collections.OrderedDict[str, str | None] = collections.OrderedDict()
         self._throttled_log = ThrottledLog()
         self._closed = threading.Event()
         self._draining = False
@@ -308,9 +310,8 @@ class Session:
         execution = push["execution"]
         if execution in self._running or execution in self._reporter.unacknowledged or execution in self._reporter.returning:
             return
-        if execution in self._ended:
-            reason = self._ended[execution]
-            if reason:
+        if execution in self._ended or execution in self._interrupted:
+            if reason := self._ended.get(execution, "INTERRUPTED"):
                 self._reporter.queue_return(execution, reason)
             return
         function = self._functions.get(push["kind"]) or self._functions.get(None)
@@ -362,7 +363,7 @@ class Session:
         with self._changed:
             del self._running[execution.id]
             if interrupted:
-                self._return_execution(execution.id, "NO_SLOT" if execution.cause is StopCause.NO_CHILD else "INTERRUPTED")
+                self._return_execution(execution.id, execution.return_reason)
             else:
                 self._record_ended(execution.id, None)
 
@@ -371,9 +372,10 @@ class Session:
         self._reporter.queue_return(execution, reason)
 
     def _record_ended(self, execution: str, return_reason: str | None) -> None:
-        self._ended[execution] = return_reason
-        if len(self._ended) > _ENDED_MAX:
-            self._ended.popitem(last=False)
+        ended = self._interrupted if return_reason == "INTERRUPTED" else self._ended
+        ended[execution] = return_reason
+        if len(ended) > _ENDED_MAX:
+            ended.popitem(last=False)
 
     def _enforce_deadlines(self) -> None:
         """Stops executions whose deadlines have passed. This has its own thread, because a poll can hang."""

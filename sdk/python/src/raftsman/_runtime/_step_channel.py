@@ -1,4 +1,4 @@
-"""The calls of one execution that concern workflows: it sends items and returned steps, and reads inputs."""
+"""The calls of one execution to the cluster: it sends items and returned steps, reads inputs, and carries checkpoint calls."""
 
 from __future__ import annotations
 
@@ -8,21 +8,25 @@ import threading
 from typing import Any
 
 from .._api._levels import (
+    CHECKPOINTS_LEVEL,
     COMPOSITION_LEVEL,
     GATES_LEVEL,
     HEALTH_LEVEL,
     level_error,
     read_level,
+    uses_checkpoint_fields,
     uses_composition_fields,
     uses_gate_fields,
     uses_health_fields,
 )
 from .._api._operation import perform
 from .._api._request import Request, Sender
-from .._api._transport import RequestAborted, Transport, Undelivered, path
+from .._api._transport import RequestAborted, Transport, Undelivered
 from .._encoding import _serialization
+from ..context import JobContext
 from ..errors import NotAllowed, RaftsmanError, UnreadableValue
 from ..items import Input, Item
+from ._checkpoints import Checkpoints
 
 #: The cluster's limits for one `Emit` call. The size counts payloads and keys.
 _BATCH_ITEMS_MAX, _BATCH_BYTES_MAX = 1_000, 1 << 20
@@ -34,6 +38,9 @@ _BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
 class StepChannel:
     """A thread-safe channel. Its calls are retried until `stop` is set, and then raise `RequestAborted`."""
 
+    #: It stays `None` in a job that makes no checkpoint call.
+    checkpoints: Checkpoints | None = None
+
     def __init__(self, transport: Transport, execution_fields: dict[str, Any], stop: threading.Event) -> None:
         self._transport, self.execution_fields, self._stop = transport, execution_fields, stop
         #: `add` never waits for the network, because it also runs on event loops. Therefore sending has its own lock.
@@ -44,6 +51,17 @@ class StepChannel:
         self._unsent: collections.deque[dict[str, Any]] = collections.deque()
         #: Set once an item or step is lost. The execution must not succeed then, even if the job catches the error.
         self.failure: RaftsmanError | RequestAborted | None = None
+
+    def open_checkpoints(self, job: JobContext) -> Checkpoints:
+        """Returns the execution's checkpoints without reading them."""
+        with self._lock:
+            self.checkpoints = self.checkpoints or Checkpoints(job)
+            return self.checkpoints
+
+    def check_can_emit(self) -> None:
+        """Raises inside the function of a `once`, and after a checkpoint call has ended the execution."""
+        if self.checkpoints:
+            self.checkpoints.check_can_emit()
 
     def add(self, value: Any) -> bool:
         """Buffers an item. Returns whether the caller must now call `send`."""
@@ -91,7 +109,7 @@ class StepChannel:
 
     def read_inputs(self, step: str, page_token: str) -> tuple[list[Input], str]:
         """Returns one page of inputs and the token of the next page, which is empty after the last one."""
-        page = self._call("inputs", {"step": step, "page_size": _PAGE_SIZE, "page_token": page_token})
+        page = self.call("inputs", {"step": step, "page_size": _PAGE_SIZE, "page_token": page_token})
         return [Input.of(data) for data in page.get("inputs", [])], page.get("next_page_token", "")
 
     def _close_batch(self) -> None:
@@ -101,7 +119,7 @@ class StepChannel:
 
     def _emit(self, fields: dict[str, Any]) -> None:
         try:
-            response = self._call("emit", fields)
+            response = self.call("emit", fields)
         except Undelivered:
             items, half = fields["items"], len(fields["items"]) // 2
             self._emit({"first": fields["first"], "items": items[:half]})
@@ -112,6 +130,8 @@ class StepChannel:
             raise level_error("steps with only_if, optional or secrets")
         if uses_health_fields(fields) and response.get("feature_level", 0) < HEALTH_LEVEL:
             raise level_error("steps with approvers")
+        if uses_checkpoint_fields(fields) and response.get("feature_level", 0) < CHECKPOINTS_LEVEL:
+            raise level_error("steps with signal or at_most_once")
 
     def _require_gate_support(self) -> None:
         try:
@@ -122,16 +142,16 @@ class StepChannel:
         if level < GATES_LEVEL:
             raise level_error("steps with gates")
 
-    def _call(self, route: str, fields: dict[str, Any]) -> Any:
+    def call(self, route: str, fields: dict[str, Any]) -> Any:
         """Raises `Undelivered` if several items are too large for a proxy. A rejected token is no fault of the job."""
-        body, backoff = {**self.execution_fields, **fields}, _BACKOFF_MIN
+        target, body, backoff = f"/v1/{route}", {**self.execution_fields, **fields}, _BACKOFF_MIN
         while True:
             try:
-                return self._request(Request("POST", path(route), body, is_splittable=len(fields.get("items", ())) > 1))
+                return self._request(Request("POST", target, body, is_splittable=len(fields.get("items", ())) > 1))
             except (Undelivered, NotAllowed) as error:
                 if isinstance(error, Undelivered) and error.is_too_large:
                     raise
-                self._transport.router.throttled_log.warn("the request for %s failed, retrying: %s", path(route), error)
+                self._transport.router.throttled_log.warn("the request for %s failed, retrying: %s", target, error)
             if self._stop.wait(backoff):
                 raise RequestAborted
             backoff = min(2 * backoff, _BACKOFF_MAX)

@@ -12,7 +12,7 @@ from asgiref.sync import sync_to_async
 from django.utils import timezone
 
 from .._runtime._job_function import encode_result
-from ..context import JobContext, Killed, Stopped
+from ..context import JobContext, Killed, Parked, Stopped
 from ..tasktracker import TaskTracker
 from ._task_errors import NO_EXCEPTION, class_line, class_path
 from ._task_jobs import TaskCall, declared_tasks, update_result
@@ -39,6 +39,7 @@ def _job_function(task: base.Task[..., Any], tracker: TaskTracker) -> Callable[.
         result = _start(task, call, ctx, tracker.identity or "")
         try:
             value = normalize_json(task.func(*_arguments(result), **result.kwargs))
+            ctx._raise_if_ended()
             encoded = encode_result(value, ctx._result_bytes_max)
         except BaseException as error:
             _fail(result, error, ctx)
@@ -51,6 +52,7 @@ def _job_function(task: base.Task[..., Any], tracker: TaskTracker) -> Callable[.
         result = await sync_to_async(_start)(task, call, ctx, tracker.identity or "")
         try:
             value = normalize_json(await task.func(*_arguments(result), **result.kwargs))
+            ctx._raise_if_ended()
             encoded = encode_result(value, ctx._result_bytes_max)
         except BaseException as error:
             await sync_to_async(_fail)(result, error, ctx)
@@ -75,6 +77,11 @@ def _start(task: base.Task[..., Any], call: TaskCall, ctx: JobContext, worker_id
 
 
 def _fail(result: base.TaskResult[..., Any], error: BaseException, ctx: JobContext) -> None:
+    ending = ctx._ending()
+    if isinstance(ending, Parked):
+        return  # The task has not finished.
+    if ending and type(error) is not type(ending):
+        error = ending
     was_stopped = isinstance(error, (Stopped, Killed, asyncio.CancelledError)) and ctx._stop_observed
     text = "".join(traceback.format_exception(type(error), error, error.__traceback__))
     errors = [base.TaskError(exception_class_path=NO_EXCEPTION if was_stopped else class_path(error), traceback=text)]

@@ -1,0 +1,253 @@
+"""The checkpoints and waits of one execution. `JobContext` documents the calls.
+
+The stored checkpoints are read at most once. A park, a broken rule or a fenced write decides the outcome of the execution even
+if the job catches the exception. No function of `once` runs during a wait, because a parked run could not store its result.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import contextlib
+import contextvars
+import inspect
+import re
+import threading
+import typing
+import weakref
+from collections.abc import Awaitable, Iterator
+from datetime import datetime
+from typing import Any, Callable, NoReturn
+
+from .._api._levels import UNSUPPORTED_REASONS, level_error
+from .._encoding import _serialization
+from .._encoding._time_format import Duration, format_duration, format_timestamp
+from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped
+from ..errors import Rejected, UnreadableValue
+from ._job_function import result_type
+
+#: The cluster's limits. They are also checked here, because a name must fail before its function runs, and because a proxy's
+#: rejection of a large request would be retried.
+_NAME_BYTES_MAX, _VALUE_BYTES_MAX = 128, 64 << 10
+_UNPRINTABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+_CALL_BY_KIND = {"RESULT": "once", "CURSOR": "save or load", "WAIT": "wait", "SIGNAL": "receive"}
+
+#: The name of the `once` whose function is running in this thread or task.
+_enclosing_once = contextvars.ContextVar("raftsman_once", default="")
+
+
+class Checkpoints:
+    """It is thread-safe, and is created by the first checkpoint call of an execution."""
+
+    def __init__(self, job: JobContext) -> None:
+        self._job: JobContext = weakref.proxy(job)  # A reference cycle would keep the values in memory after the execution.
+        #: It is held during the read and during a wait. Results and cursors are written without it, and so concurrently.
+        self._lock = threading.RLock()
+        self._has_read = not job._push.get("has_checkpoints")
+        self._stored: dict[str, dict[str, Any]] = {}
+        #: The kind of each name that this execution has used.
+        self._used: dict[str, str] = {}
+        self._running: set[str] = set()
+        self._sequences: dict[str, int] = {}
+        #: The class and message of the exception that decides the outcome.
+        self._ending: tuple[type[BaseException], str] | None = None
+
+    def once(self, name: str, function: Callable[[], Any], returns: Any) -> Any:
+        returns = returns or self._declared_type(name, function)
+        checkpoint = self._begin_once(name)
+        if checkpoint is None:
+            with self._inside_once(name):
+                checkpoint = self._write(name, {"result": self.encode(name, function())})
+        return self._decode(name, checkpoint, returns)
+
+    async def once_async(self, name: str, function: Callable[[], Any], returns: Any) -> Any:
+        returns = returns or self._declared_type(name, function)
+        # The name is claimed on the event loop, so that a cancellation cannot come between the claim and its release.
+        while not (self._has_read and self._lock.acquire(blocking=False)):
+            await asyncio.to_thread(self._read)
+        try:
+            checkpoint = self._begin_once(name)
+        finally:
+            self._lock.release()
+        if checkpoint is None:
+            with self._inside_once(name):
+                value = function()
+                fields = self.encode(name, await value if inspect.isawaitable(value) else value)
+                checkpoint = await asyncio.to_thread(self._write, name, {"result": fields})
+        return self._decode(name, checkpoint, returns)
+
+    def save(self, name: str, value_fields: dict[str, str]) -> None:
+        with self._lock:
+            stored = self._claim(name, "CURSOR")
+            sequence = self._sequences[name] = max(self._sequences.get(name, 0), _sequence(stored)) + 1
+        checkpoint = self._write(name, {"cursor": {**value_fields, "sequence": str(sequence)}})
+        with self._lock:
+            self._stored[name] = max(checkpoint, self._stored.get(name, checkpoint), key=_sequence)
+
+    def load(self, name: str, returns: Any) -> Any:
+        with self._lock:
+            checkpoint = self._claim(name, "CURSOR")
+        return None if checkpoint is None else self._decode(name, checkpoint, returns)
+
+    def wait(self, name: str, duration: Duration) -> None:
+        self._wait(name, "WAIT", {"wait": _format_wait(duration)})
+
+    def wait_until(self, name: str, time: datetime) -> None:
+        self._wait(name, "WAIT", {"wait_until": format_timestamp(time)})
+
+    def receive(self, signal: str, returns: Any, timeout: Duration | None, name: str | None) -> Any:
+        name, limit = name or signal, {} if timeout is None else {"timeout": _format_wait(timeout)}
+        checkpoint = self._wait(name, "SIGNAL", {"receive": {"signal": signal, **limit}})
+        if checkpoint.get("timed_out"):
+            raise SignalTimeout(f"checkpoint {name!r} timed out before the signal {signal!r} arrived")
+        return self._decode(name, checkpoint, returns)
+
+    def snooze(self, delay: Duration) -> NoReturn:
+        with self._lock:
+            self.raise_if_ended()
+            self._check_can_park("snooze")
+            self._write("", {"snooze": _format_wait(delay)})
+            self._end(Parked, "the run is parked by snooze")
+
+    def at_most_once(self) -> None:
+        with self._lock:
+            self.raise_if_ended()
+            self._write("", {"at_most_once": True})
+
+    def encode(self, name: str, value: Any) -> dict[str, str]:
+        """Returns the API field for the value of a result or cursor."""
+        if inspect.iscoroutine(value):
+            value.close()
+            self._end(Failed, f"the value of checkpoint {name!r} is a coroutine; await it, or use `await ctx.once_async(...)`")
+        try:
+            data = _serialization.write_result(value)
+        except UnreadableValue as error:
+            self._end(Failed, f"cannot encode checkpoint {name!r}: {error}")
+        if len(data) > _VALUE_BYTES_MAX:
+            fix = "store large data elsewhere, and keep a reference to it"
+            self._end(Failed, f"checkpoint {name!r} has {len(data)} bytes, but at most {_VALUE_BYTES_MAX} are allowed; {fix}")
+        return {"value_base64": base64.b64encode(data).decode()}
+
+    def check_can_emit(self) -> None:
+        """Items do not survive an execution, so a later one that skips the function would lose them."""
+        self.raise_if_ended()
+        if (name := _enclosing_once.get()) in self._running:
+            self._end(Failed, f"cannot emit inside the function of checkpoint {name!r}; return the items, and emit them after it")
+
+    @property
+    def ending(self) -> BaseException | None:
+        """The exception that decides the outcome, if there is one."""
+        return self._ending[0](self._ending[1]) if self._ending else None
+
+    def raise_if_ended(self) -> None:
+        if self._ending:
+            self._end(*self._ending)
+
+    def _begin_once(self, name: str) -> dict[str, Any] | None:
+        with self._lock:
+            checkpoint = self._claim(name, "RESULT")
+            if checkpoint is None:
+                self._running.add(name)
+            return checkpoint
+
+    @contextlib.contextmanager
+    def _inside_once(self, name: str) -> Iterator[None]:
+        token = _enclosing_once.set(name)
+        try:
+            yield
+        except BaseException:
+            del self._used[name]  # The job may try the same name again.
+            raise
+        finally:
+            self._running.discard(name)
+            _enclosing_once.reset(token)
+
+    def _wait(self, name: str, kind: str, operation: dict[str, Any]) -> dict[str, Any]:
+        with self._lock:
+            checkpoint = self._claim(name, kind)
+            self._check_can_park(f"wait for checkpoint {name!r}")
+            return checkpoint if checkpoint and not checkpoint.get("pending") else self._write(name, operation)
+
+    def _check_can_park(self, action: str) -> None:
+        if names := ", ".join(map(repr, sorted(self._running.copy()))):
+            self._end(Failed, f"cannot {action} while the function of checkpoint {names} runs; wait after `once` has returned")
+
+    def _claim(self, name: str, kind: str) -> dict[str, Any] | None:
+        """Records the use of a name, and returns its stored checkpoint. The caller holds the lock."""
+        self._read()
+        if not isinstance(name, str) or _UNPRINTABLE.search(name) or not 0 < len(name.encode()) <= _NAME_BYTES_MAX:
+            self._end(Failed, f"invalid checkpoint name {name!r}; use 1 to {_NAME_BYTES_MAX} bytes of printable text")
+        checkpoint = self._stored.get(name)
+        known = checkpoint["kind"] if checkpoint else self._used.get(name, kind)
+        if known != kind:
+            calls = f"{_CALL_BY_KIND.get(known, known)}, not to {_CALL_BY_KIND[kind]}"
+            self._end(Failed, f"checkpoint {name!r} belongs to {calls}; use another name")
+        if name in self._used and kind != "CURSOR":
+            self._end(Failed, f"checkpoint {name!r} is used twice in one execution; in a loop, add a key or index to the name")
+        self._used[name] = kind
+        return checkpoint
+
+    def _read(self) -> None:
+        with self._lock:
+            self.raise_if_ended()
+            token = ""
+            while not self._has_read:
+                page = self._call("checkpoints/read", {"page_token": token}, "reading the checkpoints")
+                self._stored.update((item["name"], item) for item in page.get("checkpoints", []))
+                token = page.get("next_page_token", "")
+                self._has_read = not token
+
+    def _write(self, name: str, operation: dict[str, Any]) -> dict[str, Any]:
+        subject, fields = f"checkpoint {name!r}" if name else next(iter(operation)), {"name": name, **operation}
+        if progress := self._job._progress:
+            fields.update(progress_done=max(progress[0], 0), progress_total=max(progress[1], 0))
+        response = self._call("checkpoints/write", fields, subject)
+        if response.get("park"):
+            self._end(Parked, f"the run is parked by {subject}")
+        return response.get("checkpoint") or {}
+
+    def _call(self, route: str, fields: dict[str, Any], subject: str) -> Any:
+        try:
+            with self._job._open_channel() as channel:
+                return channel.call(route, fields)
+        except Rejected as error:
+            if error.reason == "EXECUTION_UNKNOWN":
+                self._job._reason, self._job._stop_observed = self._job._reason or f"stopped: {error}", True
+                self._job._stop.set()
+                self._end(Stopped, f"{subject} was rejected: {error}")
+            cause = level_error("checkpoints, waits and at most once") if error.reason in UNSUPPORTED_REASONS else error
+            self._end(Failed, f"{subject} was rejected: {cause}")
+
+    def _declared_type(self, name: str, function: Callable[[], Any]) -> Any:
+        if not callable(function):
+            self._end(Failed, f"checkpoint {name!r} needs a function, not a {type(function).__name__}; pass `lambda: ...`")
+        if isinstance(function, type) or getattr(function, "__name__", "") == "<lambda>":
+            return Any
+        try:
+            declared = result_type(function)
+        except TypeError:
+            self._end(Failed, f"cannot resolve the return type of the function of checkpoint {name!r}; pass returns=...")
+        origin = typing.get_origin(declared) or declared
+        is_awaitable = isinstance(origin, type) and issubclass(origin, Awaitable)
+        return (Any, *typing.get_args(declared))[-1] if is_awaitable else declared
+
+    def _decode(self, name: str, checkpoint: dict[str, Any], returns: Any) -> Any:
+        try:
+            return _serialization.read(_serialization.decode_field(checkpoint, "value"), returns)
+        except UnreadableValue as error:
+            self._end(Failed, f"cannot decode checkpoint {name!r}: {error}")
+
+    def _end(self, kind: type[BaseException], message: str) -> NoReturn:
+        """The first ending counts, except that the cluster parks the run whatever the execution reports."""
+        if self._ending is None or kind is Parked:
+            self._ending = (kind, message)
+        raise self._ending[0](self._ending[1]) from None
+
+
+def _sequence(checkpoint: dict[str, Any] | None) -> int:
+    return int(checkpoint.get("sequence", 0)) if checkpoint else 0
+
+
+def _format_wait(duration: Duration) -> str:
+    text = format_duration(duration)
+    return "0ms" if text.startswith("-") else text

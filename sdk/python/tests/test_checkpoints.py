@@ -1,0 +1,198 @@
+"""Tests of the parts of checkpoints that are specific to Python. The conformance suite has the rules that all SDKs share."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from typing import Any, Callable
+
+import pytest
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+
+from jobtracker import TIMEOUT, jobtracker
+from raftsman import (
+    AsyncJobClient,
+    Conflict,
+    JobClient,
+    JobContext,
+    Middleware,
+    Parked,
+    Rejected,
+    Step,
+    Steps,
+    TaskTracker,
+    UnreadableValue,
+)
+from raftsman._support._memory_checkpoints import MemoryCheckpoints
+from raftsman.dev import DevCluster
+from raftsman.otel import OpenTelemetryMiddleware
+from raftsman.testing import JobRun, run_job
+
+
+@dataclass
+class Charge:
+    cents: int
+
+
+def run(function: Callable[..., Any], *middleware: Middleware, **options: Any) -> JobRun:
+    tracker = TaskTracker(middleware=middleware)
+    return run_job(tracker, tracker.job("k")(function), **options)
+
+
+def test_once_decodes_the_stored_value_even_the_first_time() -> None:
+    def pay() -> Charge:
+        return Charge(5)
+
+    def job(ctx: JobContext) -> str:
+        return repr([ctx.once("a", pay), ctx.once("b", lambda: pay()), ctx.once("c", lambda: pay(), Charge)])
+
+    first = run(job)
+    assert first.result() == run(job, resume=first).result() == "[Charge(cents=5), {'cents': 5}, Charge(cents=5)]"
+
+
+def test_an_async_job_resumes_and_its_once_calls_overlap() -> None:
+    effects, keys = list[int](), set[str]()
+
+    async def job(ctx: JobContext) -> list[Any]:
+        both_started = asyncio.Event()
+
+        async def pay() -> Charge:
+            effects.append(ctx.attempt)
+            if len(effects) == 2:
+                both_started.set()
+            await asyncio.wait_for(both_started.wait(), TIMEOUT)
+            return Charge(5)
+
+        keys.add(ctx.checkpoint_key("a"))
+        charges = await asyncio.gather(ctx.once_async("a", pay), ctx.once_async("b", lambda: pay(), Charge))
+        await ctx.save_async("starts", (await ctx.load_async("starts", int) or 0) + 1)
+        await ctx.wait_until_async("past", datetime(2020, 1, 1, tzinfo=timezone.utc))
+        await ctx.wait_async("rest", "1h")
+        tip = await ctx.receive_async("tip", Charge)
+        await ctx.at_most_once_async()
+        return [charge.cents for charge in (*charges, tip)]
+
+    last = run(job, resume=run(job, signals=[("tip", Charge(1))]))
+    assert (last.result(), last.checkpoints["starts"].value(), effects, len(keys)) == ([5, 5, 1], 2, [1, 1], 1)
+    with pytest.raises(ValueError, match="at-most-once"):
+        run(job, resume=last)
+
+
+def test_a_cancelled_once_frees_its_name() -> None:
+    async def job(ctx: JobContext) -> None:
+        with contextlib.suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(ctx.once_async("a", asyncio.Event().wait), 0.01)
+        await ctx.once_async("a", lambda: 1)
+        await ctx.snooze_async(1)
+
+    assert run(job).parked
+
+
+def test_once_does_not_start_while_a_wait_is_in_flight(monkeypatch: pytest.MonkeyPatch) -> None:
+    sent, may_respond, effects, write = threading.Event(), threading.Event(), list[int](), MemoryCheckpoints.write
+
+    def write_slowly(memory: MemoryCheckpoints, request: dict[str, Any]) -> Any:
+        sent.set()
+        assert may_respond.wait(TIMEOUT)
+        return write(memory, request)
+
+    async def job(ctx: JobContext) -> None:
+        waiting = asyncio.ensure_future(ctx.wait_async("rest", 60))
+        await asyncio.to_thread(sent.wait, TIMEOUT)
+        asyncio.get_running_loop().call_soon(may_respond.set)
+        try:
+            await ctx.once_async("a", lambda: effects.append(1))
+        finally:
+            await waiting
+
+    monkeypatch.setattr(MemoryCheckpoints, "write", write_slowly)
+    assert run(job).parked and not effects
+
+
+class Suppress(Middleware):
+    @contextlib.contextmanager
+    def around_execute(self, ctx: JobContext) -> Iterator[None]:
+        with contextlib.suppress(BaseException):
+            yield
+
+
+@pytest.mark.parametrize("outer", [Middleware(), Suppress()])
+def test_parking_is_no_failure_even_if_it_is_wrapped_or_suppressed(outer: Middleware, caplog: pytest.LogCaptureFixture) -> None:
+    exporter, provider = InMemorySpanExporter(), TracerProvider()
+    provider.add_span_processor(SimpleSpanProcessor(exporter))
+
+    def job(ctx: JobContext) -> None:
+        try:
+            ctx.snooze(1)
+        except Parked as error:
+            raise RuntimeError from error
+
+    parked = run(job, outer, OpenTelemetryMiddleware(provider))
+    assert (parked.outcome, parked.error, caplog.records) == ("EXECUTE_LATER", "", [])
+    assert [span.status.is_ok for span in exporter.get_finished_spans()] == [True]
+
+
+@pytest.mark.parametrize(
+    ("job", "error"),
+    [
+        (lambda ctx: ctx.once("a", lambda: asyncio.sleep(0)), "once_async"),
+        (lambda ctx: ctx.once("a", 5), "'a' needs a function"),
+        (lambda ctx: ctx.once(7, pytest.fail), "invalid checkpoint name 7"),
+        (lambda ctx: [ctx.at_most_once(), ctx.wait("a", 1)], "cannot wait"),
+    ],
+)
+def test_a_mistake_fails_the_run_even_if_it_is_suppressed(job: Callable[..., Any], error: str) -> None:
+    failed = run(job, Suppress())
+    assert failed.outcome == "EXECUTE_FAILED" and error in failed.error
+
+
+def test_an_older_cluster_never_receives_the_new_fields() -> None:
+    accepted = {"feature_level": 15, "job_id": "1.0", "outcome": "ACCEPTED", "revision": 1}
+    with jobtracker(lambda _: accepted) as server, JobClient(server.address) as client:
+        job = client.submit("k", every=5, fixed_delay=False, at_most_once=False)
+        calls: list[Callable[[], object]] = [
+            lambda: client.submit(Steps(Step(Steps(Step(None, signal="go")), name="nested"))),
+            lambda: job.update(at_most_once=True),
+            lambda: job.update(fixed_delay=True),
+            lambda: job.retry(from_start=True),
+        ]
+        for call in calls:
+            with pytest.raises(Conflict, match="upgrade"):
+                call()
+        with pytest.raises(Rejected, match="every=DELAY"):
+            client.submit("k", fixed_delay=True)
+
+
+def test_an_update_turns_the_options_off(raftsman_cluster: DevCluster) -> None:
+    poll = TaskTracker("fixed-delay").job("poll", max_retries=3, every="1h", fixed_delay=True)(lambda: None)
+    job = JobClient().submit(poll, at_most_once=True)
+    before = job.info().all["spec"]
+    job.update(fixed_delay=False, at_most_once=False)
+    after = job.info().all["spec"]
+    job.cancel()
+    assert before["at_most_once"] and before["repeat"]["fixed_delay"]
+    assert not after.get("at_most_once") and not after["repeat"].get("fixed_delay")
+
+
+def test_the_async_client_signals_and_lists(raftsman_cluster: DevCluster) -> None:
+    tracker, long_text = TaskTracker("async-signals"), "x" * 2000
+    tracker.job("k")(lambda ctx: [ctx.receive("a"), ctx.receive("b")])
+
+    async def main() -> None:
+        async with AsyncJobClient(node_group="async-signals") as client:
+            job = await client.submit("k", task_id="t")
+            await job.signal("b", long_text)
+            await client.signal_task("t", "a")
+            assert await job.result(TIMEOUT) == [None, long_text]
+            assert (await job.checkpoints("b")).checkpoints["b"].value() == long_text
+            with pytest.raises(UnreadableValue, match="only the start"):
+                (await job.checkpoints()).checkpoints["b"].value()
+
+    with tracker:
+        asyncio.run(main())
