@@ -9,8 +9,8 @@ import os
 import signal
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +39,8 @@ class ClusterOptions:
     round_trip_ms: float = 0
     #: Whether the nodes run with the library through which `Cluster.disks` delays their syncs.
     delays_syncs: bool = False
+    #: Additional environment variables of every node.
+    environment: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -85,7 +87,7 @@ class Cluster:
             self.processes.spawn("proxy", sys.executable, proxy, HOST, self.options.round_trip_ms, *routes)
         join = ",".join(f"{HOST}:{node.advertised_port}" for node in self.nodes)
         for number, node in enumerate(self.nodes):
-            environment = self._environment | (self.disks[number].environment if self.disks else {})
+            environment = self._environment | dict(self.options.environment) | (self.disks[number].environment if self.disks else {})
             command = [self.binary, "jobtracker", *self.node_arguments(node), "--join", join]
             self.jobtrackers.append(self.processes.spawn(node.name, *command, env=environment))
 

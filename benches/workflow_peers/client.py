@@ -8,6 +8,7 @@ import json
 import os
 import sys
 import traceback
+from collections.abc import Callable, Coroutine
 
 from python_kit import reserve_port
 
@@ -22,7 +23,7 @@ from .workloads import Workloads
 PORTS_PER_SYSTEM = 4
 
 
-def main() -> None:
+def main(workloads: Callable[[System], Coroutine[object, None, None]]) -> None:
     settings = Settings.from_json(sys.argv[1])
     configure_namespaces(settings)
     system = load_system(dataclasses.replace(settings, ports=[reserve_port() for _ in range(PORTS_PER_SYSTEM)]))
@@ -30,7 +31,7 @@ def main() -> None:
     try:
         record(system, "versions", system.versions())
         system.start()
-        system.run(run_workloads(system))
+        system.run(workloads(system))
     except Exception as error:  # noqa: BLE001 (each SDK has its own exceptions)
         traceback.print_exc()
         record(system, "error", repr(error))
@@ -59,4 +60,4 @@ def record(system: System, key: str, value: object) -> None:
 
 
 if __name__ == "__main__":
-    main()
+    main(run_workloads)

@@ -7,6 +7,7 @@ import signal
 import subprocess
 import tempfile
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 from . import installation, isolation
@@ -17,8 +18,10 @@ from .settings import RESULTS_FILE, Options, Settings
 INTERRUPT_SECONDS = 2
 
 
-def run_system(system: str, options: Options, time_limit_seconds: float) -> Result:
-    """Unless the system is skipped, the result's `folder` has its data and logs."""
+def run_system(
+    system: str, options: Options, time_limit_seconds: float, module: str = "workflow_peers.client", arguments: Sequence[str] = ()
+) -> Result:
+    """`module` is the client's program. Unless the system is skipped, the result's `folder` has its data and logs."""
     unshare = isolation.UNSHARE if isolation.can_unshare() else ()
     if reason := installation.reason_to_skip(system):
         return {"skipped": reason}
@@ -28,7 +31,7 @@ def run_system(system: str, options: Options, time_limit_seconds: float) -> Resu
     # PostgreSQL may run as another user.
     folder.chmod(0o755)
     settings = Settings(system, str(folder), isolation.current_namespaces(), options)
-    command = [*unshare, str(installation.PYTHON), "-m", "workflow_peers.client", settings.to_json()]
+    command = [*unshare, str(installation.PYTHON), "-m", module, settings.to_json(), *arguments]
     result: Result = {"folder": str(folder)}
     with (folder / "client.log").open("w") as log:
         environment = isolation.environment(settings)

@@ -19,11 +19,11 @@ class Options:
     sdk: str
     workloads: list[str]
     chains: int
-    fan_outs: int
-    children: int
-    celery_pool: str
-    redis_fsync: str
     dbos_poll: float
+    fan_outs: int = 1
+    children: int = 1000
+    celery_pool: str = "prefork"
+    redis_fsync: str = "always"
 
 
 @dataclass(frozen=True)

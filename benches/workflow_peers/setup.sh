@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the systems of the workflow comparison under RAFTSMAN_PEERS. It starts nothing, and changes nothing outside that folder
 # except the package managers' caches. It needs Linux and Python 3.11 or later; the servers also need micromamba and npm.
-# A failed installation is reported, and the benchmark then skips that system.
+# A failed installation is reported, and the benchmark then skips that system. Arguments select systems; the default is all.
 set -euo pipefail
 
 # installation.py looks in the same place.
@@ -10,22 +10,24 @@ mkdir -p "$folder"
 folder=$(cd "$folder" && pwd)
 export SCARF_ANALYTICS=false DO_NOT_TRACK=1 PIP_DISABLE_PIP_VERSION_CHECK=1
 
+systems=" ${*:-celery dbos restate temporal} "
+omits() { [[ $systems != *" $1 "* ]]; }
 failed() { echo "could not install $1; the benchmark skips $2" >&2; }
 from_pypi() { "$folder/venv/bin/pip" install --quiet "$@"; }
 
 [ -x "$folder/venv/bin/python" ] || python3 -m venv "$folder/venv"
-from_pypi 'celery[redis]==5.7.0' hiredis || failed "Celery from PyPI" Celery
-from_pypi dbos==3.9.0 || failed "DBOS from PyPI" DBOS
-from_pypi 'restate-sdk[client,serve]==1.5.5' || failed "Restate's SDK from PyPI" Restate
-from_pypi temporalio==1.38.0 || failed "Temporal's SDK from PyPI" Temporal
+omits celery || from_pypi 'celery[redis]==5.7.0' hiredis || failed "Celery from PyPI" Celery
+omits dbos || from_pypi dbos==3.9.0 || failed "DBOS from PyPI" DBOS
+omits restate || from_pypi 'restate-sdk[client,serve]==1.5.5' || failed "Restate's SDK from PyPI" Restate
+omits temporal || from_pypi temporalio==1.38.0 || failed "Temporal's SDK from PyPI" Temporal
 
 "$(dirname "$0")/../python_harness/install-servers.sh"
-[ -x "$folder/conda/bin/temporal" ] ||
+omits temporal || [ -x "$folder/conda/bin/temporal" ] ||
     micromamba create --yes --quiet --prefix "$folder/conda" --override-channels --channel conda-forge temporalio-cli=1.7.0 ||
     failed "Temporal's server from conda-forge with micromamba" Temporal
 
 # --ignore-scripts keeps the package's install-time analytics (Scarf) from running.
-npm install --prefix "$folder/npm" --ignore-scripts --no-audit --no-fund --no-update-notifier --silent \
+omits restate || npm install --prefix "$folder/npm" --ignore-scripts --no-audit --no-fund --no-update-notifier --silent \
     @restatedev/restate-server@1.8.1 ||
     failed "Restate's server from npm" Restate
 

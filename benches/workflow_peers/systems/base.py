@@ -59,7 +59,7 @@ class System(ABC):
         """Runs a workflow with one child for each number, and returns the sum of their results."""
 
     def start_worker(self) -> None:
-        self.workers.spawn("worker", sys.executable, "-m", "workflow_peers.worker", self.settings.to_json())
+        self.worker = self.workers.spawn("worker", sys.executable, "-m", "workflow_peers.worker", self.settings.to_json())
 
     def wait_for_success(self, description: str, attempt: Callable[[], object]) -> None:
         """Repeats a command or request until the starting server accepts it. It fails at once if a server exits."""
@@ -89,3 +89,11 @@ class System(ABC):
             time.sleep(seconds)  # noqa: ASYNC251 (there is no event loop)
         else:
             await asyncio.sleep(seconds)
+
+
+class CheckpointingSystem(System):
+    """A system that can run a chain inside one function, which stores the result of each step."""
+
+    @abstractmethod
+    async def checkpointed_chains(self, firsts: list[int]) -> list[Any]:
+        """Runs one such chain from each number, all at the same time, and returns their last results."""

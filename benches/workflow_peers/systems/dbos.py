@@ -10,10 +10,10 @@ from python_kit import HOST, wait_until
 
 from ..job import work
 from ..settings import SLOTS, STEPS
-from .base import System
+from .base import CheckpointingSystem
 
 
-class Dbos(System):
+class Dbos(CheckpointingSystem):
     #: PostgreSQL's fast shutdown.
     stop_signal = signal.SIGINT
 
@@ -67,6 +67,10 @@ class Dbos(System):
 
     async def chain(self, first: int) -> Any:
         return await self.result(self._enqueue("chain", first))
+
+    async def checkpointed_chains(self, firsts: list[int]) -> list[Any]:
+        handles = [self._enqueue("chain", first) for first in firsts]
+        return [await self.result(handle) for handle in handles]
 
     async def fan_out(self, first: int, count: int) -> Any:
         return await self.result(self._enqueue("fan_out", first, count))

@@ -1,5 +1,6 @@
 """Raftsman with three nodes and default settings."""
 
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -9,10 +10,10 @@ from python_kit import run
 
 from ..job import work
 from ..settings import RESULT_TIMEOUT_SECONDS, SLOTS, STEPS
-from .base import System
+from .base import CheckpointingSystem
 
 
-class Raftsman(System):
+class Raftsman(CheckpointingSystem):
     @property
     def addresses_file(self) -> Path:
         """It passes the cluster's addresses to the worker."""
@@ -41,6 +42,12 @@ class Raftsman(System):
         def total(ctx: raftsman.JobContext) -> int:
             return sum(child.result(int) for child in ctx.inputs("work"))
 
+        @tracker.job("checkpointed")
+        def checkpointed(ctx: raftsman.JobContext, number: int) -> int:
+            for step in range(STEPS):
+                number = ctx.once(f"s{step}", partial(work, number), int)
+            return number
+
         tracker.run()
 
     async def connect(self) -> None:
@@ -54,6 +61,10 @@ class Raftsman(System):
         for number in range(1, STEPS):
             steps = steps.add("work", name=f"s{number}", payload_from=f"s{number - 1}")
         return await self.result(self.client.submit(steps, first))
+
+    async def checkpointed_chains(self, firsts: list[int]) -> list[Any]:
+        handles = [self.client.submit("checkpointed", first) for first in firsts]
+        return [await self.result(handle) for handle in handles]
 
     async def fan_out(self, first: int, count: int) -> Any:
         steps = raftsman.Steps().then("numbers").each("work").then("total")

@@ -14,7 +14,10 @@ from ..installation import RESTATE
 from ..isolation import RESTATE_NEEDS_NAMESPACE, is_isolated
 from ..job import work
 from ..settings import STEPS, Settings
-from .base import System
+from .base import CheckpointingSystem
+
+#: The number of calls in flight. It keeps the worker busy, and stays within the connection pool of the HTTP client.
+CALLS_MAX = 64
 
 # Restate chooses a handler's serialisation by its annotations. A plain `dict` is passed as JSON without conversion.
 service = restate.Service("bench")
@@ -42,7 +45,7 @@ async def handle_fan_out(ctx: restate.Context, span: dict) -> int:  # type: igno
     return sum([await call for call in calls])
 
 
-class Restate(System):
+class Restate(CheckpointingSystem):
     blocking = False
 
     def __init__(self, settings: Settings) -> None:
@@ -92,6 +95,15 @@ class Restate(System):
 
     async def chain(self, first: int) -> Any:
         return await self.client.service_call(handle_chain, first, idempotency_key=f"chain-{first}")
+
+    async def checkpointed_chains(self, firsts: list[int]) -> list[Any]:
+        calls = asyncio.Semaphore(CALLS_MAX)
+
+        async def call(first: int) -> Any:
+            async with calls:
+                return await self.chain(first)
+
+        return await asyncio.gather(*map(call, firsts))
 
     async def fan_out(self, first: int, count: int) -> Any:
         return await self.client.service_call(handle_fan_out, {"first": first, "count": count}, idempotency_key=f"fan-{first}")
