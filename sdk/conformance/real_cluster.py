@@ -12,13 +12,21 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import kit_path  # noqa: F401
-from cluster_cases import connections, failover, released, restarts, schedules, values
+from cluster_cases import (
+    checkpoints,
+    connections,
+    failover,
+    released,
+    restarts,
+    schedules,
+    values,
+)
 from python_kit import ProcessExitedError, exit_on_signals, time_limit
 from suite.driver import Sdk
 
 # These parts have one case for each complete SDK.
 SCENARIOS = {"connections": connections.run, "failover": failover.run, "restarts": restarts.run}
-PARTS = ("values", "schedules", *SCENARIOS)
+PARTS = ("values", "schedules", "checkpoints", *SCENARIOS)
 # Each part takes less than a minute on an idle host.
 PART_SECONDS_MAX = 900
 
@@ -28,7 +36,8 @@ def main() -> int:
     parser.add_argument("raftsman", type=Path, help="the server binary")
     parser.add_argument("sdk", type=Path, nargs="+", help="a folder with a conformance.json")
     parser.add_argument("--only", action="append", choices=PARTS, help="run only this part; repeatable")
-    parser.add_argument("-k", dest="words", action="append", default=[], help="run only the value and schedule cases with this text in their name")
+    parser.add_argument("-k", dest="words", action="append", default=[], help="run only the value, schedule and checkpoint cases with this text")
+    parser.add_argument("--full-size", action="store_true", help="use 10 kills, 1,000 snoozes and 10,000 parked runs in the checkpoint stories")
     parser.add_argument("--record", type=Path, metavar="FOLDER", help="record the released drivers in this folder instead; record.sh uses this")
     arguments = parser.parse_intermixed_args()
     exit_on_signals()
@@ -37,11 +46,11 @@ def main() -> int:
         drivers = [Sdk.at(file.parent) for file in sorted(arguments.record.glob("*/conformance.json"))]
         released.record(drivers, sdks, raftsman, arguments.record)
         return 0
-    results = [run_part(part, sdks, raftsman, arguments.words) for part in arguments.only or PARTS]
+    results = [run_part(part, sdks, raftsman, arguments.words, full_size=arguments.full_size) for part in arguments.only or PARTS]
     return 0 if all(results) else 1
 
 
-def run_part(part: str, sdks: list[Sdk], raftsman: Path, words: Sequence[str] = ()) -> bool:
+def run_part(part: str, sdks: list[Sdk], raftsman: Path, words: Sequence[str] = (), *, full_size: bool = False) -> bool:
     """Returns whether the part passed. Otherwise its logs are kept."""
     applicable = [sdk for sdk in sdks if not sdk.limits or part == "values" or (part == "schedules" and "submit" not in sdk.limits)]
     if not applicable:
@@ -53,6 +62,8 @@ def run_part(part: str, sdks: list[Sdk], raftsman: Path, words: Sequence[str] = 
         with time_limit(part, PART_SECONDS_MAX):
             if part in ("values", "schedules"):
                 passed = (values.run if part == "values" else schedules.run)(applicable, raftsman, folder, words)
+            elif part == "checkpoints":
+                passed = checkpoints.run(applicable, raftsman, folder, words, full_size=full_size)
             else:
                 passed = SCENARIOS[part](applicable, raftsman, folder)
     except (AssertionError, ProcessExitedError) as error:

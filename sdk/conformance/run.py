@@ -20,6 +20,7 @@ import kit_path  # noqa: F401
 from python_kit import Durations
 from suite import limits
 from suite.case import Case, stories
+from suite.checkpoint_cases import checkpoint_cases
 from suite.client_cases import client_cases
 from suite.driver import Sdk
 from suite.health_cases import health_cases
@@ -89,7 +90,7 @@ def check(sdk: Sdk) -> bool:
 
 
 def all_cases(sdk: Sdk) -> list[Case]:
-    return [*health_cases(), *worker_cases(sdk), *client_cases(sdk), *stories()]
+    return [*health_cases(), *worker_cases(sdk), *checkpoint_cases(sdk), *client_cases(sdk), *stories()]
 
 
 def case_tests(sdk: Sdk, timeout: float = STEP_TIMEOUT) -> list[Test]:

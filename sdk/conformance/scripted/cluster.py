@@ -10,6 +10,7 @@ import threading
 import time
 from collections.abc import Callable
 
+from .checkpoints import Checkpoints
 from .feedback import Feedback
 from .jobs import Jobs, committed
 from .trackers import FEATURE_LEVEL, Trackers
@@ -28,6 +29,7 @@ class Cluster:
         self.jobs = Jobs(self.changed)
         self.trackers = Trackers(self.jobs, stop_working_after)
         self.feedback = Feedback(self.jobs)
+        checkpoints = Checkpoints(self.trackers)
         self.requests: list[Json] = []
         self.addresses: list[str] = []
         self.down: set[int] = set()
@@ -40,7 +42,7 @@ class Cluster:
             "wait": self.jobs.wait, "poll": self.trackers.poll, "complete": self.trackers.complete, "report": self.trackers.report,
             "return": self.trackers.return_executions, "emit": self.trackers.emit, "inputs": self.trackers.inputs,
             "feedback": self.feedback.poll, "watch": lambda _: self.leadership(), "open_client": self.open_client,
-            "declare": lambda _: {"renew_after": "0.200s"},
+            "declare": lambda _: {"renew_after": "0.200s"}, "write_checkpoint": checkpoints.write, "read_checkpoints": checkpoints.read,
         }
 
     def handle(self, node: int, call: str, request: Json) -> Json:

@@ -8,7 +8,8 @@ from .protocol import POOL, fill, kind, to_dict
 from .values import ApiError, Json, to_base64
 
 UNARY_CALLS = {"Submit": "submit", "Cancel": "cancel", "Terminate": "terminate", "Wait": "wait", "GetJob": "wait",
-               "OpenClient": "open_client", "Emit": "emit", "ReadInputs": "inputs", "DeclareSchedules": "declare"}
+               "OpenClient": "open_client", "Emit": "emit", "ReadInputs": "inputs", "DeclareSchedules": "declare",
+               "WriteCheckpoint": "write_checkpoint", "ReadCheckpoints": "read_checkpoints", "Signal": "signal"}
 
 
 class Method:

@@ -20,6 +20,9 @@ ROUTES = {
     "watch": "GET /v1/leadership",
     "declare": "POST /v1/job-sets/(?P<job_set>[^/]+)/declare",
     "feedback": "POST /v1/hear",
+    "signal": f"POST {JOB}/runs/(?P<number>[0-9]+)/signal",
+    "write_checkpoint": "POST /v1/checkpoints/write",
+    "read_checkpoints": "POST /v1/checkpoints/read",
     **{call: f"POST /v1/{call}" for call in ("poll", "complete", "report", "return", "emit", "inputs")},
 }
 JSON_HEADERS = {"content-type": "application/json"}
@@ -37,7 +40,8 @@ def decode(method: str, target: str, headers: Message, body: str) -> tuple[str, 
     call, path_fields = route(method, url.path)
     if body and headers.get_content_type() != "application/json":
         raise ApiError(415, "MEDIA_TYPE_UNSUPPORTED", "the HTTP API accepts only JSON")
-    fields = parse_request(body) if body and method == "POST" else {}
+    bytes_names = ("value",) if call == "write_checkpoint" else ("payload", "result")
+    fields = parse_request(body, bytes_names) if body and method == "POST" else {}
     if not isinstance(fields, dict):
         raise ApiError(400, "INVALID_ARGUMENT", "the body is not a JSON object")
     request = {**fields, **({"task": path_fields} if "task_id" in path_fields else path_fields), **dict(parse_qsl(url.query))}
@@ -47,7 +51,7 @@ def decode(method: str, target: str, headers: Message, body: str) -> tuple[str, 
         request["run_id"] = f"{request.pop('job_id')}/{request.pop('number')}"
     if call == "wait" and "timeout" not in request:
         request["timeout"] = request.pop("wait", "30s" if url.path.endswith("/result") else "0s")
-    if call in ("submit", "cancel", "terminate"):
+    if call in ("submit", "cancel", "terminate", "signal"):
         request["key"] = headers.get("idempotency-key")
     if "x-raftsman-shared" in headers:
         request["is_shared"] = True

@@ -138,6 +138,9 @@ class Jobs:
         self.changed.notify_all()
         return {"outcome": "REQUESTED", "execution": job.execution.id, "committed": committed(0)}
 
+    def signal(self, request: Json) -> Json:
+        return {"run_id": request["run_id"], "committed": committed(0)}
+
     def get(self, job_id: str) -> Job:
         job = self.all.get(job_id.split("/")[0])
         if job is None:

@@ -9,7 +9,7 @@ from .values import ApiError, Json
 
 # A real cluster waits for one second. No rule depends on that, and a shorter wait speeds up the suite.
 POLL_WAIT = 0.2
-FEATURE_LEVEL = 13
+FEATURE_LEVEL = 16
 LIMITS = {"result_bytes_max": 65536, "error_bytes_max": 8192, "biz_log_bytes_max": 65536, "terminate_grace": "10s"}
 
 
@@ -148,7 +148,7 @@ class Trackers:
         for job, execution in self.executions_of(request["identity"]):
             if execution.id == str(request["execution"]):
                 return job
-        raise ApiError(404, "EXECUTION_UNKNOWN", "this TaskTracker does not hold the execution")
+        raise ApiError(412, "EXECUTION_UNKNOWN", "this TaskTracker does not hold the execution")
 
 
 def push(job: Job, execution: Execution) -> Json:
@@ -159,4 +159,5 @@ def push(job: Job, execution: Execution) -> Json:
         "payload": job.payload, "params": spec.get("params", {}), "attempt": job.attempt, "retries": job.retries,
         "reclaims": job.attempt - 1 - job.retries, "planned_time": "2031-04-05T06:07:08.009Z", "due_time": "2031-04-05T06:07:08.009Z",
         "term": 1, **{name: spec[name] for name in ("run_timeout", "trace", "parent") if name in spec},
+        **({"has_checkpoints": True} if spec.get("checkpoints") else {}),
     }

@@ -12,11 +12,10 @@ Json = dict[str, Any]
 
 # JavaScript and jq represent every integer up to this one exactly.
 EXACT_MAX = 2**53
-BYTES = ("payload", "result")
 UNITS = {"ms": 1, "s": 1000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
 CODE_NAMES = {400: "INVALID_ARGUMENT", 401: "UNAUTHENTICATED", 403: "PERMISSION_DENIED", 404: "NOT_FOUND", 409: "ALREADY_EXISTS",
-              413: "OUT_OF_RANGE", 429: "RESOURCE_EXHAUSTED", 500: "INTERNAL", 501: "UNIMPLEMENTED", 503: "UNAVAILABLE",
-              504: "DEADLINE_EXCEEDED"}
+              412: "FAILED_PRECONDITION", 413: "OUT_OF_RANGE", 429: "RESOURCE_EXHAUSTED", 500: "INTERNAL", 501: "UNIMPLEMENTED",
+              503: "UNAVAILABLE", 504: "DEADLINE_EXCEEDED"}
 
 _decoder = json.JSONDecoder()
 _whitespace = re.compile(r"[ \t\r\n]*")
@@ -47,9 +46,9 @@ def to_base64(data: bytes) -> str:
     return base64.b64encode(data).decode()
 
 
-def parse_request(text: str) -> Any:
-    """Parses JSON, and converts its payloads and results to `payload_base64` and `result_base64`."""
-    value, _ = _value(text, _skip(text, 0))
+def parse_request(text: str, bytes_names: tuple[str, ...]) -> Any:
+    """Parses JSON, and converts each field in `bytes_names` to its Base64 form, such as `payload_base64`."""
+    value, _ = _value(text, _skip(text, 0), bytes_names)
     return value
 
 
@@ -58,21 +57,21 @@ def _skip(text: str, at: int) -> int:
     return found.end() if found else at
 
 
-def _value(text: str, at: int) -> tuple[Any, int]:
+def _value(text: str, at: int, bytes_names: tuple[str, ...]) -> tuple[Any, int]:
     if text[at] == "{":
-        return _object(text, at)
+        return _object(text, at, bytes_names)
     if text[at] == "[":
-        return _list(text, at)
+        return _list(text, at, bytes_names)
     return _decoder.raw_decode(text, at)
 
 
-def _object(text: str, at: int) -> tuple[Json, int]:
+def _object(text: str, at: int, bytes_names: tuple[str, ...]) -> tuple[Json, int]:
     members: Json = {}
     at = _skip(text, at + 1)
     while text[at] != "}":
         name, at = _decoder.raw_decode(text, at)
         at = _skip(text, _skip(text, at) + 1)
-        if name in BYTES:
+        if name in bytes_names:
             value, end = _decoder.raw_decode(text, at)
             # A string stands for its UTF-8 bytes, and any other value for its JSON text. The base64 field takes precedence.
             sent = value if isinstance(value, str) else text[at:end]
@@ -80,16 +79,16 @@ def _object(text: str, at: int) -> tuple[Json, int]:
         elif name == "params":
             members[name], end = _decoder.raw_decode(text, at)
         else:
-            members[name], end = _value(text, at)
+            members[name], end = _value(text, at, bytes_names)
         at = _comma(text, end)
     return members, at + 1
 
 
-def _list(text: str, at: int) -> tuple[list[Any], int]:
+def _list(text: str, at: int, bytes_names: tuple[str, ...]) -> tuple[list[Any], int]:
     items = []
     at = _skip(text, at + 1)
     while text[at] != "]":
-        item, end = _value(text, at)
+        item, end = _value(text, at, bytes_names)
         items.append(item)
         at = _comma(text, end)
     return items, at + 1

@@ -1,4 +1,4 @@
-"""Three real JobTrackers on loopback ports, which can be stopped and restarted. They require TLS and tokens, as in production."""
+"""Three real JobTrackers on loopback ports, which can be stopped and restarted. They require tokens and, by default, TLS."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ TIMEOUT = 60.0
 class RealCluster:
     """Stops its processes at the end of its `with` block."""
 
-    def __init__(self, raftsman: Path, folder: Path, configuration: str = "# all defaults\n") -> None:
-        self.raftsman, self.folder = raftsman, folder
+    def __init__(self, raftsman: Path, folder: Path, configuration: str = "# all defaults\n", scheme: str = "https") -> None:
+        self.raftsman, self.folder, self.scheme = raftsman, folder, scheme
         self.clients = [reserve_address() for _ in range(JOBTRACKERS)]
         self.peers = [reserve_address() for _ in range(JOBTRACKERS)]
         # An explicit file keeps the JobTrackers from reading the host's configuration.
@@ -43,8 +43,8 @@ class RealCluster:
     def environment(self) -> dict[str, str]:
         """The variables that connect a program as an admin. Node.js has its own variable for trusted CAs."""
         authority = str(self.folder / "ca.pem")
-        return {"RAFTSMAN_ADDR": ",".join(f"https://{address}" for address in self.clients), "RAFTSMAN_CA_FILE": authority,
-                "NODE_EXTRA_CA_CERTS": authority, "RAFTSMAN_TOKEN": self.token}
+        trust = {"RAFTSMAN_CA_FILE": authority, "NODE_EXTRA_CA_CERTS": authority} if self.scheme == "https" else {}
+        return {"RAFTSMAN_ADDR": ",".join(f"{self.scheme}://{address}" for address in self.clients), "RAFTSMAN_TOKEN": self.token, **trust}
 
     def __enter__(self) -> Self:
         for words in ("ca create", "cert create 127.0.0.1 localhost"):
@@ -63,7 +63,7 @@ class RealCluster:
     def initialize(self) -> str:
         """Returns the first token. Only the JobTracker that creates the cluster issues it, so this tries each in turn."""
         addresses = itertools.cycle(self.clients)
-        output = wait_until(lambda: self.command("cluster", "init", "-o", "json", "--addr", f"https://{next(addresses)}"),
+        output = wait_until(lambda: self.command("cluster", "init", "-o", "json", "--addr", f"{self.scheme}://{next(addresses)}"),
                             "the cluster is initialized", timeout_seconds=TIMEOUT, tolerate=(CommandError,),
                             check=self.processes.check_running)
         return str(json.loads(output)["token"])
@@ -82,9 +82,10 @@ class RealCluster:
                  "--join", ",".join(self.peers), "--listen-client", self.clients[number], "--listen-peer", self.peers[number],
                  # The tests must also pass on a nearly full disk.
                  "--set", "limits.disk_free_min_percent=0", "--set", "auth.mode=token"]
-        for key, value in {"client_mode": "require", "peer_mode": "require", "ca_file": self.folder / "ca.pem",
-                           "cert_file": self.folder / "127.0.0.1.pem", "key_file": self.folder / "127.0.0.1-key.pem"}.items():
-            words += ["--set", f"tls.{key}={value}"]
+        tls = {"client_mode": "require", "peer_mode": "require", "ca_file": self.folder / "ca.pem",
+               "cert_file": self.folder / "127.0.0.1.pem", "key_file": self.folder / "127.0.0.1-key.pem"}
+        if self.scheme == "https":
+            words += [f"--set=tls.{key}={value}" for key, value in tls.items()]
         return self.processes.spawn(name, *words)
 
     def stop(self, number: int, how: signal.Signals) -> None:
@@ -95,7 +96,7 @@ class RealCluster:
         trusted = ssl.create_default_context(cafile=self.folder / "ca.pem")
 
         def is_ready() -> bool:
-            with urllib.request.urlopen(f"https://{self.clients[number]}/readyz", timeout=5, context=trusted):
+            with urllib.request.urlopen(f"{self.scheme}://{self.clients[number]}/readyz", timeout=5, context=trusted):
                 return True
 
         wait_until(is_ready, f"n{number + 1} is ready", timeout_seconds=TIMEOUT, tolerate=(OSError,), check=self.processes.check_running)
@@ -106,7 +107,7 @@ class RealCluster:
 
         def try_each() -> Json | None:
             for address in self.clients:
-                request = urllib.request.Request(f"https://{address}{path}", headers={"authorization": f"Bearer {self.token}"})
+                request = urllib.request.Request(f"{self.scheme}://{address}{path}", headers={"authorization": f"Bearer {self.token}"})
                 try:
                     with urllib.request.urlopen(request, timeout=5, context=trusted) as response:
                         return dict(json.load(response))

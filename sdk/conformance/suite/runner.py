@@ -104,7 +104,7 @@ class Runner:
             self.part, self.part_start = None, 0
             self.driver.end()
             for total in self.case.totals:
-                self.check_total(total)
+                self.do_expect_total(total)
             self.check_invariants()
         finally:
             watchdog.cancel()
@@ -341,9 +341,9 @@ class Runner:
     def check_forbidden(self) -> None:
         for total in self.case.totals:
             if total["times"] == 0:
-                self.check_total(total)
+                self.do_expect_total(total)
 
-    def check_total(self, total: Json) -> None:
+    def do_expect_total(self, total: Json) -> None:
         if "request" in total:
             found = matching(total["request"], self.cluster.requests[self.part_start:])
         else:
